@@ -1,5 +1,9 @@
-//! Migrations: the files of `sql/migrations`, applied by refinery, each in a transaction of its own.
+//! Migrations: the files of `sql/migrations`, each applied in a transaction of its own. `sql/upgrade.sql` takes the same
+//! steps with psql.
 
+use std::time::Duration;
+
+use refinery::error::WrapMigrationError;
 use refinery::{Runner, Target};
 use tokio_postgres::Client;
 
@@ -27,7 +31,11 @@ const FILES: &[(&str, &str)] = &[
     migration!("V9__misspelt_destinations"),
     migration!("V10__payloads_as_json"),
     migration!("V11__rights_of_consumers"),
+    migration!("V12__payloads_apart"),
 ];
+
+const LOCK_TABLES: &str = include_str!("../../../sql/upgrade/lock.sql");
+const INDEX_STATEMENTS: &str = include_str!("../../../sql/upgrade/index.sql");
 
 /// Two programs must not migrate at once: refinery takes no lock. The number is arbitrary, ours alone.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
@@ -43,11 +51,16 @@ pub struct Migration {
 
 /// What was done to bring an outbox up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct UpToDate {
     /// Names of the migrations that were applied.
     pub applied: Vec<String>,
     /// What a copy of the database had lost, and has again.
     pub repaired: Repairs,
+    /// Whether this call took the last step of an upgrade, after which older programs no longer run.
+    pub finished: bool,
+    /// Why that step has to wait. Old and new programs both work meanwhile.
+    pub unfinished: Vec<String>,
 }
 
 /// All migrations for that schema, in order; what `outbox migrate --print-sql` prints.
@@ -70,17 +83,21 @@ pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>
 /// session keeps two migrations apart.
 ///
 /// # Errors
-/// [`Error::Migration`] with the failing migration's name; it has changed nothing, those before it stay. It waits three
-/// seconds at most for the lock of a table that somebody's transaction has written to (`55P03`); repeat it then.
+/// [`Error::Migration`] with the failing migration's name; it has changed nothing, those before it stay. If another
+/// transaction keeps the tables locked for ten seconds, the cause is `55P03`; repeat the call then.
 ///
 /// # Cancellation
 /// A dropped future leaves each migration applied or not; close the connection, which frees the lock.
 pub async fn bring_up_to_date(client: &mut Client, schema: &Schema) -> Result<UpToDate, Error> {
-    client.execute("SELECT pg_advisory_lock($1)", &[&ADVISORY_LOCK]).await?;
-    // Who waits for a lock of a table makes all writers wait behind: better to fail soon, and to be tried again.
-    client.batch_execute("SET lock_timeout = '3s'").await?;
+    // A statement that waited for the lock would deadlock with the holder's index build, which waits for all statements.
+    let try_lock = "SELECT pg_try_advisory_lock($1)";
+    while !client.query_one(try_lock, &[&ADVISORY_LOCK]).await?.get::<_, bool>(0) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    // Building an index blocks nobody and may take long. The steps that block producers set their own limits.
+    client.batch_execute("SET lock_timeout = 0; SET statement_timeout = 0").await?;
     let done = migrate_locked(client, schema).await;
-    client.batch_execute("RESET lock_timeout").await?;
+    client.batch_execute("RESET lock_timeout; RESET statement_timeout").await?;
     let unlocked = client.execute("SELECT pg_advisory_unlock($1)", &[&ADVISORY_LOCK]).await;
     // A failed migration has more to say than the unlocking that failed after it.
     let done = done?;
@@ -93,26 +110,54 @@ async fn migrate_locked(client: &mut Client, schema: &Schema) -> Result<UpToDate
     if found != "UTF8" {
         return Err(Error::Encoding { found });
     }
-    let quoted = schema.quoted();
-    let found = version(client, schema).await?;
-    let history = format!("{quoted}.migration_history");
-    let has_history = client
-        .query_one("SELECT to_regclass($1) IS NOT NULL", &[&history])
-        .await?
-        .get::<_, bool>(0);
-    if !has_history {
-        client.batch_execute(&format!("CREATE SCHEMA IF NOT EXISTS {quoted}")).await?;
+    let found = version(client, schema).await?.unwrap_or(0);
+    if found == 0 {
+        client.batch_execute(&format!("CREATE SCHEMA IF NOT EXISTS {}", schema.quoted())).await?;
     }
-    if let (false, Some(version)) = (has_history, found) {
-        let taken_over = Target::FakeVersion(version);
-        runner(schema, &history)?.set_target(taken_over).run_async(client).await?;
+    record_history(client, schema, found).await?;
+    let mut done = UpToDate::default();
+    for (number, Migration { name, sql }) in (1..).zip(migrations(schema)) {
+        if number > found {
+            let applied = apply(client, schema, &sql, found > 0).await;
+            applied.migration_err(&format!("error applying migration {name}"), None)?;
+            record_history(client, schema, number).await?;
+            done.applied.push(name.to_owned());
+        }
     }
-    let report = runner(schema, &history)?.run_async(client).await?;
-    let applied = report.applied_migrations().iter().map(ToString::to_string).collect();
-    if found.is_none() {
+    client.batch_execute("SET lock_timeout = '3s'").await?;
+    if found == 0 {
         client.batch_execute(&QUERIES.keep_inbox_from_producers.render(schema)).await?;
     }
-    Ok(UpToDate { applied, repaired: repair::repair(client, schema).await? })
+    done.repaired = repair::repair(client, schema).await?;
+    if has_function(client, schema, "finish_upgrade(boolean)").await? {
+        let obstacles = client.query(&schema.render("SELECT outbox.finish_upgrade()"), &[]).await?;
+        done.unfinished = obstacles.iter().map(|row| row.get(0)).collect();
+        done.finished = obstacles.is_empty();
+    }
+    Ok(done)
+}
+
+/// Applies one migration. An upgrade first builds its index and takes its locks, so that producers hardly wait.
+async fn apply(
+    client: &mut Client,
+    schema: &Schema,
+    sql: &str,
+    is_upgrade: bool,
+) -> Result<(), tokio_postgres::Error> {
+    if is_upgrade {
+        let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
+        for row in client.query(&statements, &[]).await? {
+            client.batch_execute(row.get("statement")).await?;
+        }
+    }
+    let transaction = client.transaction().await?;
+    if is_upgrade {
+        transaction.batch_execute(&schema.render(LOCK_TABLES)).await?;
+    }
+    transaction.batch_execute(sql).await?;
+    // Some migrations reset the limit to the login's default.
+    transaction.batch_execute("SET lock_timeout = 0").await?;
+    transaction.commit().await
 }
 
 /// The migrations that [`migrate`] would apply; nothing is changed.
@@ -137,22 +182,26 @@ pub async fn lacking_in(client: &Client, schema: &Schema) -> Result<Repairs, Err
 
 /// The version of the outbox that is there, however it was made.
 async fn version(client: &Client, schema: &Schema) -> Result<Option<i32>, Error> {
-    let function = format!("{}.schema_version()", schema.quoted());
-    let exists: bool =
-        client.query_one("SELECT to_regprocedure($1) IS NOT NULL", &[&function]).await?.get(0);
-    if !exists {
+    if !has_function(client, schema, "schema_version()").await? {
         return Ok(None);
     }
     let row = client.query_one(&QUERIES.schema_version.render(schema), &[]).await?;
     Ok(Some(row.get("version")))
 }
 
-fn runner(schema: &Schema, history: &str) -> Result<Runner, Error> {
+async fn has_function(client: &Client, schema: &Schema, signature: &str) -> Result<bool, Error> {
+    let function = format!("{}.{signature}", schema.quoted());
+    Ok(client.query_one("SELECT to_regprocedure($1) IS NOT NULL", &[&function]).await?.get(0))
+}
+
+/// Records the migrations up to `version`, whoever applied them, and verifies the checksums of those recorded before.
+async fn record_history(client: &mut Client, schema: &Schema, version: i32) -> Result<(), Error> {
     let migrations = FILES
         .iter()
         .map(|(name, sql)| refinery::Migration::unapplied(name, &schema.render(sql)))
         .collect::<Result<Vec<_>, _>>()?;
-    let mut runner = Runner::new(&migrations);
-    runner.set_migration_table_name(history);
-    Ok(runner)
+    let mut runner = Runner::new(&migrations).set_target(Target::FakeVersion(version));
+    runner.set_migration_table_name(format!("{}.migration_history", schema.quoted()));
+    runner.run_async(client).await?;
+    Ok(())
 }

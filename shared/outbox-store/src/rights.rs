@@ -38,6 +38,7 @@ const USAGE: Right = ("USAGE", "", "");
 const RELAY: &[Right] = &[
     USAGE,
     ("SELECT", "message", ""),
+    ("SELECT", "payload", ""),
     ("UPDATE", "message",
      "available_at, first_failed_at, dead_at, dispatched_at, locked_until, claim_token, attempts, lost_claims, \
       claimed_by, broker_message_id, dead_reason, last_error_code, last_error, holds_group"),
@@ -45,6 +46,7 @@ const RELAY: &[Right] = &[
     ("INSERT", "destination", "name, failed_requests, last_error_code, breaker_opened_at, probe_at"),
     ("UPDATE", "destination",
      "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token"),
+    ("SELECT", "message_with_payload", ""),
     ("SELECT", "backlog", ""),
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "next_ids", ""),
@@ -55,6 +57,7 @@ const RELAY: &[Right] = &[
 const PURGE: &[Right] = &[
     USAGE,
     ("SELECT", "message", ""),
+    ("SELECT", "payload", ""),
     ("UPDATE", "message", "locked_until"),
     ("DELETE", "message", ""),
     ("EXECUTE", "record_run", ""),
@@ -64,6 +67,7 @@ const PURGE: &[Right] = &[
 const ADMIN: &[Right] = &[
     USAGE,
     ("SELECT", "message", ""),
+    ("SELECT", "payload", ""),
     ("UPDATE", "message",
      "available_at, first_failed_at, dead_at, locked_until, claim_token, attempts, lost_claims, claimed_by, \
       dead_reason, last_error_code, last_error, holds_group, message_id"),
@@ -77,14 +81,13 @@ const ADMIN: &[Right] = &[
     ("INSERT", "audit", "actor, action, selection, n_messages, reason, details"),
     ("SELECT", "message_status", ""),
     ("SELECT", "dead_letter", ""),
+    ("SELECT", "message_with_payload", ""),
     ("SELECT", "backlog", ""),
     ("SELECT", "run", ""),
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "oldest_transaction", ""),
     ("EXECUTE", "next_ids", ""),
     ("EXECUTE", "most_bytes", ""),
-    ("EXECUTE", "row_id_in", ""),
-    ("EXECUTE", "holds_row_id", ""),
     ("EXECUTE", "ids_of", ""),
     ("EXECUTE", "reroute", ""),
     ("EXECUTE", "discard_pending", ""),
@@ -104,10 +107,6 @@ const PRODUCER: &[Right] = &[
     ("EXECUTE", "header_value_problem", ""),
     ("EXECUTE", "check_message", ""),
     ("EXECUTE", "most_bytes", ""),
-    ("EXECUTE", "made_for", ""),
-    ("EXECUTE", "chosen_for", ""),
-    ("EXECUTE", "row_id_in", ""),
-    ("EXECUTE", "holds_row_id", ""),
     ("EXECUTE", "ids_of", ""),
     ("EXECUTE", "next_ids", ""),
 ];
@@ -120,8 +119,11 @@ const CONSUMER: &[Right] = &[
     ("EXECUTE", "next_ids", ""),
 ];
 
-/// Functions of the tables above that everybody may call: they show nothing, and a plain INSERT runs them.
-const OPEN: &[&str] = &["row_id_in", "holds_row_id", "ids_of", "chosen_for"];
+/// Functions of the tables above that everybody may call.
+const OPEN: &[&str] = &["ids_of"];
+
+/// Functions that only the owner may use.
+const PRIVATE: [&str; 2] = ["store_message", "finish_upgrade"];
 
 /// The logins that the database has a role for.
 pub(crate) const GROUPS: [Login; 4] =
@@ -185,7 +187,7 @@ impl Wanted {
     pub(crate) fn of_groups() -> Self {
         let rights = GROUPS.iter().flat_map(|role| role.rights());
         let functions = rights.filter(|right| right.0 == "EXECUTE").map(|right| right.1);
-        let closed = functions.filter(|name| !OPEN.contains(name)).collect();
+        let closed = functions.filter(|name| !OPEN.contains(name)).chain(PRIVATE).collect();
         Self { closed, of_login: false, ..Self::of_login(&GROUPS) }
     }
 

@@ -74,6 +74,11 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
                  with `\\dp {schema}.{value}`, and revoke it"
             ),
         )),
+        "upgrade" => Some(Finding::note(
+            "upgrade",
+            "not finished, so messages still take several times their size on disk. Deploy the \
+             functions, then run `outbox migrate` again",
+        )),
         "tls" => Some(Finding::ok("connection", tls(name, value))),
         "login" => Some(Finding::note(
             "login",

@@ -6,7 +6,7 @@
 -- missing; of 'trigger' and 'rule' the table's, if no migration made it or if it is disabled; of 'row_security' and 'autovacuum' the tables
 -- where the one is on or the other off; of 'too_many' the rights that a relay must not have, if the login has the
 -- relay's role and not the admin's; of 'tls' the protocol and the cipher, or none; of 'login' superuser or owner; of
--- 'age' how many transactions old the oldest row of the database is.
+-- 'age' how many transactions old the oldest row of the database is; of 'upgrade' one fact if its last step is still to do.
 WITH place AS (
     SELECT n.oid, n.nspowner, m.oid AS message
     FROM pg_catalog.pg_namespace AS n
@@ -34,6 +34,10 @@ JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = place.message
 JOIN pg_catalog.pg_proc AS f ON f.oid = t.tgfoid
 WHERE NOT t.tgisinternal AND (f.pronamespace <> place.oid OR t.tgenabled NOT IN ('O', 'A'))
 UNION ALL
+SELECT 'upgrade', f.proname::text, 'unfinished'
+FROM place
+JOIN pg_catalog.pg_proc AS f ON f.pronamespace = place.oid AND f.proname = 'finish_upgrade'
+UNION ALL
 SELECT 'rule', r.rulename::text, 'message'
 FROM place
 JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = place.message
@@ -44,7 +48,7 @@ JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relrowsecurity
 UNION ALL
 SELECT 'autovacuum', c.relname::text, 'off'
 FROM place
-JOIN pg_catalog.pg_class AS c ON c.oid = place.message
+JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname IN ('message', 'payload')
 CROSS JOIN unnest(c.reloptions) AS o (option)
 WHERE o.option LIKE 'autovacuum_enabled=%' AND NOT split_part(o.option, '=', 2)::boolean
 UNION ALL

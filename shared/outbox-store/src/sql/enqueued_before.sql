@@ -3,13 +3,13 @@
 --   $1 uuid[] message ids
 --   $2 text[] the destination of each
 -- Returns the ids of those that are.
--- Uses message_identity_idx and message_pkey.
+-- Uses message_identity_idx.
 SELECT there.id
 FROM unnest($1::uuid[], $2::text[]) AS given (message_id, destination)
 CROSS JOIN LATERAL (
     SELECT m.id
-    FROM outbox.ids_of(given.message_id) AS of (id)
-    JOIN outbox.message AS m ON m.id = of.id
-    WHERE m.destination = given.destination
+    FROM outbox.message AS m
+    WHERE m.message_id = given.message_id
+      AND m.destination = given.destination
     LIMIT 1
 ) AS there

@@ -9,7 +9,7 @@ SELECT latest.function,
        extract(epoch FROM clock_timestamp() - latest.ended_at)::double precision AS ended_seconds_ago,
        extract(epoch FROM latest.ended_at - latest.started_at)::double precision AS duration_seconds,
        latest.error_code,
-       latest.report
+       latest.report - 'payloads_apart' AS report
 FROM (VALUES ('relay'), ('purge')) AS asked (function)
 CROSS JOIN LATERAL (
     SELECT *

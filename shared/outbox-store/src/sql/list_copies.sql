@@ -15,5 +15,5 @@ SELECT s.id, s.message_id, s.destination, s.message_type, s.message_group, s.sta
        s.dead_reason, s.last_error_code, s.correlation_id,
        (extract(epoch FROM now()) * 1000)::bigint AS now_ms
 FROM outbox.message_status AS s
-WHERE s.id = ANY (ARRAY(SELECT id FROM outbox.ids_of($1::uuid) AS of (id)))
+WHERE s.id = ANY (ARRAY(SELECT id FROM outbox.message WHERE message_id = $1::uuid))
 ORDER BY s.id

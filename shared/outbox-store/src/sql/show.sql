@@ -15,7 +15,7 @@ SELECT
         ELSE 'pending'
     END AS status,
     m.attempts, m.lost_claims, m.content_type, m.correlation_id, m.traceparent, m.tracestate,
-    octet_length(m.payload) AS payload_bytes,
+    coalesce(octet_length(m.payload), 0) AS payload_bytes,
     CASE WHEN $4::boolean THEN m.payload END AS payload,
     ARRAY(SELECT name FROM jsonb_object_keys(m.headers) AS name ORDER BY name) AS header_names,
     CASE WHEN $3::boolean THEN m.headers::text END AS headers,
@@ -38,7 +38,7 @@ SELECT
     CASE WHEN breaker.breaker_opened_at IS NOT NULL THEN breaker.last_error_code END AS breaker_code,
     head.id AS head_id,
     head.dead_at IS NOT NULL AS head_is_dead
-FROM outbox.message AS m
+FROM outbox.message_with_payload AS m
 LEFT JOIN LATERAL (
     SELECT d.name, d.paused_at, d.paused_by, d.pause_reason
     FROM outbox.destination AS d
@@ -62,5 +62,5 @@ LEFT JOIN LATERAL (
     ORDER BY g.destination, g.message_group, g.id
     LIMIT 1
 ) AS head ON true
-WHERE m.id = ANY (ARRAY(SELECT id FROM outbox.ids_of($2::uuid) AS of (id)) || $1::bigint)
+WHERE m.id = ANY (ARRAY(SELECT id FROM outbox.message WHERE message_id = $2::uuid) || $1::bigint)
 ORDER BY m.id

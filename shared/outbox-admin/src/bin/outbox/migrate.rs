@@ -32,11 +32,25 @@ pub(crate) async fn run(args: &Migrate, output: Output) -> Result<Exit, Failure>
         return Ok(if is_complete { Exit::Ok } else { Exit::Problem });
     }
     let done = outbox_store::bring_up_to_date(&mut client, &context.schema).await;
-    let UpToDate { applied, repaired } = done.map_err(|error| context.failure(error))?;
+    let UpToDate { applied, repaired, finished, unfinished, .. } =
+        done.map_err(|error| context.failure(error))?;
     let applied: Vec<_> = applied.iter().map(String::as_str).collect();
     let repaired: Vec<_> = repaired.all().map(|repair| repair.statement.as_str()).collect();
-    let answer = json!({ "applied": applied, "repaired": repaired });
-    output.show(&answer, || text(&[("applied", &applied), ("repaired", &repaired)]))?;
+    let answer = json!({
+        "applied": applied, "repaired": repaired, "finished": finished, "unfinished": unfinished
+    });
+    output.show(&answer, || {
+        let last_step = Vec::from_iter(finished.then_some("the upgrade: new payloads are stored apart"));
+        let done = text(&[("applied", &applied), ("repaired", &repaired), ("finished", &last_step)]);
+        if unfinished.is_empty() {
+            return done;
+        }
+        format!(
+            "{done}\n\nOld and new programs both work now. One step is left, which saves disk space. It has to wait:\n  - {}\n\
+             Run `outbox migrate` again afterwards.",
+            unfinished.join("\n  - ")
+        )
+    })?;
     Ok(Exit::Ok)
 }
 

@@ -1,0 +1,42 @@
+-- Upgrades an outbox of schema version 8 or later with psql, in the same steps as `outbox migrate`:
+--   psql -f sql/upgrade.sql
+-- Run it as the schema's owner, without -1. Producers and relays keep running. After an interruption, run it again.
+
+\set ON_ERROR_STOP on
+\set AUTOCOMMIT on
+\set QUIET on
+SET client_min_messages = warning;
+SET statement_timeout = 0;
+
+DO $start$
+BEGIN
+    IF outbox.schema_version() < 8 THEN
+        RAISE EXCEPTION 'the outbox has version %: first apply sql/migrations up to V8', outbox.schema_version();
+    END IF;
+    -- The lock of `outbox migrate`. The commits let its holder's index build finish, which waits for open transactions.
+    WHILE NOT pg_try_advisory_lock(x'006f7574626f7821'::bigint) LOOP
+        PERFORM pg_sleep(0.1);
+        COMMIT;
+    END LOOP;
+END
+$start$;
+
+\set migration V9__misspelt_destinations
+\ir upgrade/apply.sql
+\set migration V10__payloads_as_json
+\ir upgrade/apply.sql
+\set migration V11__rights_of_consumers
+\ir upgrade/apply.sql
+\set migration V12__payloads_apart
+\ir upgrade/apply.sql
+
+SELECT to_regprocedure('outbox.finish_upgrade(boolean)') IS NOT NULL AS is_unfinished \gset
+\if :is_unfinished
+    SELECT coalesce(E'One step is left, which saves disk space. It has to wait:\n  - ' || string_agg(obstacle, E'\n  - ')
+                    || E'\nRun this file again afterwards.', 'finished the upgrade: new payloads are stored apart') AS outcome
+    FROM outbox.finish_upgrade() AS obstacle \gset
+    \echo :outcome
+\else
+    \echo up to date
+\endif
+SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset
