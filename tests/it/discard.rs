@@ -6,7 +6,7 @@ use outbox_tests::Database;
 use crate::claim::{claim, quota};
 use crate::redrive::{dead, of, with_ids};
 
-fn discard(selection: Selection) -> Discard {
+pub(crate) fn discard(selection: Selection) -> Discard {
     Discard { selection, actor: "ops@example.com".into(), reason: "the orders are void".into() }
 }
 
