@@ -42,6 +42,11 @@ docs: ## Write the reference pages and .env.example from the code and the templa
 	@cargo build --workspace --bin docs --test generated # With a test, so that dependencies get the features of make test.
 	@"$${CARGO_TARGET_DIR:-target}/debug/docs"
 
+.PHONY: schema
+schema: ## Write sql/schema.sql from the migrations
+	@infra/local/up
+	@set -a; source .local/env; POSTGRES_BIN=$$(infra/local/postgres-bin); tools/schema/write
+
 .PHONY: check-infra
 check-infra: ## infra/template.yaml by cfn-lint, SAM, checkov and rules of our own; offline, no account
 	@infra/check/check-infra
