@@ -237,10 +237,8 @@ CREATE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE sql
 AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text,
-                          CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
-                               ELSE to_jsonb(message_group) #>> '{}' END,
-                          message_id, headers, available_at, correlation_id, traceparent, tracestate, content_type)
+    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
 $function$;
 
 -- outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.
@@ -251,10 +249,8 @@ CREATE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE sql
 AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text,
-                          CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
-                               ELSE to_jsonb(message_group) #>> '{}' END,
-                          message_id, headers, available_at, correlation_id, traceparent, tracestate, content_type)
+    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
 $function$;
 
 -- True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for
@@ -478,7 +474,7 @@ AS $function$
               AND p.id < coalesce((SELECT min(m.id) FROM outbox.message AS m WHERE m.id >= run.start AND m.id < run.next), run.next)
         ))
         FROM (SELECT start, lead(start, 1, 9223372036854775807) OVER (ORDER BY start) AS next
-              FROM (SELECT unnest(ids) EXCEPT SELECT unnest(ids) + 1) AS starts (start)) AS run
+              FROM (SELECT unnest(ids) EXCEPT SELECT least(unnest(ids), 9223372036854775806) + 1) AS starts (start)) AS run
     ))
 $function$;
 

@@ -30,9 +30,8 @@ $index$;
 
 DROP INDEX outbox.message_identity_idx;
 ALTER INDEX outbox.message_identity_new RENAME TO message_identity_idx;
--- A mark adds a second entry for its row to both indexes. With room for it, no page splits.
+-- A mark adds a second entry for its row. With room for it, no page splits.
 ALTER INDEX outbox.message_identity_idx SET (fillfactor = 65);
-ALTER INDEX outbox.message_pkey SET (fillfactor = 50);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
 
 CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
@@ -94,6 +93,9 @@ BEGIN
         IF pg_relation_size('outbox.payload') > 0 THEN -- The same statement may have truncated it.
             TRUNCATE outbox.payload;
         END IF;
+    ELSIF TG_OP = 'UPDATE' THEN
+        RAISE WARNING USING MESSAGE = 'setting payload to NULL changes nothing, and its old value reads as NULL in this table',
+            HINT = 'To compute a payload from the old one, read that from outbox.message_with_payload.';
     ELSIF NEW.payload IS NULL AND NEW.payload_bytes IS NULL THEN
         RAISE not_null_violation USING MESSAGE = 'payload must not be NULL', TABLE = TG_TABLE_NAME, COLUMN = 'payload';
     ELSIF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
@@ -114,12 +116,13 @@ BEGIN
     RETURN NEW;
 END
 $function$;
-COMMENT ON FUNCTION outbox.store_message IS 'Gives a new message its message id, and moves its payload to outbox.payload. Empties that table on TRUNCATE.';
+COMMENT ON FUNCTION outbox.store_message IS 'Gives a new message its message id, and moves its payload to outbox.payload. Empties that table on TRUNCATE, and warns on an UPDATE of the payload.';
 
 DROP TRIGGER message_id_given ON outbox.message;
 DROP FUNCTION outbox.give_message_id;
 CREATE TRIGGER message_inserted BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION outbox.store_message();
-CREATE TRIGGER message_truncated AFTER TRUNCATE ON outbox.message EXECUTE FUNCTION outbox.store_message();
+CREATE TRIGGER message_overwritten AFTER UPDATE OF payload OR TRUNCATE ON outbox.message
+    WHEN (outbox.serves_since() >= 12) EXECUTE FUNCTION outbox.store_message();
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination    text,
@@ -147,6 +150,13 @@ BEGIN
         RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
             USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
                   HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    ELSIF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, media_type)
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
     END IF;
 
     INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
@@ -168,6 +178,29 @@ BEGIN
 END
 $function$;
 
+-- These two only convert the payload now. The overload that they call converts the group.
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+
 -- ---------------------------------------------------------------------------------------------------------
 -- Updating and deleting
 
@@ -182,7 +215,7 @@ AS $function$
               AND p.id < coalesce((SELECT min(m.id) FROM outbox.message AS m WHERE m.id >= run.start AND m.id < run.next), run.next)
         ))
         FROM (SELECT start, lead(start, 1, 9223372036854775807) OVER (ORDER BY start) AS next
-              FROM (SELECT unnest(ids) EXCEPT SELECT unnest(ids) + 1) AS starts (start)) AS run
+              FROM (SELECT unnest(ids) EXCEPT SELECT least(unnest(ids), 9223372036854775806) + 1) AS starts (start)) AS run
     ))
 $function$;
 COMMENT ON FUNCTION outbox.delete_payloads IS 'Deletes the payloads of these deleted messages. Anyone may call it, because it never deletes the payload of a message that exists.';
@@ -205,6 +238,8 @@ BEGIN
     END IF;
     IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
         RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
+    ELSIF OLD.payload IS NOT NULL AND NEW.payload IS NULL THEN
+        RAISE not_null_violation USING MESSAGE = 'payload must not be NULL', TABLE = TG_TABLE_NAME, COLUMN = 'payload';
     ELSIF OLD.payload IS NULL AND NEW.payload IS NOT NULL THEN
         EXECUTE 'DELETE FROM outbox.payload WHERE id = $1' USING OLD.id;
     ELSIF OLD.id <> NEW.id THEN
@@ -223,13 +258,15 @@ DROP FUNCTION outbox.allow_only;
 CREATE TRIGGER message_updated AFTER UPDATE OF id, payload, dead_at, dispatched_at ON outbox.message
     FOR EACH ROW WHEN ((OLD.dead_at IS NULL) <> (NEW.dead_at IS NULL)
                        OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL
-                       OR OLD.payload IS NULL AND NEW.payload IS NOT NULL
+                       OR (OLD.payload IS NULL) <> (NEW.payload IS NULL)
                        OR OLD.id <> NEW.id)
     EXECUTE FUNCTION outbox.after_change();
 COMMENT ON TRIGGER message_updated ON outbox.message IS 'AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that to the WAL.';
 
 CREATE TRIGGER message_deleted AFTER DELETE ON outbox.message REFERENCING OLD TABLE AS deleted
     EXECUTE FUNCTION outbox.after_change();
+-- Test suites often clean their tables with session_replication_role = replica.
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_overwritten, ENABLE ALWAYS TRIGGER message_deleted;
 
 DROP TRIGGER message_audited ON outbox.message;
 DROP TRIGGER message_lease_audited ON outbox.message;
@@ -258,17 +295,38 @@ COMMENT ON TRIGGER message_audited ON outbox.message IS 'An update that looks li
 REVOKE EXECUTE ON FUNCTION outbox.store_message FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.delete_payloads TO PUBLIC;
 
--- Every role that could read the whole message table can read the payloads, including logins with direct grants.
+-- Roles keep exactly the access to payloads that they had. Default privileges must not add any, and the view would bypass row security.
 DO $grants$
 DECLARE
     statement text;
 BEGIN
     FOR statement IN
-        SELECT format('GRANT SELECT ON %s, %s TO %s', 'outbox.payload', 'outbox.message_with_payload',
-                      CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END)
-        FROM pg_catalog.pg_class AS c
-        CROSS JOIN aclexplode(c.relacl) AS a
-        WHERE c.oid = 'outbox.message'::regclass AND a.privilege_type = 'SELECT'
+        WITH granted AS (
+            SELECT c.relname, c.relrowsecurity, acl.attname, a.privilege_type,
+                   CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS grantee
+            FROM pg_catalog.pg_class AS c
+            CROSS JOIN LATERAL (SELECT NULL::name AS attname, c.relacl AS items
+                                UNION ALL SELECT attname, attacl FROM pg_catalog.pg_attribute WHERE attrelid = c.oid) AS acl
+            CROSS JOIN aclexplode(acl.items) AS a
+            WHERE c.oid = ANY (ARRAY['outbox.message', 'outbox.payload', 'outbox.message_with_payload']::regclass[])
+              AND a.grantee <> c.relowner
+        ), kept AS (
+            SELECT * FROM granted WHERE relname = 'message' AND (NOT relrowsecurity OR grantee IN ('outbox_relay', 'outbox_admin'))
+        )
+        SELECT 'REVOKE ALL ON outbox.payload, outbox.message_with_payload FROM ' || grantee FROM granted WHERE relname <> 'message'
+        UNION
+        SELECT 'GRANT SELECT ON outbox.payload, outbox.message_with_payload TO ' || grantee
+        FROM kept WHERE privilege_type = 'SELECT' AND attname IS NULL
+        UNION
+        SELECT format('GRANT SELECT (%I) ON %s TO %s', attname, 'outbox.message_with_payload', grantee)
+        FROM kept
+        WHERE privilege_type = 'SELECT'
+          AND attname IN (SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = 'outbox.message_with_payload'::regclass)
+          AND grantee IN (SELECT grantee FROM kept WHERE privilege_type = 'SELECT' AND attname = 'payload')
+        UNION
+        SELECT 'GRANT SELECT (id), UPDATE (id), DELETE ON outbox.payload TO ' || grantee -- For after_change.
+        FROM kept WHERE privilege_type = 'UPDATE' AND coalesce(attname, 'payload') = 'payload'
+        ORDER BY 1 DESC -- REVOKE first.
     LOOP
         EXECUTE statement;
     END LOOP;
@@ -279,7 +337,7 @@ $grants$;
 -- The last step, which must wait until nothing depends on the old layout
 
 CREATE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms'
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms' SET check_function_bodies = off
 AS $function$
 DECLARE
     messages  CONSTANT regclass := 'outbox.message';
@@ -316,6 +374,9 @@ BEGIN
 
     obstacles := obstacles || ARRAY(
         SELECT CASE
+            WHEN NOT (SELECT is_called FROM outbox.message_id_seq) AND pg_relation_size(messages) = 0
+                 AND NOT EXISTS (SELECT FROM outbox.run)
+            THEN NULL -- No program has used this outbox.
             WHEN (SELECT r.report ? 'payloads_apart' FROM outbox.run AS r WHERE r.function = 'relay' ORDER BY r.ended_at DESC LIMIT 1)
                  IS NOT TRUE
             THEN 'the new relay has not taken over yet: deploy the functions, and let the relay run'
@@ -336,10 +397,16 @@ BEGIN
             SELECT t.tableoid, t.oid
             FROM pg_trigger AS t
             JOIN pg_proc AS f ON f.oid = t.tgfoid
-            WHERE t.tgrelid = messages AND f.prosrc ~* '(new|old)[.]payload' AND f.proname NOT IN ('store_message', 'after_change')
+            WHERE t.tgrelid = messages AND f.proname NOT IN ('store_message', 'after_change')
+              AND (f.prosrc ~* 'payload|[[:<:]](new|old) *([.][*]|[),]|::)' OR coalesce(t.tgoldtable, t.tgnewtable) IS NOT NULL)
         ) AS d
         UNION
-        SELECT format('publication %I would miss the payloads: add %s to it', p.pubname, 'outbox.payload'::regclass)
+        SELECT format('%s calls %s, which will be dropped', pg_describe_object(d.classid, d.objid, 0), d.refobjid::regproc)
+        FROM pg_depend AS d
+        WHERE d.refobjid IN ('outbox.holds_row_id'::regproc, 'outbox.row_id_in'::regproc)
+        UNION
+        SELECT format('publication %I would miss the payloads: add %s to it, and refresh its subscriptions', p.pubname,
+                      'outbox.payload'::regclass)
         FROM pg_publication AS p
         WHERE p.oid IN (SELECT prpubid FROM pg_publication_rel WHERE prrelid = messages
                         EXCEPT SELECT prpubid FROM pg_publication_rel WHERE prrelid = 'outbox.payload'::regclass)
@@ -368,10 +435,9 @@ BEGIN
                                      'FUNCTION outbox.delete_payloads', 'FUNCTION outbox.after_change',
                                      'FUNCTION outbox.finish_upgrade']) AS object
              WHERE c.oid = 'outbox.message'::regclass);
-    -- An outbox that has never been used has nothing to wait for.
-    IF NOT (SELECT is_called FROM outbox.message_id_seq) AND NOT EXISTS (SELECT FROM outbox.run)
-       AND pg_relation_size('outbox.message') = 0 THEN
-        PERFORM outbox.finish_upgrade(force => true);
+    -- A new outbox has nothing to wait for.
+    IF pg_relation_size('outbox.message') = 0 THEN
+        PERFORM outbox.finish_upgrade();
     END IF;
 END
 $finish$;

@@ -65,7 +65,10 @@ pub struct UpToDate {
 
 /// All migrations for that schema, in order; what `outbox migrate --print-sql` prints.
 pub fn migrations(schema: &Schema) -> Vec<Migration> {
-    FILES.iter().map(|&(name, sql)| Migration { name, sql: schema.render(sql) }).collect()
+    // Migration 11 names the schema in a RAISE, where a percent sign must be doubled.
+    let raised = schema.render("without a row in outbox.audit'");
+    let render = |sql| schema.render(sql).replace(&raised, &raised.replace('%', "%%"));
+    FILES.iter().map(|&(name, sql)| Migration { name, sql: render(sql) }).collect()
 }
 
 /// Applies what is missing and returns the names of the migrations that it applied: [`bring_up_to_date`] in short.
@@ -84,7 +87,7 @@ pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>
 ///
 /// # Errors
 /// [`Error::Migration`] with the failing migration's name; it has changed nothing, those before it stay. If another
-/// transaction keeps the tables locked for ten seconds, the cause is `55P03`; repeat the call then.
+/// transaction keeps the tables locked through ten tries, the cause is `55P03`; repeat the call then.
 ///
 /// # Cancellation
 /// A dropped future leaves each migration applied or not; close the connection, which frees the lock.
