@@ -115,11 +115,19 @@ defects: ## Plant known defects, one at a time, and see each caught by the campa
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
 		POSTGRES_BIN=$$(infra/local/postgres-bin); exec tests/defects/run $(ONLY)
 
+BENCH_BUILD := --release --package outbox-benches --package relay --package purge --package admin --bins
+
+target/baseline/%/target/release/bench:
+	@mkdir -p target/baseline/$*
+	@git archive $* | tar --extract --directory target/baseline/$*
+	@cd target/baseline/$* && cargo build $(BENCH_BUILD) --target-dir target
+
 .PHONY: bench
-bench: ## Measure the relay against its limits, on a Postgres of its own (QUICK=1: under ten minutes; ONLY=pinned,linger)
-	@cargo build --release --package outbox-benches --package relay --package purge --package admin --bins
+bench: $(if $(BASELINE),target/baseline/$(BASELINE)/target/release/bench) ## Measure the relay against its limits, on a Postgres of its own (QUICK=1: under ten minutes; ONLY=pinned,linger; BASELINE=COMMIT)
+	@cargo build $(BENCH_BUILD)
 	@POSTGRES_BIN=$$(infra/local/postgres-bin) "$${CARGO_TARGET_DIR:-target}/release/bench" \
-		$(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY)) --page docs/performance.md
+		$(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) \
+		--page docs/performance.md
 
 .PHONY: bench-peers
 bench-peers: ## Install the systems that make bench compares the relay with (node, npm)

@@ -1,17 +1,20 @@
 //! The parts that are measured, as processes of their own.
 
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
-/// Runs a worker to its end and takes its figures.
-pub(crate) async fn worker<T: DeserializeOwned>(args: &[String]) -> anyhow::Result<T> {
-    let output = itself(&["worker"]).args(args).output().await?;
+use crate::worker::Figures;
+
+/// Runs a worker of this program, or of another build, and returns its figures.
+pub(crate) async fn worker(program: Option<&Path>, args: &[String]) -> anyhow::Result<Figures> {
+    let mut command = program.map_or_else(|| itself(&[]), Command::new);
+    let output = command.arg("worker").args(args).kill_on_drop(true).output().await?;
     let errors = String::from_utf8_lossy(&output.stderr);
     anyhow::ensure!(
         output.status.success(),

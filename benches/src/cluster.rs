@@ -29,14 +29,23 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) async fn start() -> anyhow::Result<Self> {
+    pub(crate) async fn start(wal_level: &str) -> anyhow::Result<Self> {
         let directory = fresh_directory("bench").await;
         let data = directory.join("data").display().to_string();
         let how = ["-D", &data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale"];
         output(&program("initdb"), &how).await;
         let port = free_port().await;
         let mut command = as_server(&program("postgres"));
-        command.args(["-D", &data, "-p", &port.to_string(), "-k", ""]);
+        command.args([
+            "-D",
+            &data,
+            "-p",
+            &port.to_string(),
+            "-k",
+            "",
+            "-c",
+            &format!("wal_level={wal_level}"),
+        ]);
         command.args(SETTINGS.iter().flat_map(|setting| ["-c", setting]));
         let process = command.stderr(Stdio::null()).kill_on_drop(true).spawn()?;
         let cluster = Self { directory, port, process };

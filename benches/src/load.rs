@@ -1,4 +1,4 @@
-//! Messages to relay: rows of 300 bytes that no compression makes smaller.
+//! Messages to relay: by default with payloads of 300 bytes.
 
 use tokio_postgres::Client;
 
@@ -19,6 +19,14 @@ pub(crate) async fn fill(client: &Client, n: u64) -> anyhow::Result<()> {
     let of = format!("'{DESTINATION}', 'bench.made.v1', {PAYLOAD}");
     insert(client, n, &format!("outbox.message (destination, message_type, payload) SELECT {of}"))
         .await
+}
+
+/// Calls `outbox.enqueue` `n` times, with a payload of `size` bytes that Postgres cannot compress.
+pub(crate) async fn enqueue(client: &Client, n: u64, size: u64) -> anyhow::Result<()> {
+    let payload: String = (0..size).map(|_| fastrand::alphanumeric()).collect();
+    let sql = "SELECT count(outbox.enqueue($1, 'order.placed.v1', $2)) FROM generate_series(1, $3::bigint)";
+    client.execute(sql, &[&DESTINATION, &payload, &i64::try_from(n)?]).await?;
+    Ok(())
 }
 
 /// A group whose first message is refused each time, and so many behind it.
@@ -48,14 +56,14 @@ async fn insert(client: &Client, n: u64, what: &str) -> anyhow::Result<()> {
 }
 
 /// History: messages dispatched an hour ago, as small as they may be. The table keeps no room for updates meanwhile, so
-/// that ten million take little more than a gigabyte.
+/// that ten million take about three gigabytes.
 pub(crate) async fn fill_history(client: &Client, n: u64) -> anyhow::Result<()> {
     client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 100)").await?;
     let columns = "destination, message_type, payload, attempts, dispatched_at, broker_message_id";
     let of =
         "'bench', 'old', 'x', 1, now() - interval '1 hour' + i * interval '1 microsecond', 'x'";
     insert(client, n, &format!("outbox.message ({columns}) SELECT {of}")).await?;
-    client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 28)").await?;
+    client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 30)").await?;
     client.batch_execute("VACUUM (ANALYZE) outbox.message").await?;
     Ok(())
 }

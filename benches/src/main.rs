@@ -49,6 +49,9 @@ struct Args {
     /// The page whose tables are written from them, with a plot beside it.
     #[arg(long)]
     page: Option<PathBuf>,
+    /// A checkout of an earlier commit to compare with. Its `bench` must be built.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
@@ -63,10 +66,10 @@ enum Command {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let Args { command, quick, only, to, page } = Args::parse();
+    let Args { command, quick, only, to, page, baseline } = Args::parse();
     match command {
         Some(Command::Worker(args)) => worker::run(args).await,
         Some(Command::Null) => null::serve().await,
-        None => parts::run(quick, &only, &to, page.as_deref()).await,
+        None => parts::run(quick, &only, &to, page.as_deref(), baseline.as_deref()).await,
     }
 }

@@ -1,5 +1,6 @@
 //! The parts of the bench: what is run in turns with what, and which ratios are made of it.
 
+mod baseline;
 mod blocked;
 mod history;
 mod linger;
@@ -8,9 +9,12 @@ mod pinned;
 mod purge;
 mod relays;
 mod start;
+mod storage;
 mod throughput;
 
 use std::path::Path;
+
+use clap::ValueEnum;
 
 use crate::child;
 use crate::cluster::Cluster;
@@ -19,10 +23,14 @@ use crate::report;
 use crate::worker::Figures;
 
 /// A part, in the order in which they run and are told.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
     /// The relay, its two limits, pgbench, the naive design and the peers that are installed.
     Throughput,
+    /// Disk and WAL per message, by payload size.
+    Storage,
+    /// Against an earlier commit, if one is given.
+    Baseline,
     /// Several relays at the same time.
     Relays,
     /// With a transaction that has been open all the while.
@@ -38,17 +46,6 @@ pub(crate) enum Part {
     /// Cold start, size and memory of the function.
     Start,
 }
-
-const ALL: [Part; 8] = [
-    Part::Throughput,
-    Part::Relays,
-    Part::Pinned,
-    Part::History,
-    Part::Blocked,
-    Part::Purge,
-    Part::Linger,
-    Part::Start,
-];
 
 /// What all parts share.
 pub(crate) struct Bench {
@@ -71,11 +68,16 @@ impl Bench {
         n_messages: u64,
         further: &[&str],
     ) -> anyhow::Result<Figures> {
-        let (url, queue) = (self.cluster.url(database), self.endpoint.queue_url());
-        let n_messages = n_messages.to_string();
-        let args = [kind, "--database", &url, "--queue", &queue, "--messages", &n_messages];
-        let args: Vec<String> = args.iter().chain(further).map(|&arg| arg.to_owned()).collect();
-        child::worker(&args).await
+        let mut args = self.worker_args(kind, &self.cluster.url(database), n_messages);
+        args.extend(further.iter().map(|&arg| arg.to_owned()));
+        child::worker(None, &args).await
+    }
+
+    fn worker_args(&self, kind: &str, url: &str, n_messages: u64) -> Vec<String> {
+        let (queue, n_messages) = (self.endpoint.queue_url(), n_messages.to_string());
+        [kind, "--database", url, "--queue", &queue, "--messages", &n_messages]
+            .map(str::to_owned)
+            .into()
     }
 }
 
@@ -85,14 +87,24 @@ pub(crate) async fn run(
     only: &[Part],
     to: &Path,
     page: Option<&Path>,
+    baseline: Option<&Path>,
 ) -> anyhow::Result<()> {
     std::fs::create_dir_all(to)?;
-    let (cluster, endpoint) = (Cluster::start().await?, child::Endpoint::start().await?);
+    let (cluster, endpoint) = (Cluster::start("replica").await?, child::Endpoint::start().await?);
     let bench = Bench { quick, cluster, endpoint };
-    for part in ALL.into_iter().filter(|part| only.is_empty() || only.contains(part)) {
+    for &part in Part::value_variants().iter().filter(|part| only.is_empty() || only.contains(part))
+    {
         eprintln!("bench: {part:?}");
         let mut results = match part {
             Part::Throughput => throughput::run(&bench).await?,
+            Part::Storage => storage::run(&bench).await?,
+            Part::Baseline => {
+                let Some(checkout) = baseline else {
+                    eprintln!("  skipped: pass BASELINE=COMMIT to make bench");
+                    continue;
+                };
+                baseline::run(&bench, checkout).await?
+            }
             Part::Relays => relays::run(&bench).await?,
             Part::Pinned => pinned::run(&bench).await?,
             Part::History => history::run(&bench).await?,
@@ -107,7 +119,8 @@ pub(crate) async fn run(
         }
         std::fs::write(file(to, part), serde_json::to_vec_pretty(&results)?)?;
     }
-    let measured = ALL.iter().filter_map(|&part| std::fs::read(file(to, part)).ok());
+    let measured =
+        Part::value_variants().iter().filter_map(|&part| std::fs::read(file(to, part)).ok());
     let results = measured
         .map(|text| serde_json::from_slice::<Results>(&text))
         .collect::<Result<Vec<_>, _>>()?;

@@ -54,15 +54,17 @@ fn script(batch: u64) -> anyhow::Result<String> {
         .replace("$8::bigint[]", "ARRAY[:last::bigint]")
         .replace("$9::bigint", "16777216")
         .replace("$10::boolean", "false");
-    // The rows stay on the server; only who they are is told.
-    let (leased, _) = claim.rsplit_once("\nSELECT ").context("the claim ends with a SELECT")?;
+    // The rows stay on the server; it reads their payloads, and returns only their ids and size.
+    let (leased, result) =
+        claim.rsplit_once("\nSELECT ").context("the claim ends with a SELECT")?;
     let mark = statement("mark_dispatched")?
         .replace("$1", token)
         .replace("$2::bigint[]", ":ids::bigint[]")
         .replace("$3::text[]", "ARRAY(SELECT gen_random_uuid()::text FROM unnest(:ids::bigint[]))");
     Ok(format!(
         "\\set token random(1, 9000000000000000000)\n\
-         {leased}\nSELECT array_agg(id ORDER BY id) AS ids, max(id) AS last FROM leased \\gset\n{mark};\n"
+         {leased}\nSELECT array_agg(id ORDER BY id) AS ids, max(id) AS last, sum(octet_length(payload)) AS n_bytes \
+         FROM (SELECT {result}) AS claimed \\gset\n{mark};\n"
     ))
 }
 

@@ -52,6 +52,8 @@ enum Kind {
     Wire,
     /// The relay.
     Relay,
+    /// The relay without a warm-up, until nothing is left.
+    Drain,
     /// The naive design, claim and mark alone.
     NaiveDatabase,
     /// The naive design with the SDK.
@@ -98,6 +100,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         Kind::Database => database::run(&args).await?,
         Kind::Wire => wire::run(&args).await?,
         Kind::Relay => relay::run(&args).await?,
+        Kind::Drain => relay::drain(&args).await?,
         Kind::NaiveDatabase => naive::database(&args).await?,
         Kind::Naive => naive::whole(&args).await?,
         Kind::Linger => linger::run(&args).await?,

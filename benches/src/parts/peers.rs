@@ -29,7 +29,7 @@ pub(super) struct Peers(Cluster);
 
 impl Peers {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        Ok(Self(Cluster::start().await?))
+        Ok(Self(Cluster::start("replica").await?))
     }
 
     /// Runs one on a database of its own.

@@ -35,6 +35,13 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
     watch.stop(n_messages, &claims.take()).await
 }
 
+pub(super) async fn drain(args: &Args) -> anyhow::Result<Figures> {
+    let relay = relay(args, Arc::new(Enough::default()))?;
+    let watch = Watch::without_database();
+    let report = relay.run(None, &CancellationToken::new()).await?;
+    watch.stop(report.dispatched, &[]).await
+}
+
 /// As the function builds it.
 pub(super) fn relay<O: Observe>(
     args: &Args,
