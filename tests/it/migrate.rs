@@ -3,7 +3,8 @@
 use outbox_store::{Migration, Schema, migrate, migrations, pending_migrations};
 use outbox_tests::Database;
 use tokio_postgres::Client;
-use tokio_postgres::error::SqlState;
+
+use crate::upgrade::{at_version, psql};
 
 #[tokio::test]
 async fn migrate_applies_what_is_missing_and_then_nothing() {
@@ -138,28 +139,24 @@ async fn a_program_goes_on_with_a_newer_outbox_that_says_it_still_serves_it() {
     assert!(error.contains("run `outbox migrate`"), "{error}");
 }
 
-/// Whoever applies them with psql alone, in a transaction or not, holds up no producer behind somebody's open transaction.
+/// A file that is applied with psql alone never leaves producers waiting behind an open transaction.
 #[tokio::test]
 async fn a_new_migration_gives_up_a_lock_by_itself() {
     let files = migrations(&Schema::default());
-    let last = files.last().unwrap();
-    let (set, rest) = last.sql.split_once("lock_timeout = '3s';").unwrap();
-    for begin in ["", "BEGIN"] {
-        let db = Database::empty().await;
-        for Migration { name, sql } in &files[..files.len() - 1] {
-            assert!(sql.contains("SET lock_timeout = '3s';") || number(name) < 9, "{name}");
-            db.run(sql).await;
-        }
-        let mut other = db.connect().await;
-        let writing = other.transaction().await.unwrap();
-        writing.batch_execute("SELECT outbox.enqueue('orders', 't', 'p')").await.unwrap();
-        db.run(&format!("{begin}; {set}lock_timeout = '3s'")).await;
-        let error = db.client.batch_execute(rest).await.unwrap_err();
-        assert_eq!(error.code(), Some(&SqlState::LOCK_NOT_AVAILABLE), "{error:?}");
-        drop(writing);
+    for Migration { name, sql } in &files[8..] {
+        assert!(sql.contains("lock_timeout = '3s';"), "{name}");
     }
-}
-
-fn number(name: &str) -> u32 {
-    name[1..].split("__").next().unwrap().parse().unwrap()
+    let fails_with = async |version: usize, options: &[&str], state: &str| {
+        let db = at_version(version - 1).await;
+        db.run("BEGIN; SELECT outbox.enqueue('orders', 't', 'p')").await;
+        let file = format!("migrations/{}.sql", files[version - 1].name);
+        let ended = psql(&db, &file, &[options, &["-v", "ON_ERROR_STOP=1"]].concat()).await;
+        assert!(ended.output.contains(state), "{file}: {}", ended.output);
+    };
+    tokio::join!(
+        fails_with(11, &[], "55P03"),
+        fails_with(11, &["-1"], "55P03"),
+        fails_with(12, &[], "25P01"), // It refuses to run outside a transaction.
+        fails_with(files.len(), &["-1"], "55P03"),
+    );
 }

@@ -1,0 +1,137 @@
+//! During the migration: producers, interruptions and a second migrator.
+
+use outbox_store::SCHEMA_VERSION;
+use outbox_tests::{Database, eventually};
+use tokio_postgres::Client;
+
+use super::{ENQUEUE, TOOLS, Tool, at_version, finish, grow_beyond, in_use, psql};
+
+#[tokio::test]
+async fn producers_get_through_while_the_index_build_waits() {
+    for tool in TOOLS {
+        let (db, reader) = large_with_an_old_snapshot().await;
+        let (upgraded, ()) = tokio::join!(tool.upgrade(&db), async {
+            waiting_build(&db).await;
+            enqueue_one_id_twice(&db.client).await;
+            reader.batch_execute("COMMIT").await.unwrap();
+        });
+        upgraded.unwrap();
+        assert_migrated(&db).await;
+    }
+}
+
+#[tokio::test]
+async fn producers_get_through_while_the_migration_retries_its_lock() {
+    let upgrade = async |tool: Tool, version| {
+        let db = at_version(version).await;
+        let slow = db.connect().await;
+        slow.batch_execute(&format!("BEGIN; {ENQUEUE}")).await.unwrap();
+        let (upgraded, ()) = tokio::join!(tool.upgrade(&db), async {
+            db.lock_waits(1).await;
+            db.run(ENQUEUE).await;
+            slow.batch_execute("COMMIT").await.unwrap();
+        });
+        upgraded.unwrap();
+        assert_eq!(db.count("pending").await, 2);
+        assert_migrated(&db).await;
+    };
+    tokio::join!(upgrade(Tool::Program, 8), upgrade(Tool::Psql, 8), upgrade(Tool::Program, 11));
+}
+
+#[tokio::test]
+async fn either_tool_resumes_after_the_other_was_terminated_in_the_index_build() {
+    for (first, second) in [(Tool::Psql, Tool::Program), (Tool::Program, Tool::Psql)] {
+        let (db, reader) = large_with_an_old_snapshot().await;
+        let (interrupted, ()) = tokio::join!(first.upgrade(&db), async {
+            let pid = waiting_build(&db).await;
+            db.run(&format!("SELECT pg_terminate_backend({pid})")).await;
+        });
+        interrupted.unwrap_err();
+        reader.batch_execute("COMMIT").await.unwrap();
+        enqueue_one_id_twice(&db.client).await;
+
+        let output = second.upgrade(&db).await.unwrap();
+        assert!(output.contains("V12__") && !output.contains("V11__"), "{output}");
+        assert_migrated(&db).await;
+    }
+}
+
+#[tokio::test]
+async fn the_program_keeps_an_index_that_psql_has_built() {
+    let db = at_version(11).await;
+    grow_beyond(&db, 4).await;
+    psql(&db, "upgrade/index.sql", &[]).await;
+    let built: u32 = db.value("SELECT 'outbox.message_identity_new'::regclass::oid").await;
+    Tool::Program.upgrade(&db).await.unwrap();
+    assert_eq!(db.value::<u32>("SELECT 'outbox.message_identity_idx'::regclass::oid").await, built);
+    let history = "SELECT count(*)::integer FROM outbox.migration_history";
+    assert_eq!(db.value::<i32>(history).await, SCHEMA_VERSION);
+}
+
+/// The index build waits for every older statement, so a migrator must not wait for its turn in one transaction.
+#[tokio::test]
+async fn migrators_that_run_at_once_apply_each_migration_once() {
+    let db = in_use().await;
+    grow_beyond(&db, 4).await;
+    let migrators = TOOLS.iter().chain(&TOOLS).map(|tool| tool.upgrade(&db));
+    let output = futures_util::future::try_join_all(migrators).await.unwrap().concat();
+    assert_eq!(output.matches("V12__").count(), 1, "{output}");
+    assert_migrated(&db).await;
+}
+
+#[tokio::test]
+async fn migration_12_alone_refuses_a_large_table() {
+    let db = at_version(11).await;
+    grow_beyond(&db, 16).await;
+    let file = "migrations/V12__payloads_apart.sql";
+    let output = psql(&db, file, &["-1", "-v", "ON_ERROR_STOP=1"]).await.output;
+    assert!(output.contains("55000") && output.contains("sql/upgrade.sql"), "{output}");
+    assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 11);
+}
+
+#[tokio::test]
+async fn a_transaction_that_began_before_the_migration_can_enqueue_after_each_step() {
+    for (tool, isolation) in [(Tool::Program, "READ COMMITTED"), (Tool::Psql, "REPEATABLE READ")] {
+        let db = in_use().await;
+        let producer = db.connect().await;
+        enqueue_one_id_twice(&producer).await; // The session now has the old functions cached.
+        let begin = format!("BEGIN ISOLATION LEVEL {isolation}; SELECT 1");
+        producer.batch_execute(&begin).await.unwrap();
+        tool.upgrade(&db).await.unwrap();
+        enqueue_one_id_twice(&producer).await;
+        finish(&db, tool).await;
+        enqueue_one_id_twice(&producer).await;
+        producer.batch_execute(&format!("{ENQUEUE}; COMMIT")).await.unwrap();
+        let intact = "SELECT count(*) FROM outbox.message_with_payload WHERE payload = 'p'";
+        assert_eq!(db.value::<i64>(intact).await, 5, "{isolation}");
+    }
+}
+
+/// The index build cannot end until the returned session commits.
+async fn large_with_an_old_snapshot() -> (Database, Client) {
+    let db = in_use().await;
+    grow_beyond(&db, 4).await;
+    let reader = db.connect().await;
+    reader.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
+    (db, reader)
+}
+
+/// Returns the process id of the index build, once it waits for the old snapshot.
+async fn waiting_build(db: &Database) -> i32 {
+    let pid = "SELECT min(pid) FROM pg_stat_progress_create_index
+               WHERE datname = current_database() AND phase = 'waiting for old snapshots'";
+    eventually("the index build to wait", async || db.value::<Option<i32>>(pid).await).await
+}
+
+async fn enqueue_one_id_twice(producer: &Client) {
+    let twice = "SELECT count(DISTINCT outbox.enqueue('orders', 't', 'p', message_id => $1))
+                 FROM generate_series(1, 2)";
+    let row = producer.query_one(twice, &[&uuid::Uuid::new_v4()]).await.unwrap();
+    assert_eq!(row.get::<_, i64>(0), 1);
+}
+
+async fn assert_migrated(db: &Database) {
+    assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, SCHEMA_VERSION);
+    assert!(db.value::<bool>("SELECT bool_and(indisvalid) FROM pg_index").await);
+    enqueue_one_id_twice(&db.client).await;
+}
