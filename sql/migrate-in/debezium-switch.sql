@@ -17,7 +17,6 @@ DECLARE
     old CONSTANT regclass := 'public.outboxevent_old';
 BEGIN
     -- Columns of your own: a line for each, as in (m.headers ->> 'version')::text AS version.
-    -- The condition at the end is that of message_identity_idx: a lookup by id goes by it.
     EXECUTE format($view$
         CREATE VIEW public.outboxevent WITH (security_barrier) AS
         SELECT m.message_id::%s AS id,
@@ -27,10 +26,8 @@ BEGIN
                m.payload::%s AS payload,
                %s AS "timestamp",
                ('traceparent=' || m.traceparent)::%s AS tracingspancontext
-        FROM outbox.message AS m
+        FROM migrate_in.message AS m
         WHERE m.headers ->> 'aggregatetype' IS NOT NULL
-          AND NOT (decode('0000', 'hex') || substring(uuid_send(m.message_id) FROM 1 FOR 6) = int8send(m.id)
-                   AND get_byte(uuid_send(m.message_id), 6) BETWEEN 128 AND 143)
     $view$,
         migrate_in.type_of(old, 'id'), migrate_in.type_of(old, 'aggregatetype'), migrate_in.type_of(old, 'aggregateid'),
         migrate_in.type_of(old, 'type'), migrate_in.payload_type_of(old, 'payload'),

@@ -15,24 +15,21 @@ DECLARE
         '%s AS "Id", m.message_type::%s AS "Type", m.payload::%s AS "Payload", %s AS "CreatedAt", NULL::%s AS "ProcessedAt"',
         migrate_in.id_as('public."OutboxMessages"', old, 'Id'), migrate_in.type_of(old, 'Type'), migrate_in.payload_type_of(old, 'Payload'),
         migrate_in.time_as('m.created_at', migrate_in.type_of(old, 'CreatedAt')), migrate_in.type_of(old, 'ProcessedAt'));
-    -- Its end is the condition of message_identity_idx: a lookup by id goes by it.
     came_in CONSTANT text := $condition$
         m.destination = ANY (ARRAY(SELECT r.destination FROM migrate_in.route AS r WHERE r.old_table = 'public."OutboxMessages"'))
-        AND NOT (decode('0000', 'hex') || substring(uuid_send(m.message_id) FROM 1 FOR 6) = int8send(m.id)
-                 AND get_byte(uuid_send(m.message_id), 6) BETWEEN 128 AND 143)
     $condition$;
 BEGIN
     -- What is not published yet, with an arm for each index of it. What was published is not here: without an index it would
     -- be read with each "ProcessedAt" IS NULL.
     EXECUTE format($view$
         CREATE VIEW public."OutboxMessages" WITH (security_barrier) AS
-        SELECT %1$s FROM outbox.message AS m
+        SELECT %1$s FROM migrate_in.message AS m
         WHERE m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL AND %2$s
         UNION ALL
-        SELECT %1$s FROM outbox.message AS m
+        SELECT %1$s FROM migrate_in.message AS m
         WHERE m.available_at IS NOT NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL AND %2$s
         UNION ALL
-        SELECT %1$s FROM outbox.message AS m
+        SELECT %1$s FROM migrate_in.message AS m
         WHERE m.dead_at IS NOT NULL AND %2$s
     $view$, columns, came_in);
 END

@@ -15,24 +15,21 @@ DECLARE
         '%s AS id, m.message_type::%s AS type, m.payload::%s AS payload, %s AS created_at, NULL::%s AS processed_at',
         migrate_in.id_as('public.outbox_messages', old, 'id'), migrate_in.type_of(old, 'type'), migrate_in.payload_type_of(old, 'payload'),
         migrate_in.time_as('m.created_at', migrate_in.type_of(old, 'created_at')), migrate_in.type_of(old, 'processed_at'));
-    -- Its end is the condition of message_identity_idx: a lookup by id goes by it.
     came_in CONSTANT text := $condition$
         m.destination = ANY (ARRAY(SELECT r.destination FROM migrate_in.route AS r WHERE r.old_table = 'public.outbox_messages'))
-        AND NOT (decode('0000', 'hex') || substring(uuid_send(m.message_id) FROM 1 FOR 6) = int8send(m.id)
-                 AND get_byte(uuid_send(m.message_id), 6) BETWEEN 128 AND 143)
     $condition$;
 BEGIN
     -- What is not published yet, with an arm for each index of it. What was published is not here: without an index it would
     -- be read with each processed_at IS NULL.
     EXECUTE format($view$
         CREATE VIEW public.outbox_messages WITH (security_barrier) AS
-        SELECT %1$s FROM outbox.message AS m
+        SELECT %1$s FROM migrate_in.message AS m
         WHERE m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL AND %2$s
         UNION ALL
-        SELECT %1$s FROM outbox.message AS m
+        SELECT %1$s FROM migrate_in.message AS m
         WHERE m.available_at IS NOT NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL AND %2$s
         UNION ALL
-        SELECT %1$s FROM outbox.message AS m
+        SELECT %1$s FROM migrate_in.message AS m
         WHERE m.dead_at IS NOT NULL AND %2$s
     $view$, columns, came_in);
 END

@@ -130,7 +130,7 @@ DECLARE
 BEGIN
     FOR message IN
         SELECT m.*
-        FROM outbox.message AS m
+        FROM migrate_in.message AS m
         WHERE m.id IN (
             SELECT id FROM outbox.message
             WHERE available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
@@ -138,7 +138,6 @@ BEGIN
             SELECT id FROM outbox.message
             WHERE available_at IS NOT NULL AND dispatched_at IS NULL AND dead_at IS NULL
         )
-          AND NOT outbox.holds_row_id(m.message_id, m.id)
           AND m.destination IN (SELECT r.destination FROM migrate_in.route AS r WHERE r.old_table = 'public.outbox_messages')
         ORDER BY m.id
         FOR UPDATE

@@ -12,9 +12,9 @@ async fn what_was_not_published_is_in_the_table_again_in_order_and_producers_wri
         db.run(&shape.insert(4, 7)).await;
         let n_of = |n: i64| format!("(payload::jsonb ->> 'n')::int = {n}");
         db.run(&format!(
-            "UPDATE outbox.message SET dispatched_at = now() WHERE {};
-             UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE {};
-             UPDATE outbox.message SET available_at = now() + interval '1 minute' WHERE {}",
+            "UPDATE outbox.message_with_payload SET dispatched_at = now() WHERE {};
+             UPDATE outbox.message_with_payload SET dead_at = now(), dead_reason = 'refused' WHERE {};
+             UPDATE outbox.message_with_payload SET available_at = now() + interval '1 minute' WHERE {}",
             n_of(1),
             n_of(2),
             n_of(5)
@@ -36,7 +36,7 @@ async fn what_a_relay_has_claimed_is_not_taken_from_it() {
     for shape in ALL {
         let db = shape.switched().await;
         db.run(&shape.insert(1, 2)).await;
-        let lease = "UPDATE outbox.message SET locked_until = now() + make_interval(secs => {}) WHERE payload LIKE '%2%'";
+        let lease = "UPDATE outbox.message_with_payload SET locked_until = now() + make_interval(secs => {}) WHERE payload LIKE '%2%'";
         db.run(&lease.replace("{}", "60")).await;
         let error = failure(&db.client, &shape.sql("-back")).await;
         assert!(error.message().contains("is claimed until"), "{error:?}");
@@ -92,5 +92,25 @@ async fn a_row_comes_back_as_it_was_written() {
         assert_eq!(numbers(&db).await, [1]);
         db.run(&shape.sql("-back")).await;
         assert_eq!(db.value::<String>(&row).await, before);
+    }
+}
+
+#[tokio::test]
+async fn a_message_with_a_generated_id_is_not_in_the_view_and_does_not_go_back() {
+    for shape in ALL {
+        let db = shape.switched().await;
+        db.run(
+            r#"INSERT INTO outbox.message (id, message_id, destination, message_type, payload, headers)
+               VALUES (1, NULL, 'orders', 't', '{"n":1}', '{"aggregatetype": "order"}'),
+                      (26, '00000000-001a-8c55-9d59-0f6d1a2b3c4d', 'orders', 't', '{"n":2}', '{"aggregatetype": "order"}')"#,
+        )
+        .await;
+        db.run(&shape.insert(3, 3)).await;
+        let only_row = format!("SELECT {}::jsonb ->> 'n' FROM {}", shape.payload, shape.table);
+        assert_eq!(db.value::<String>(&only_row).await, "3", "{}", shape.file);
+        // Debezium's way back takes every message that has the header.
+        db.run("UPDATE outbox.message SET headers = '{}' WHERE id <= 26").await;
+        db.run(&shape.sql("-back")).await;
+        assert_eq!(numbers(&db).await, [1, 2], "{}", shape.file);
     }
 }
