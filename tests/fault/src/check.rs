@@ -34,7 +34,7 @@ pub struct Findings {
     pub fault_kinds: usize,
     /// The same, by kind.
     pub faults_by_kind: BTreeMap<String, usize>,
-    /// Committed, and neither received, nor dead for a cause, nor discarded.
+    /// Committed, and neither received, nor dead for a cause, nor discarded. Also a row whose payload is missing.
     pub lost: usize,
     /// Received, though not committed, or never enqueued.
     pub phantom: usize,

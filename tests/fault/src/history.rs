@@ -144,7 +144,7 @@ pub enum ChangeKind {
 pub struct Row {
     /// Its message id.
     pub message_id: String,
-    /// Its status, as the view has it.
+    /// Its status, as the view has it, or `no_payload` if its payload is missing.
     pub status: String,
 }
 

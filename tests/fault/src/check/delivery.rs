@@ -17,7 +17,8 @@ pub(super) fn check(
         if is_waiting {
             findings.stuck += 1;
             findings.example("stuck", format!("{id} at {}", of_it.message.destination));
-        } else if of_it.receipts.is_empty() && !is_given_up {
+        } else if of_it.status == Some("no_payload") || (of_it.receipts.is_empty() && !is_given_up)
+        {
             findings.lost += 1;
             findings.example("lost", format!("{id}, in the table: {:?}", of_it.status));
         }

@@ -104,6 +104,11 @@ fn a_committed_message_that_never_arrived_is_lost() {
 }
 
 #[test]
+fn a_message_whose_payload_is_missing_is_lost_even_if_it_arrived() {
+    assert_eq!(found(|history| history.table[1] = row("b", "no_payload")), [("lost", 1)]);
+}
+
+#[test]
 fn a_transaction_whose_commit_was_not_answered_is_judged_by_its_business_row() {
     let unknown = |history: &mut History| {
         history.transactions.get_mut(&2).unwrap().ended = Ended::Unknown;

@@ -270,7 +270,9 @@ async fn write(world: &World) -> anyhow::Result<()> {
                           is_leased, coalesce(broker_message_id, ''), coalesce(error_code, ''),
                           coalesce((extract(epoch FROM lease_left) * 1000000)::bigint, 0)
                    FROM fault.journal ORDER BY number";
-    let table = "SELECT message_id, status FROM outbox.message_status";
+    let table =
+        "SELECT s.message_id, CASE WHEN m.payload IS NULL THEN 'no_payload' ELSE s.status END
+                 FROM outbox.message_status AS s JOIN outbox.message_with_payload AS m USING (id)";
     for (name, sql) in [
         ("journal", journal),
         ("table", table),
