@@ -132,7 +132,7 @@ async fn a_backlog_becomes_objects_of_ten_thousand_messages_each_of_one_day() {
 async fn what_is_read_for_an_object_is_bounded_in_number_and_bytes_and_never_empty() {
     let db = Database::fresh().await;
     old(&db, 9).await;
-    db.run("UPDATE outbox.message SET payload = repeat('x', 1000000) WHERE id IN (2, 3, 9)").await;
+    db.set_payloads("repeat('x', 1000000)", "id IN (2, 3, 9)").await;
     let store = db.store();
     let read = async |max_messages, max_bytes| {
         let messages = store.purgeable(WEEK, 0, 100, max_messages, max_bytes).await.unwrap();

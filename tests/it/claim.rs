@@ -294,7 +294,7 @@ async fn a_claim_takes_no_more_bytes_than_it_may_and_one_message_in_any_case() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.pending(10).await;
-    db.run("UPDATE outbox.message SET payload = repeat('x', 1000)").await;
+    db.set_payloads("repeat('x', 1000)", "true").await;
     let within = async |quotas: &[Quota], max_bytes| {
         let wanted = Wanted { ungrouped: quotas.to_vec(), ..Wanted::default() };
         let claim = store.claim(&wanted, 0..=i32::MAX, Terms { max_bytes, ..TERMS }).await.unwrap();
@@ -312,7 +312,7 @@ async fn a_claim_of_groups_takes_no_more_bytes_than_it_may_and_leaves_no_gap() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.insert(12, "'orders'", "'g' || i % 3").await;
-    db.run("UPDATE outbox.message SET payload = repeat('x', 1000)").await;
+    db.set_payloads("repeat('x', 1000)", "true").await;
     let groups = ["g0", "g1", "g2"].map(|group| GroupQuota {
         destination: "orders".to_owned(),
         message_group: group.to_owned(),

@@ -144,7 +144,8 @@ async fn the_printed_sql_makes_the_same_outbox_and_needs_no_database_to_be_print
     let printed = Process::start(print).ended().await;
     assert_eq!(printed.code, Some(0), "{}", printed.output);
     let n_migrations = outbox_store::migrations(&outbox_store::Schema::default()).len();
-    assert_eq!(printed.stdout.matches("\nSET lock_timeout = '3s';").count(), n_migrations);
+    let sql = printed.stdout.replace("SET LOCAL ", "SET ");
+    assert_eq!(sql.matches("\nSET lock_timeout = '3s';").count(), n_migrations);
 
     let db = Database::empty().await;
     db.run(&printed.stdout).await;

@@ -110,15 +110,27 @@ async fn the_migrations_alone_give_all_rights_and_close_what_runs_with_its_owner
     let lacking = lacking_in(&db.client, &Schema::default()).await.unwrap();
     assert_eq!(lacking.all().collect::<Vec<_>>(), [] as [&outbox_store::Repair; 0]);
     let open =
-        "SELECT count(*) FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef
+        "SELECT array_agg(proname::text) FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef
                 AND has_function_privilege('public', oid, 'EXECUTE')";
-    assert_eq!(db.value::<i64>(open).await, 0);
+    // Every login that deletes messages calls this one. The tests in payload.rs show that it can do no harm.
+    assert_eq!(db.value::<Vec<String>>(open).await, ["delete_payloads"]);
+}
+
+#[tokio::test]
+async fn a_full_dump_and_a_dump_of_the_data_both_restore_the_payloads() {
+    let db = Database::fresh().await;
+    db.pending(3).await;
+    db.set_payloads("'body ' || id", "true").await;
+    for copy in [restored_without_privileges(&db).await, replicated(&db).await] {
+        assert_eq!(crate::payload::payloads(&copy).await, ["body 1", "body 2", "body 3"]);
+    }
 }
 
 /// Rows as a subscription copies them: no sequence is.
 async fn replicated(db: &Database) -> Database {
     let copy = Database::fresh().await;
-    let tables = ["message", "audit", "run"].map(|table| format!("--table=outbox.{table}"));
+    let tables =
+        ["message", "payload", "audit", "run"].map(|table| format!("--table=outbox.{table}"));
     let options: Vec<_> = ["--data-only"].into_iter().chain(tables.iter().map(|t| &**t)).collect();
     let rows = dump(db, &options).await;
     let rows = rows.lines().filter(|line| !line.contains("pg_catalog.setval"));

@@ -7,7 +7,7 @@ use futures_util::SinkExt;
 use outbox::{Mark, RunPolicy};
 use outbox_store::{Marks, Selection};
 use outbox_tests::endpoint::Endpoint;
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, destinations, eventually, queue_at, relay};
 use tokio_postgres::error::SqlState;
 use tokio_util::sync::CancellationToken;
 
@@ -78,6 +78,11 @@ async fn a_null_payload_is_a_not_null_violation() {
         );
     }
     refused(&producer, &format!("{INSERT}, payload_bytes) VALUES ('orders', 't', NULL, 1)")).await;
+
+    db.fill_with_old_rows(1, "destination", "'orders'").await;
+    let error =
+        db.client.batch_execute("UPDATE outbox.message SET payload = NULL").await.unwrap_err();
+    assert_eq!(error.code(), Some(&SqlState::NOT_NULL_VIOLATION));
 }
 
 #[tokio::test]
@@ -135,6 +140,16 @@ async fn truncate_removes_all_payloads() {
         db.run(&format!("TRUNCATE outbox.message {rest}")).await;
         let ids = db.pending(1).await;
         assert_eq!(stored_ids(&db).await, ids, "{rest}");
+    }
+}
+
+#[tokio::test]
+async fn cleaning_the_table_with_triggers_off_still_removes_the_payloads() {
+    let db = Database::fresh().await;
+    for clean in ["DELETE FROM outbox.message", "TRUNCATE outbox.message"] {
+        db.pending(2).await;
+        db.run(&format!("SET LOCAL session_replication_role = replica; {clean}")).await;
+        assert!(stored_ids(&db).await.is_empty(), "{clean}");
     }
 }
 
@@ -239,6 +254,9 @@ async fn a_missing_payload_makes_only_its_own_message_dead() {
 async fn a_dispatched_message_takes_little_more_disk_than_its_payload() {
     const N_MESSAGES: i64 = 4_000;
     let db = Database::fresh().await;
+    for table in ["message", "payload"] {
+        db.run(&format!("ALTER TABLE outbox.{table} SET (autovacuum_enabled = off)")).await;
+    }
     let store = db.store();
     let insert = format!(
         "{INSERT}) SELECT 'orders', 'order.placed.v1', $1 FROM generate_series(1, {N_MESSAGES})"
@@ -250,8 +268,13 @@ async fn a_dispatched_message_takes_little_more_disk_than_its_payload() {
         db.run("TRUNCATE outbox.message").await;
         let empty_bytes: i64 = db.value(size).await;
         db.client.execute(&insert, &[&incompressible(payload_bytes)]).await.unwrap();
+        let mut claims = Vec::new();
         for _ in 0..N_MESSAGES / 500 {
-            let claim = claim_ungrouped(&store, &[quota("orders", 500)]).await.unwrap();
+            claims.push(claim_ungrouped(&store, &[quota("orders", 500)]).await.unwrap());
+        }
+        // A mark reuses the space of the unclaimed row, unless an older write in any database of the server is still open.
+        older_writes_end(&db).await;
+        for claim in claims {
             let mut marks = Marks::default();
             for message in &claim.messages {
                 let broker_message_id = message.message_id.to_string();
@@ -272,6 +295,12 @@ pub(crate) async fn payloads(db: &Database) -> Vec<String> {
 
 async fn stored_ids(db: &Database) -> Vec<i64> {
     db.value("SELECT ARRAY(SELECT id FROM outbox.payload ORDER BY id)").await
+}
+
+async fn older_writes_end(db: &Database) {
+    let now: String = db.value("SELECT pg_current_xact_id()::text").await;
+    let ended = format!("SELECT pg_snapshot_xmin(pg_current_snapshot()) > '{now}'");
+    eventually("older writes to end", async || db.value::<bool>(&ended).await.then_some(())).await;
 }
 
 fn enqueue_with_same_id(payload: &str) -> String {

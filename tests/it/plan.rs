@@ -192,7 +192,7 @@ fn unguarded() -> Vec<(&'static str, Vec<String>)> {
 async fn each_statement_uses_the_indexes_that_its_file_names() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
-    db.insert(50_000, "'orders'", "NULL").await;
+    db.fill_with_old_rows(50_000, "destination", "'orders'").await;
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;
     db.run("UPDATE outbox.message SET dispatched_at = NULL, dead_at = now(), dead_reason = 'refused' WHERE id % 50 = 0")
         .await;
@@ -237,6 +237,7 @@ async fn uses_the_indexes_that_its_file_names(
         let plan = statement::explain(&session, "COSTS OFF", name, arguments).await;
         session.batch_execute("COMMIT").await.unwrap();
         assert!(!plan.contains("Seq Scan on message"), "{name}:\n{plan}");
+        assert!(!plan.contains("Seq Scan on payload"), "{name}:\n{plan}");
         // A walk for people says so in its file, and ends after as many rows as it is told.
         let may_walk = query.sql.contains("Walks it on purpose");
         let walks = if may_walk { walks_without_end(&plan) } else { walks_the_primary_key(&plan) };
@@ -255,7 +256,7 @@ async fn uses_the_indexes_that_its_file_names(
 fn walks_the_primary_key(plan: &str) -> bool {
     let scans = plan.lines().filter(|line| line.contains("message_pkey")).count();
     let probes = plan.lines().filter(|line| line.contains("Index Cond: (id = ")).count();
-    scans > probes
+    scans + plan.matches("payload_pkey").count() > probes
 }
 
 /// Whether the plan reads the primary key's index otherwise than by given ids or up to one, and not straight below a limit.
@@ -338,7 +339,7 @@ async fn a_message_costs_no_more_wal_than_the_layout_was_chosen_for() {
             *cheapest = bytes.min(*cheapest);
         }
     }
-    let allowed = [586, 182, 195].map(|bytes| bytes + bytes / 10);
+    let allowed = [814, 182, 350].map(|bytes| bytes + bytes / 10);
     assert!(cheapest.iter().zip(allowed).all(|(&bytes, most)| bytes <= most), "{cheapest:?}");
 }
 

@@ -161,6 +161,28 @@ impl Database {
         rows.iter().map(|row| row.get("id")).collect()
     }
 
+    /// Quickly fills an empty outbox with `n` rows that hold their payloads, as rows from before version 12 do. `values` are SQL
+    /// expressions over `i` for `columns`, which must include the destination.
+    pub async fn fill_with_old_rows(&self, n: i64, columns: &str, values: &str) {
+        self.run(&format!(
+            "SET LOCAL session_replication_role = replica;
+             INSERT INTO outbox.message (message_id, message_type, payload, {columns})
+             SELECT lpad(to_hex(i), 32, '0')::uuid, 'order.placed.v1', '{{}}', {values} FROM generate_series(1, {n}) AS i"
+        ))
+        .await;
+    }
+
+    /// Sets payloads to an SQL expression where a condition on `id` holds. Every third id keeps its payload in its row, so that
+    /// a test covers both layouts.
+    pub async fn set_payloads(&self, payload: &str, condition: &str) {
+        self.run(&format!(
+            "UPDATE outbox.message SET payload = {payload} WHERE id % 3 = 0 AND ({condition});
+             UPDATE outbox.payload SET payload = {payload} WHERE {condition};
+             UPDATE outbox.message AS m SET payload_bytes = octet_length(p.payload) FROM outbox.payload AS p WHERE p.id = m.id"
+        ))
+        .await;
+    }
+
     /// The status of a message, as the view has it.
     pub async fn status(&self, id: i64) -> String {
         self.value(&format!("SELECT status FROM outbox.message_status WHERE id = {id}")).await

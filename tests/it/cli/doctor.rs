@@ -221,7 +221,7 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
         "DROP INDEX outbox.message_fresh_idx",
         "ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY",
         "ALTER TABLE outbox.message SET (autovacuum_enabled = off)",
-        "ALTER TABLE outbox.message DISABLE TRIGGER message_redrive",
+        "ALTER TABLE outbox.message DISABLE TRIGGER message_updated",
         "CREATE RULE swallow AS ON DELETE TO outbox.message DO INSTEAD NOTHING",
         "GRANT DELETE ON outbox.message TO PUBLIC",
         "DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET synchronous_commit = off', \
@@ -235,7 +235,7 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
         ("indexes", "message_fresh_idx is missing"),
         ("row security", "DISABLE ROW LEVEL SECURITY"),
         ("autovacuum", "RESET (autovacuum_enabled)"),
-        ("triggers", "ENABLE TRIGGER message_redrive"),
+        ("triggers", "ENABLE TRIGGER message_updated"),
         ("rules", "DROP RULE swallow"),
         ("settings", "synchronous_commit is off"),
     ] {

@@ -21,7 +21,7 @@ async fn a_function_of_128_mb_relays_messages_of_a_megabyte_each() {
     let memory = [("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", "128")];
     let relay = relay(&db.url(), &endpoint, &memory).await;
     db.insert(150, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 20 END").await;
-    db.run("UPDATE outbox.message SET payload = repeat('0123456789', 100000)").await;
+    db.set_payloads("repeat('0123456789', 100000)", "true").await;
 
     let report = relay.invoke(&json!({}), 3 * MINUTE).await.unwrap();
     assert_eq!((&report["dispatched"], &report["drained"]), (&json!(150), &json!(true)));
@@ -44,7 +44,7 @@ async fn a_function_of_256_mb_relays_messages_of_sixteen_mebibytes_by_way_of_s3(
     ];
     let relay = relay(&db.url(), &endpoint, &settings).await;
     db.insert(8, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
-    db.run("UPDATE outbox.message SET payload = repeat('0123456789', 1677000)").await;
+    db.set_payloads("repeat('0123456789', 1677000)", "true").await;
 
     let report = relay.invoke(&json!({}), 3 * MINUTE).await.unwrap();
     assert_eq!((&report["dispatched"], &report["drained"]), (&json!(8), &json!(true)), "{report}");

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use outbox_admin::Login;
-use outbox_tests::Database;
+use outbox_tests::{Database, Process, ScriptedS3};
 use serde_json::{Value, json};
 use url::Url;
 
 use super::{findings_as, problem, read, severities};
-use crate::cli::{outbox, sentence};
+use crate::cli::{command, outbox, sentence};
 use crate::pooler::PgBouncer;
 
 /// A destination that nobody looks at here.
@@ -67,6 +67,7 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
     let db = Database::fresh().await;
     db.pending(3).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '99 days'").await;
+    let s3 = ScriptedS3::start();
     let rights = Login::Purge.rights();
     for left_out in (0..rights.len()).map(Some).chain([None]) {
         let url = db.url_as("pg_read_all_settings").await;
@@ -84,7 +85,15 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
             db.run(&format!("GRANT {privilege} {columns} ON {on} TO {login}")).await;
         }
         let (found, code) = findings_as("purge", &url, &orders()).await;
-        let purged = outbox(&url, &["purge"]).await;
+        let mut purge = command(&url, &["purge"]);
+        // Only a purge that archives reads the payloads.
+        if left_out.is_none_or(|n| rights[n].1 == "payload") {
+            crate::archive::old(&db, 3 - db.count("dispatched").await).await;
+            purge
+                .env("OUTBOX_ARCHIVE", "s3://my-bucket/outbox")
+                .env("AWS_ENDPOINT_URL_S3", s3.url());
+        }
+        let purged = Process::start(purge).ended().await;
         if let Some(n) = left_out {
             assert_eq!(code, Some(1), "without {:?}: {found:?}", rights[n]);
             let keeps_no_record = rights[n].1 == "record_run";
