@@ -46,7 +46,7 @@ CREATE TABLE outbox.message (
     holds_group          boolean NOT NULL DEFAULT false, -- Whether this dead message keeps the rest of its group waiting: its destination is set to on_dead = hold.
     message_id_generated boolean,                    -- True if the producer gave no message id; unknown before version 12. The migrate-in views hide these rows.
     payload_bytes        integer,                    -- Size of the payload in outbox.payload, so that a claim can limit its bytes before it reads them.
-    PRIMARY KEY (id),
+    PRIMARY KEY (id) WITH (fillfactor = 48),
     CONSTRAINT message_attempts_range CHECK (attempts >= 0 AND attempts <= 1000000000),
     CONSTRAINT message_created_at_finite CHECK (isfinite(created_at)),
     CONSTRAINT message_dead_with_reason CHECK ((dead_at IS NULL) = (dead_reason IS NULL)),

@@ -30,7 +30,8 @@ $index$;
 
 DROP INDEX outbox.message_identity_idx;
 ALTER INDEX outbox.message_identity_new RENAME TO message_identity_idx;
--- A mark adds a second entry for its row. With room for it, no page splits.
+-- A mark adds a second entry for its row to both indexes. With room for it, no page splits.
+ALTER INDEX outbox.message_pkey SET (fillfactor = 48);
 ALTER INDEX outbox.message_identity_idx SET (fillfactor = 65);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
 

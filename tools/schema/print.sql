@@ -76,7 +76,9 @@ LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
 WHERE attnum > 0 AND NOT attisdropped
 UNION ALL
 SELECT conrelid, 10000 + row_number() OVER (ORDER BY contype <> 'p', conname),
-       CASE WHEN contype = 'p' THEN '' ELSE format('CONSTRAINT %I ', conname) END || pg_get_constraintdef(oid, true),
+       CASE WHEN contype = 'p' THEN '' ELSE format('CONSTRAINT %I ', conname) END || pg_get_constraintdef(oid, true)
+           || coalesce((SELECT ' WITH (' || replace(array_to_string(i.reloptions, ', '), '=', ' = ') || ')'
+                        FROM pg_class AS i WHERE i.oid = conindid AND contype <> 'f'), ''),
        obj_description(oid, 'pg_constraint')
 FROM pg_constraint
 WHERE contype NOT IN ('t', 'n') AND convalidated;

@@ -25,7 +25,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         "WAL, logical, 4 relays",
     ];
     let mut results = Results::new("Disk and WAL", &head);
-    let most = bench.size(50_000, 10_000);
+    let most = bench.size(20_000, 10_000);
     for size in PAYLOAD_BYTES {
         let n = most.min(most * 2_000 / size);
         let mut row = vec![count(size as f64)];
@@ -41,7 +41,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     results.note(format!(
         "Bytes per message, after up to {} incompressible payloads were enqueued in bulk and relayed. Disk includes all indexes, \
-         before any vacuum. \"Logical\" means `wal_level = logical`.",
+         before any vacuum. \"Logical\" means `wal_level = logical`. While an older transaction stays open, a message \
+         takes about 250 bytes more on disk.",
         count(most as f64),
     ));
     Ok(results)
