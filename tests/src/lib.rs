@@ -34,7 +34,7 @@ pub use eventually::eventually;
 pub use lambda::{Invoked, LambdaAnswer, ScriptedLambda};
 pub use local::{pgbouncer, postgres_bin};
 pub use program::{Ended, Process, program};
-pub use queue::{Polled, Queue, Received, Topic};
+pub use queue::{Bus, Polled, Queue, Received, Topic};
 pub use recorder::{Call, Recorder};
 pub use relay::{destinations, queue_at, relay};
 pub use runtime::Function;

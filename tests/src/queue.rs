@@ -1,5 +1,6 @@
 //! Queues and topics of a test's own on the local stack.
 
+mod bus;
 mod mapping;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use uuid::Uuid;
 
 use crate::local;
 use crate::teardown;
+pub use bus::Bus;
 pub use mapping::Polled;
 
 /// An SQS queue with a random name, deleted when dropped.

@@ -34,8 +34,8 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "too_large",
                 meaning: "payload and attributes exceed the destination's max_bytes",
-                advice: "raise max_bytes if the target takes more (see outbox doctor), or set a claim_check, then \
-                         redrive. Otherwise enqueue a smaller message and discard this one",
+                advice: "raise max_bytes if the target takes more (see outbox doctor), or set a claim_check (not for \
+                         a bus), then redrive. Otherwise enqueue a smaller message and discard this one",
             },
             Row {
                 codes: "invalid_message_group",
@@ -57,8 +57,8 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "payload_not_json",
                 meaning: "the content type says JSON but the payload is not, so it cannot go into a CloudEvents \
-                          envelope",
-                advice: "enqueue it with valid JSON or the correct content_type, and discard this one",
+                          envelope. Or the target is an event bus, and the payload is not a JSON object",
+                advice: "enqueue it with valid JSON (an object for a bus) or the correct content_type, and discard this one",
             },
         ],
     },
@@ -76,8 +76,8 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "InvalidAttributeName InvalidAttributeValue InvalidMessageContents InvalidParameter \
                         InvalidParameterCombination InvalidParameterValue MissingParameter MissingRequiredParameter \
-                        ParameterValueInvalid Validation ValidationError",
-                meaning: "SQS or SNS rejected the message as invalid",
+                        ParameterValueInvalid Validation ValidationError InvalidArgument MalformedDetail RedactionFailure",
+                meaning: "AWS rejected the message as invalid",
                 advice: "read the error text. Fix the target and redrive, or enqueue a valid message and discard this \
                          one",
             },
@@ -89,10 +89,15 @@ pub const CLASSES: &[Class] = &[
                    request. After `OUTBOX_MAX_ATTEMPTS` the message is dead, with `dead_reason` `attempts_exhausted`.",
         rows: &[
             Row {
-                codes: "ConcurrentAccess InternalError InternalFailure InternalServer InternalServerError \
+                codes: "ConcurrentAccess Internal InternalError InternalFailure InternalServer InternalServerError \
                         RequestAborted RequestTimeout ServerUnavailable ServiceUnavailable",
-                meaning: "SQS or SNS failed temporarily",
+                meaning: "AWS failed temporarily",
                 advice: "wait, and check the AWS health page. Redrive the message if it is dead",
+            },
+            Row {
+                codes: "NotAuthorizedForDetailType",
+                meaning: "the relay may not put events of this detail type on the bus",
+                advice: "allow it in the policy's events:detail-type condition. Redrive the message if it is dead",
             },
             Row {
                 codes: "BatchEntryIdsNotDistinct EmptyBatchRequest InvalidBatchEntryId TooManyEntriesInBatchRequest",
@@ -141,18 +146,20 @@ pub const CLASSES: &[Class] = &[
                    dies.",
         rows: &[
             Row {
-                codes: "EndpointDisabled InvalidAddress NonExistentQueue NotFound PlatformApplicationDisabled \
+                codes: "EndpointDisabled InvalidAccountId InvalidAddress NonExistentQueue NotFound PlatformApplicationDisabled \
                         QueueDeletedRecently QueueDoesNotExist ResourceNotFound UnsupportedOperation http_404",
-                meaning: "the queue or topic does not exist, or is of the wrong kind",
+                meaning: "the queue, topic or bus does not exist, or is of the wrong kind",
                 advice: "run outbox doctor. Fix its name, region or account in OUTBOX_DESTINATIONS, or create it. A \
                          deleted queue's name is free after 60 seconds",
             },
             Row {
                 codes: "AccessDenied AccessFailure AuthorizationError InvalidSecurity NotAuthorized NotSignedUp \
-                        OptInRequired RegionDisabled SubscriptionRequired UnauthorizedOperation http_403",
+                        NotAuthorizedForSource OptInRequired RegionDisabled SubscriptionRequired UnauthorizedOperation \
+                        http_403",
                 meaning: "the relay may not send to the target",
-                advice: "grant its role sqs:SendMessage or sns:Publish (template: QueueArns, TopicArns). Also check \
-                         the target's policy, VPC endpoint policies and service control policies",
+                advice: "grant its role sqs:SendMessage, sns:Publish or events:PutEvents (template: QueueArns, \
+                         TopicArns, EventBusArns). Also check the target's policy, VPC endpoint policies and service \
+                         control policies",
             },
             Row {
                 codes: "KMSAccessDenied KMSDisabled KMSInvalidKeyUsage KMSInvalidState KMSNotFound \
@@ -163,15 +170,15 @@ pub const CLASSES: &[Class] = &[
             },
             Row {
                 codes: "connect_failed connect_timeout",
-                meaning: "the relay cannot connect to SQS or SNS",
+                meaning: "the relay cannot connect to SQS, SNS or EventBridge",
                 advice: "check the VPC endpoint or NAT, port 443 in security groups, DNS, certificates and \
                          AWS_ENDPOINT_URL",
             },
             Row {
                 codes: "InvalidAction InvalidHttpRequest InvalidURI MalformedHttpRequest MalformedQueryString \
                         MissingAction NoSuchVersion UnknownOperation request_failed",
-                meaning: "the endpoint is not SQS or SNS, or is an emulator that lacks this call",
-                advice: "check AWS_ENDPOINT_URL, its _SQS and _SNS variants, and any proxy",
+                meaning: "the endpoint is not SQS, SNS or EventBridge, or is an emulator that lacks this call",
+                advice: "check AWS_ENDPOINT_URL, its _SQS, _SNS and _EVENTBRIDGE variants, and any proxy",
             },
             Row {
                 codes: "http_500 http_502 http_503 http_504 http_*",

@@ -1,8 +1,9 @@
-//! A message as the relay sent it, found in a record: raw, wrapped by SNS, or a `CloudEvents` body.
+//! A message as the relay sent it, found in a record: raw, wrapped by SNS or an event bus, or a `CloudEvents` body.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -19,7 +20,8 @@ pub struct Message {
     pub message_id: Uuid,
     /// The payload, byte for byte as it was enqueued. If that was a `CloudEvents` object, or the destination makes one of it,
     /// the whole object. With a `pointer`, [`Message::read`] leaves the pointer's own text here, and
-    /// [`Inbox::consume`](crate::Inbox::consume) puts the body in its place before it calls the handler.
+    /// [`Inbox::consume`](crate::Inbox::consume) puts the body in its place before it calls the handler. An event bus may
+    /// reformat the JSON.
     pub body: String,
     /// Where the body is, if it was too large for its queue.
     pub pointer: Option<Pointer>,
@@ -37,7 +39,7 @@ impl Message {
         self.attributes.get(name).map(String::as_str)
     }
 
-    /// Finds it in a record. The attribute `message_id` counts first, then SNS's wrapper, then a `CloudEvents` id.
+    /// Finds it in a record. The attribute `message_id` counts first, then the wrapper of SNS or a bus, then a `CloudEvents` id.
     /// Nothing is fetched: if there is a `pointer`, the `body` is its text and not the payload.
     ///
     /// # Errors
@@ -49,6 +51,9 @@ impl Message {
             .collect();
         let (body, attributes) = match unwrapped(&record.body) {
             Some(notification) if !attributes.contains_key(MESSAGE_ID) => notification?,
+            None if !attributes.contains_key(MESSAGE_ID) => {
+                bus_event(&record.body).unwrap_or_else(|| (record.body.clone(), attributes))
+            }
             _ => (record.body.clone(), attributes),
         };
         let size = attributes.get(SIZE_ATTRIBUTE);
@@ -132,6 +137,26 @@ fn unwrapped(body: &str) -> Option<Result<Contents, Unreadable>> {
         let attributes = notification.message_attributes.into_iter();
         Ok((notification.message, attributes.map(|(name, it)| (name, it.value)).collect()))
     })
+}
+
+/// The payload and attributes of an event that a bus's rule delivered whole. The event's own `id` differs between copies.
+fn bus_event(body: &str) -> Option<Contents> {
+    #[derive(Deserialize)]
+    struct Event {
+        #[serde(rename = "detail-type")]
+        _detail_type: String,
+        detail: Detail,
+    }
+    #[derive(Deserialize)]
+    struct Detail {
+        metadata: BTreeMap<String, Box<RawValue>>,
+        data: Box<RawValue>,
+    }
+    let Detail { metadata, data } = serde_json::from_str::<Event>(body).ok()?.detail;
+    // A number keeps its digits, as in an attribute of SQS.
+    let text = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
+    let attributes = metadata.into_iter().map(|(name, value)| (name, text(value.get())));
+    Some((data.get().to_owned(), attributes.collect()))
 }
 
 fn identity(body: &str, attributes: &BTreeMap<String, String>) -> Result<Uuid, Unreadable> {

@@ -1,4 +1,4 @@
-//! The publisher for SQS and SNS themselves: which service to call, in which region and how long at most.
+//! The publisher for SQS, SNS and event buses: which service to call, in which region and how long at most.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,6 +11,7 @@ use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody, Targe
 use outbox_s3::Objects;
 use tracing::Instrument;
 
+use crate::bus::Buses;
 use crate::echo::{code_without, without_echoes};
 use crate::request_error::RequestError;
 use crate::run_trace::WithoutRunTrace;
@@ -31,15 +32,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time for all attempts of one call, so that `publish` (a call, and at worst one more beside it for each
-/// entry) ends within 50 seconds: under half the default lease of 120.
+/// entry) ends within 50 seconds: under half the default lease of 120. The first lookup of a bus adds one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Publishes to SQS and SNS. Cheap to clone; build it once, at cold start, for its connections and
+/// Publishes to SQS, SNS and event buses. Cheap to clone; build it once, at cold start, for its connections and
 /// credentials are kept from call to call.
 #[derive(Clone, Debug)]
 pub struct AwsPublisher {
     sqs: aws_sdk_sqs::Client,
     sns: aws_sdk_sns::Client,
+    /// Built on first use, so that a relay without a bus starts no slower.
+    buses: Arc<OnceLock<Buses>>,
+    bus_config: Box<aws_sdk_eventbridge::config::Builder>,
     /// Built when the first body is to be stored: most relays have none.
     s3: Arc<OnceLock<Objects>>,
     config: SdkConfig,
@@ -63,6 +67,10 @@ impl AwsPublisher {
             .timeout_config(timeouts.clone())
             .interceptor(WithoutRunTrace)
             .build();
+        let bus_config = aws_sdk_eventbridge::config::Builder::from(config)
+            .retry_config(retries.clone())
+            .timeout_config(timeouts.clone())
+            .interceptor(WithoutRunTrace);
         let sns = aws_sdk_sns::config::Builder::from(config)
             .retry_config(retries)
             .timeout_config(timeouts)
@@ -70,13 +78,18 @@ impl AwsPublisher {
             .build();
         let (sqs, sns) = (aws_sdk_sqs::Client::from_conf(sqs), aws_sdk_sns::Client::from_conf(sns));
         let has_credentials_provider = config.credentials_provider().is_some();
-        Self { sqs, sns, s3, config: given, has_credentials_provider }
+        let (buses, bus_config) = (Arc::default(), Box::new(bus_config));
+        Self { sqs, sns, buses, bus_config, s3, config: given, has_credentials_provider }
     }
 
     /// The same, with bodies put into S3 by another configuration, as for a bucket at another endpoint than the queues.
     #[must_use]
     pub fn storing_by(self, config: &SdkConfig) -> Self {
         Self { config: config.clone(), s3: Arc::default(), ..self }
+    }
+
+    fn buses(&self) -> &Buses {
+        self.buses.get_or_init(|| Buses::new(self.bus_config.clone().build()))
     }
 
     fn objects(&self) -> &Objects {
@@ -124,7 +137,7 @@ impl AwsPublisher {
         self.examine(target).await.map(|inspection| inspection.properties)
     }
 
-    /// The same, and how many queues are behind a topic.
+    /// The same, and how many queues are behind a topic, or how many rules a bus has.
     ///
     /// # Errors
     /// Those of [`inspect`](Self::inspect).
@@ -134,7 +147,10 @@ impl AwsPublisher {
             Target::Queue { url, region } => {
                 inspect::queue(&self.sqs, url, region.as_deref()).await.map(Inspection::from)
             }
-            Target::Topic { arn, region } => inspect::topic(&self.sns, arn, region).await,
+            Target::Topic { arn, region } => match target.bus() {
+                Some(bus) => Box::pin(self.buses().inspect(bus)).await,
+                None => inspect::topic(&self.sns, arn, region).await,
+            },
         };
         inspected.map_err(RequestError::into_failure)
     }
@@ -142,7 +158,7 @@ impl AwsPublisher {
     /// Checks the permission to send to a queue or topic, with an empty batch. No message is sent.
     ///
     /// `Ok` means that the target was reached and did not deny access. That is no proof of the permission: AWS may reject
-    /// the empty batch first.
+    /// the empty batch first. An event bus is always `Ok`, without a call: an empty batch would name no bus.
     ///
     /// # Errors
     /// Any failure other than the rejection of the empty batch, classified as for a message.
@@ -151,6 +167,7 @@ impl AwsPublisher {
             Target::Queue { url, region } => {
                 send_permission::queue(&self.sqs, url, region.as_deref()).await
             }
+            Target::Topic { .. } if target.bus().is_some() => Ok(()),
             Target::Topic { arn, region } => send_permission::topic(&self.sns, arn, region).await,
         })
     }
@@ -188,18 +205,26 @@ impl AwsPublisher {
         request: &[Entry],
     ) -> Result<Vec<Outcome>, RequestError> {
         let span = span::of(destination, request);
-        let answer = self.call(&destination.target, request).instrument(span.clone()).await;
+        let answer = self.call(destination, request).instrument(span.clone()).await;
         span::record_answer(&span, &answer, request);
         answer
     }
 
-    async fn call(&self, target: &Target, request: &[Entry]) -> Result<Vec<Outcome>, RequestError> {
+    async fn call(
+        &self,
+        destination: &Destination,
+        request: &[Entry],
+    ) -> Result<Vec<Outcome>, RequestError> {
+        let target = &destination.target;
         self.check_signing(target)?;
         let sent = match target {
             Target::Queue { url, region } => {
                 sqs::send(&self.sqs, url, region.as_deref(), request).await
             }
-            Target::Topic { arn, region } => sns::send(&self.sns, arn, region, request).await,
+            Target::Topic { arn, region } => match target.bus() {
+                Some(bus) => Box::pin(self.buses().send(bus, destination, request)).await,
+                None => sns::send(&self.sns, arn, region, request).await,
+            },
         };
         sent.map_err(
             |error| if address::is_well_formed(target) { error.blaming_settings() } else { error },

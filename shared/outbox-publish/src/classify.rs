@@ -16,8 +16,14 @@ const MAX_DETAIL_CHARS: usize = 500;
 /// unknown topic, or one of another region, with "Invalid parameter: `TopicArn`" (mozilla/security#8), and
 /// both refuse FIFO fields on a standard target "that is not valid for this queue type"
 /// (aws/aws-sdk-js#3187). No message may die of either.
-const DESTINATION_WORDS: &[&str] =
-    &["TopicArn", "QueueUrl", "for this queue type", "for this topic type"];
+const DESTINATION_WORDS: &[&str] = &[
+    "TopicArn",
+    "QueueUrl",
+    "EventBusName",
+    "eventBusName",
+    "for this queue type",
+    "for this topic type",
+];
 
 /// What SQS and SNS say of a key behind `KMS.`, `KMS` or `Kms`.
 const KMS_CODES: &[&str] = &[

@@ -1,4 +1,4 @@
-//! The class of each error code of SQS and SNS. `make docs` fails if `meaning.rs` of `outbox-admin` lacks one.
+//! The class of each error code of SQS, SNS and event buses. `make docs` fails if `meaning.rs` of `outbox-admin` lacks one.
 //!
 //! From the error shapes of `SendMessageBatch` and `PublishBatch` in the SDKs, the pages "Common errors" of the SQS, SNS and
 //! STS references in all their versions, and the SDK's own list of throttling codes. Codes of KMS are told by
@@ -8,7 +8,7 @@ use outbox::{FailureClass, RELAY_FAULT_CODES};
 
 use FailureClass::{DestinationFault, Permanent, Throttled, Transient};
 
-/// Error codes of SQS and SNS by class, without their namespace and without a final `Exception`.
+/// Error codes of SQS, SNS and event buses by class, without their namespace and without a final `Exception`.
 pub const CODES: &[(FailureClass, &[&str])] = &[
     (
         Throttled,
@@ -33,6 +33,7 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
         &[
             // The queue or topic.
             "EndpointDisabled",
+            "InvalidAccountId",
             "InvalidAddress",
             "NonExistentQueue",
             "NotFound",
@@ -47,6 +48,7 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
             "AuthorizationError",
             "InvalidSecurity",
             "NotAuthorized",
+            "NotAuthorizedForSource",
             "NotSignedUp",
             "OptInRequired",
             "RegionDisabled",
@@ -69,16 +71,19 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
         Permanent,
         &[
             "BatchRequestTooLong",
+            "InvalidArgument",
             "InvalidAttributeName",
             "InvalidAttributeValue",
             "InvalidMessageContents",
             "InvalidParameter",
             "InvalidParameterCombination",
             "InvalidParameterValue",
+            "MalformedDetail",
             "MessageTooLong",
             "MissingParameter",
             "MissingRequiredParameter",
             "ParameterValueInvalid",
+            "RedactionFailure",
             "RequestEntityTooLarge",
             "Validation",
             "ValidationError",
@@ -88,6 +93,7 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
         Transient,
         &[
             "ConcurrentAccess",
+            "Internal",
             "InternalError",
             "InternalFailure",
             "InternalServer",
@@ -96,6 +102,8 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
             "RequestTimeout",
             "ServerUnavailable",
             "ServiceUnavailable",
+            // A bus may forbid one type and take the others, so this is not a fault of the destination.
+            "NotAuthorizedForDetailType",
             // Faults of this crate or of the packer, which no message must die of.
             "BatchEntryIdsNotDistinct",
             "EmptyBatchRequest",

@@ -45,12 +45,14 @@ pub struct Inspection {
     pub properties: Properties,
     /// How many of a topic's subscriptions, up to 25, are queues; `None` if that may not be asked.
     pub queues: Option<usize>,
+    /// How many of an event bus's rules, up to 100, are enabled; `None` if they could not be listed.
+    pub rules: Option<usize>,
 }
 
 /// With raw delivery to all queues.
 impl From<Properties> for Inspection {
     fn from(properties: Properties) -> Self {
-        Self { queues: properties.raw_queues, properties }
+        Self { queues: properties.raw_queues, rules: None, properties }
     }
 }
 
@@ -135,7 +137,7 @@ pub(crate) async fn topic(
         body_filters: count(|delivery| delivery.filters_by_body).unwrap_or_default(),
         ..common(&told)
     };
-    Ok(Inspection { properties, queues: count(|delivery| delivery.is_queue) })
+    Ok(Inspection { properties, queues: count(|delivery| delivery.is_queue), rules: None })
 }
 
 /// One that is not confirmed has a word in place of its ARN.

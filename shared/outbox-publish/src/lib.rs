@@ -1,7 +1,7 @@
-//! The wire: one batch request to SQS or SNS, and what became of each of its entries.
+//! The wire: one batch request to SQS, SNS or an event bus, and what became of each of its entries.
 //!
 //! The crate sends what [`outbox`] made ready and reports what was said of it. It decides nothing about
-//! a message, knows no database and keeps no state between calls. Nothing is hidden in an error: every
+//! a message, knows no database and remembers only which buses exist. Nothing is hidden in an error: every
 //! failure, of one entry or of the whole request, is the [`Outcome`] of the entries it concerns.
 //!
 //! ```text
@@ -9,6 +9,7 @@
 //!   -> span::of                  span.rs           the span of the call, where spans are taken in
 //!   -> sqs::send, sns::send      sqs.rs, sns.rs    entries to the wire, one call
 //!        to                      address.rs        the queue's own region or VPC endpoint
+//!   -> Buses::send               bus.rs            the same for an event bus
 //!   -> Answer                    answer.rs         the answer's two lists to one outcome per entry
 //!   -> RequestError              request_error.rs  no answer, or a refusal of the whole request
 //!        both ask                classify.rs       error code to failure class, text to bounded text
@@ -23,6 +24,7 @@
 mod address;
 mod answer;
 mod aws;
+mod bus;
 mod classify;
 mod codes;
 mod echo;
@@ -43,7 +45,7 @@ pub use aws::AwsPublisher;
 pub use codes::CODES;
 pub use inspect::{Inspection, Keeping, Properties};
 
-/// Sends batch requests to queues and topics.
+/// Sends batch requests to queues, topics and event buses.
 pub trait Publish: Send + Sync {
     /// Sends one request with these entries, which a [`Packer`](outbox::Packer) keeps within the limits,
     /// and tells what became of each: exactly one outcome per entry, in the order of the entries.

@@ -84,6 +84,11 @@ impl RequestError {
         Self::new(FailureClass::DestinationFault, "invalid_endpoint", &text)
     }
 
+    /// Blames the destination, for a request that carried no message.
+    pub(crate) fn blaming_destination(self) -> Self {
+        Self::new(FailureClass::DestinationFault, &self.failure.code, &self.failure.detail)
+    }
+
     fn new(class: FailureClass, code: &str, text: &str) -> Self {
         Self {
             failure: failure(class, Scope::Request, code, text),

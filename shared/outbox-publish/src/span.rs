@@ -13,8 +13,10 @@ use crate::request_error::RequestError;
 ///
 /// It is of the kind `CLIENT`: a message's own context is its producer's, and is never replaced by this one.
 pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
+    let is_bus = destination.target.bus().is_some();
     let (system, operation) = match destination.target {
         Target::Queue { .. } => ("aws_sqs", "send"),
+        Target::Topic { .. } if is_bus => ("aws.eventbridge", "put_events"),
         Target::Topic { .. } => ("aws.sns", "publish"),
     };
     let span = info_span!(
@@ -35,6 +37,7 @@ pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
     );
     match &destination.target {
         Target::Queue { url, .. } => span.record(attribute::QUEUE_URL, url),
+        Target::Topic { .. } if is_bus => &span,
         Target::Topic { arn, .. } => span.record(attribute::TOPIC_ARN, arn),
     };
     #[cfg(feature = "otel")]

@@ -54,12 +54,10 @@ pub enum Defect {
         destination: String,
     },
     /// The content type says JSON, and the payload is something else; it can't stand in an envelope of JSON.
-    #[error(
-        "the payload is not valid JSON (line {line} column {column}); fix the payload or change \
-         its content type"
-    )]
+    /// Also a payload for an event bus that is not a JSON object.
+    #[error("{}", not_json(*.line, *.column))]
     NotJson {
-        /// The line in which it ceases to be JSON, from 1.
+        /// The line in which it ceases to be JSON, from 1. It is 0 for an event bus.
         line: usize,
         /// The column there.
         column: usize,
@@ -114,6 +112,9 @@ pub enum Defect {
 }
 
 impl Defect {
+    /// The payload for an event bus is not a JSON object. A variant of its own would break programs that match them all.
+    pub(crate) const NOT_AN_OBJECT: Self = Self::NotJson { line: 0, column: 0 };
+
     /// A short code of low cardinality for `last_error_code`.
     pub fn code(&self) -> &'static str {
         match self {
@@ -130,4 +131,14 @@ impl Defect {
             Self::NoOutcome { .. } => "no_outcome",
         }
     }
+}
+
+fn not_json(line: usize, column: usize) -> String {
+    if line == 0 {
+        return "the payload is not a JSON object; an event bus needs one".to_owned();
+    }
+    format!(
+        "the payload is not valid JSON (line {line} column {column}); fix the payload or change \
+         its content type"
+    )
 }

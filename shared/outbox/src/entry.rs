@@ -1,6 +1,7 @@
 //! An entry: a message made ready for the wire, exactly as it will be sent each time.
 
 use crate::attribute::Attribute;
+use crate::bus::{self, Bus};
 use crate::check;
 use crate::claim_check::{StoredBody, media_type, size_attribute};
 use crate::cloud_event;
@@ -27,7 +28,7 @@ pub struct Entry {
     pub group_id: Option<String>,
     /// `MessageDeduplicationId`, on FIFO targets: the message id, the same on every attempt.
     pub deduplication_id: Option<String>,
-    /// The system attribute `AWSTraceHeader`, for a queue and a well-formed `traceparent`. It counts neither as an attribute
+    /// The system attribute `AWSTraceHeader`, for a queue or bus and a well-formed `traceparent`. It counts neither as an attribute
     /// nor against the limits.
     pub trace_header: Option<String>,
     /// Bytes that count against the limits: body plus attribute names, types and values.
@@ -83,6 +84,9 @@ impl Entry {
 
     fn parts(message: &Message, destination: &Destination) -> Result<Parts, Defect> {
         check::payload(&message.payload)?;
+        if let Some(bus) = destination.target.bus() {
+            return Self::event_parts(message, destination, bus);
+        }
         check::group(message.message_group.as_deref(), destination)?;
         let content_type = match destination.envelope {
             Envelope::Raw => &message.content_type,
@@ -112,6 +116,20 @@ impl Entry {
         }
         check::size(bytes, destination)?;
         Ok(Parts { envelope, pointer, attributes: attributes.into_vec(), bytes })
+    }
+
+    fn event_parts(
+        message: &Message,
+        destination: &Destination,
+        bus: Bus<'_>,
+    ) -> Result<Parts, Defect> {
+        let attributes = Attributes::of(message, &message.content_type)?.into_vec();
+        let detail = bus::detail(&message.payload, &attributes)?;
+        // One byte extra, because a request to a bus must stay below the limit.
+        let bytes =
+            bus.source(destination).len() + bus.detail_type(message).len() + detail.len() + 1;
+        check::size(bytes, destination)?;
+        Ok(Parts { envelope: Some(detail), pointer: None, attributes, bytes })
     }
 }
 
@@ -206,7 +224,9 @@ fn group_id(message: &Message, destination: &Destination) -> Option<String> {
 
 /// SNS takes no system attributes. A `traceparent` that is not well formed is sent as it is, and has no other form.
 fn trace_header(message: &Message, destination: &Destination) -> Option<String> {
-    let Target::Queue { .. } = destination.target else { return None };
+    if matches!(destination.target, Target::Topic { .. }) && destination.target.bus().is_none() {
+        return None;
+    }
     Some(TraceContext::parse(message.traceparent.as_deref()?)?.x_ray_header())
 }
 

@@ -13,6 +13,7 @@
 
 mod attribute;
 mod backoff;
+mod bus;
 mod check;
 mod claim_check;
 mod cloud_event;
@@ -35,6 +36,7 @@ mod trace;
 
 pub use attribute::{Attribute, AttributeType};
 pub use backoff::Backoff;
+pub use bus::Bus;
 pub use claim_check::{ClaimCheck, ClaimCheckError, StoredBody};
 pub use defect::Defect;
 pub use destination::{Destination, OnDead};

@@ -1,8 +1,11 @@
-//! Where a destination's messages really go: an SQS queue or an SNS topic, and in which region.
+//! Where a destination's messages really go: an SQS queue, an SNS topic or an event bus, and in which region.
 
 use thiserror::Error;
 
-/// A queue or a topic, as named in the settings by URL or ARN.
+const ALLOWED: &str = "an SQS queue URL, an SQS queue ARN, an SNS topic ARN or an event bus ARN, \
+                       for example \"arn:aws:sqs:eu-west-1:123456789012:orders\"";
+
+/// A queue, a topic or an event bus, as named in the settings by URL or ARN.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     /// An SQS queue.
@@ -12,7 +15,7 @@ pub enum Target {
         /// The queue's region where the URL or ARN tells it; else the client's own.
         region: Option<String>,
     },
-    /// An SNS topic.
+    /// An SNS topic, or an event bus. Read a bus with [`Target::bus`], not from these fields.
     Topic {
         /// The topic's ARN.
         arn: String,
@@ -21,24 +24,28 @@ pub enum Target {
     },
 }
 
-/// A target that is neither a queue's URL, nor a queue's ARN, nor a topic's ARN.
+/// A target that is not a queue, topic or event bus, or that does not fit its destination's options.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error(
-    "target {given} is {problem}; allowed: an SQS queue URL, an SQS queue ARN or an SNS topic ARN, \
-     for example \"arn:aws:sqs:eu-west-1:123456789012:orders\""
-)]
+#[error("target {given} is {problem}; allowed: {allowed}")]
 pub struct TargetError {
     given: String,
     problem: &'static str,
+    allowed: &'static str,
+}
+
+impl TargetError {
+    pub(crate) fn new(given: &str, problem: &'static str, allowed: &'static str) -> Self {
+        Self { given: without_secrets(given), problem, allowed }
+    }
 }
 
 impl Target {
-    /// Reads a queue URL, a queue ARN or a topic ARN.
+    /// Reads a queue URL, or the ARN of a queue, topic or event bus.
     ///
     /// # Errors
     /// [`TargetError`] names the value, what is wrong with it and what is allowed.
     pub fn parse(given: &str) -> Result<Self, TargetError> {
-        let refuse = |problem| TargetError { given: without_secrets(given), problem };
+        let refuse = |problem| TargetError::new(given, problem, ALLOWED);
         if given.starts_with("arn:") {
             Self::from_arn(given).map_err(refuse)
         } else if given.starts_with("https://") || given.starts_with("http://") {
@@ -48,6 +55,7 @@ impl Target {
             Err(TargetError {
                 given: "(not shown)".to_owned(),
                 problem: "neither a URL nor an ARN",
+                allowed: ALLOWED,
             })
         }
     }
@@ -59,21 +67,25 @@ impl Target {
         let ["arn", partition, service, region, account, name] = parts[..] else {
             return Err("an ARN that does not have six parts");
         };
+        let name = match service {
+            "events" => name.strip_prefix("event-bus/").ok_or("an ARN without \"event-bus/\"")?,
+            _ => name,
+        };
         if region.is_empty() || account.is_empty() || name.is_empty() {
             return Err("an ARN without region, account or name");
         }
-        let is_of_names = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-        if !arn.chars().all(is_of_names) {
+        let is_of_names = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if ![partition, service, region, account, name].concat().chars().all(is_of_names) {
             return Err("an ARN with a character other than letters, digits and \"-_.\"");
         }
         match service {
-            "sns" => Ok(Self::Topic { arn: arn.to_owned(), region: region.to_owned() }),
+            "sns" | "events" => Ok(Self::Topic { arn: arn.to_owned(), region: region.to_owned() }),
             "sqs" => {
                 let domain = domain(partition);
                 let url = format!("https://sqs.{region}.{domain}/{account}/{name}");
                 Ok(Self::Queue { url, region: Some(region.to_owned()) })
             }
-            _ => Err("an ARN of a service other than sqs or sns"),
+            _ => Err("an ARN of a service other than sqs, sns or events"),
         }
     }
 
@@ -99,15 +111,15 @@ impl Target {
             Self::Queue { url, .. } => url.trim_end_matches('/'),
             Self::Topic { arn, .. } => arn,
         };
-        name.strip_suffix(".fifo").is_some()
+        name.strip_suffix(".fifo").is_some() && self.bus().is_none()
     }
 
     /// The limit of the target as AWS creates it, in bytes of body and attributes: 1 MiB for a queue
-    /// (attribute `MaximumMessageSize`, August 2025), 256 KiB for a topic.
+    /// (attribute `MaximumMessageSize`, August 2025) or a bus, 256 KiB for a topic.
     pub fn default_max_bytes(&self) -> usize {
         match self {
-            Self::Queue { .. } => 1_048_576,
-            Self::Topic { .. } => 262_144,
+            Self::Topic { .. } if self.bus().is_none() => 262_144,
+            Self::Queue { .. } | Self::Topic { .. } => 1_048_576,
         }
     }
 

@@ -21,7 +21,7 @@ pub struct SpanKind {
 
 /// Names of attributes.
 pub mod attribute {
-    /// `aws_sqs` or `aws.sns`.
+    /// `aws_sqs`, `aws.sns` or `aws.eventbridge`.
     pub const SYSTEM: &str = "messaging.system";
     /// `send` to a queue, `publish` to a topic.
     pub const OPERATION_NAME: &str = "messaging.operation.name";

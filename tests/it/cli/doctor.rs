@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{command, sentence};
 
+mod bus;
 mod database;
 mod large;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 /// How a request is written, and so how its answer must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// SQS: JSON both ways.
+    /// SQS and event buses: JSON both ways.
     Json,
     /// SNS: a form, answered in XML.
     Query,
@@ -53,6 +53,10 @@ pub struct Received {
     pub delay_seconds: Option<String>,
     /// `Subject`, which the relay never sends.
     pub subject: Option<String>,
+    /// An event's `Source`.
+    pub source: String,
+    /// An event's `DetailType`.
+    pub detail_type: String,
 }
 
 impl Request {
@@ -64,6 +68,11 @@ impl Request {
     /// Bytes of the request as AWS counts them.
     pub fn bytes(&self) -> usize {
         self.entries.iter().map(Received::bytes).sum()
+    }
+
+    /// Whether the target is an event bus.
+    pub fn is_bus(&self) -> bool {
+        self.target.contains(":event-bus/")
     }
 
     /// Whether the target is FIFO.
@@ -83,11 +92,11 @@ impl Received {
         self.attribute("message_id")
     }
 
-    /// Body and attribute names, types and values.
+    /// Body and attribute names, types and values; for an event also source and detail type.
     pub fn bytes(&self) -> usize {
         let attributes = self.attributes.iter();
         let attributes =
             attributes.map(|(name, (kind, value))| name.len() + kind.len() + value.len());
-        self.body.len() + attributes.sum::<usize>()
+        self.body.len() + self.source.len() + self.detail_type.len() + attributes.sum::<usize>()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::{Answer, Protocol, Received, Request};
+use super::{Answer, Protocol, Received, Request, bus};
 
 /// The refusal of a request that breaks a rule, of the request as a whole or of the entries at fault.
 pub(super) fn refusal(request: &Request, max_bytes: Option<usize>) -> Option<Answer> {
@@ -10,6 +10,9 @@ pub(super) fn refusal(request: &Request, max_bytes: Option<usize>) -> Option<Ans
         Protocol::Json => 1_048_576,
         Protocol::Query => 262_144,
     });
+    if request.is_bus() {
+        return bus::refusal(request, limit);
+    }
     let ids = request.ids();
     let distinct = ids.iter().collect::<HashSet<_>>().len();
     let code = match () {

@@ -9,7 +9,7 @@ use hyper::body::Incoming;
 use hyper::header::HeaderMap;
 use tokio::net::TcpSocket;
 
-use super::{Answer, Broker, Protocol, Request, json, query};
+use super::{Answer, Broker, Protocol, Request, bus, json, query};
 use crate::http::{Dropped, Response, Server, respond};
 
 /// Answers what comes in there as the broker says.
@@ -55,6 +55,7 @@ fn read(headers: &HeaderMap, body: &[u8]) -> Option<Request> {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let (protocol, (target, entries)) = match header("x-amz-target") {
         Some("AmazonSQS.SendMessageBatch") => (Protocol::Json, json::read(body)?),
+        Some("AWSEvents.PutEvents") => (Protocol::Json, bus::read(body)?),
         Some(_) => return None,
         None => (Protocol::Query, query::read(body)?),
     };
@@ -103,6 +104,7 @@ fn write(request: &Request, answer: Answer) -> Response {
 
 fn write_entries(request: &Request, codes: &BTreeMap<String, String>) -> Response {
     match request.protocol {
+        Protocol::Json if request.is_bus() => respond(200, bus::answer(&request.entries, codes)),
         Protocol::Json => respond(200, json::answer(&request.entries, codes)),
         Protocol::Query => respond(200, query::answer(&request.entries, codes)),
     }

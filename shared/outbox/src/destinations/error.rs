@@ -20,7 +20,7 @@ pub enum DestinationError {
     #[error(
         "not a JSON object of destinations ({problem}); allowed: each name maps to a target, or \
          to an object with the keys target, max_bytes, envelope, source, claim_check, \
-         claim_check_above, fair, on_dead; for example {EXAMPLE}"
+         claim_check_above, fair, on_dead, detail_type; for example {EXAMPLE}"
     )]
     Malformed {
         /// What the parser says, with line and column; it does not repeat a value.
@@ -43,7 +43,7 @@ pub enum DestinationError {
         /// The name.
         name: String,
     },
-    /// A target that is no queue and no topic.
+    /// A target that is invalid, or does not fit the options.
     #[error("destination {name:?}: {source}")]
     Target {
         /// The destination's name.

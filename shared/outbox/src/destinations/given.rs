@@ -9,7 +9,7 @@ use crate::claim_check::ClaimCheck;
 use crate::destination::{Destination, OnDead};
 use crate::envelope::{Envelope, Source};
 use crate::json::problem_in;
-use crate::target::Target;
+use crate::target::{Target, TargetError};
 
 /// The object form.
 #[derive(Deserialize)]
@@ -22,6 +22,7 @@ struct Given {
     #[serde(default)]
     envelope: EnvelopeName,
     source: Option<String>,
+    detail_type: Option<String>,
     claim_check: Option<String>,
     claim_check_above: Option<u64>,
     #[serde(default)]
@@ -45,9 +46,10 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Destination, Destin
     let given = Given::read(value).map_err(|error| DestinationError::Malformed {
         problem: format!("destination {name:?}: {}", problem_in(value.get(), &error)),
     })?;
-    let target = Target::parse(given.target.trim())
+    let target = given
+        .target(&name)
         .map_err(|source| DestinationError::Target { name: name.clone(), source })?;
-    let envelope = given.envelope(&name)?;
+    let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
     let destination = Destination::new(name, target);
     let max_bytes = given.max_bytes(&destination)?;
     let claim_check = given.claim_check(&destination.name, max_bytes)?;
@@ -72,10 +74,35 @@ impl Given {
             fair: false,
             envelope: EnvelopeName::Raw,
             source: None,
+            detail_type: None,
             claim_check: None,
             claim_check_above: None,
             on_dead: OnDead::Continue,
         }
+    }
+
+    /// The target, with the options of a bus. Refuses options that are for another kind of target.
+    fn target(&self, name: &str) -> Result<Target, TargetError> {
+        let given = self.target.trim();
+        let target = Target::parse(given)?;
+        let problem = match target.bus() {
+            None if self.detail_type.is_none() => return Ok(target),
+            None => "not an event bus, so it takes no detail_type",
+            Some(_) if self.fair => "an event bus, which can't be fair",
+            Some(_) if self.claim_check.is_some() || self.claim_check_above.is_some() => {
+                "an event bus, which takes no claim_check"
+            }
+            Some(_) if matches!(self.envelope, EnvelopeName::CloudEvents) => {
+                "an event bus, which has its own envelope"
+            }
+            Some(bus) => {
+                return bus.with_options(name, self.source.as_deref(), self.detail_type.as_deref());
+            }
+        };
+        let allowed = "an event bus with source, detail_type, max_bytes and on_dead, for example \
+                       {\"target\": \"arn:aws:events:eu-west-1:123456789012:event-bus/shop\", \
+                       \"source\": \"shop.orders\"}";
+        Err(TargetError::new(given, problem, allowed))
     }
 
     fn max_bytes(&self, destination: &Destination) -> Result<usize, DestinationError> {

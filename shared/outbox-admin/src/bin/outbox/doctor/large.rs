@@ -40,10 +40,13 @@ pub(super) fn judge_producers(
     let sent = real.map_or(destination.max_bytes, |real| real.min(destination.max_bytes));
     let enqueued = allowed.unwrap_or(USUAL_BYTES);
     if enqueued > sent {
+        let through_s3 = match destination.target.bus() {
+            Some(_) => "",
+            None => " To send them through S3, add a claim_check in OUTBOX_DESTINATIONS.",
+        };
         let advice = format!(
             "producers can enqueue {enqueued} bytes, but messages of more than {sent} will be \
-             dead with too_large. To send them through S3, add a claim_check in \
-             OUTBOX_DESTINATIONS. To refuse them at enqueue, run {}",
+             dead with too_large.{through_s3} To refuse them at enqueue, run {}",
             allow(sent)
         );
         return Some(match allowed {

@@ -1,5 +1,6 @@
 //! What is found of a destination: what its queue or topic says of itself, and what it says to a request to send.
 
+mod bus;
 mod properties;
 mod refusal;
 
@@ -17,6 +18,9 @@ pub(super) fn judge(
     knocked: &Result<(), Failure>,
 ) -> Vec<Finding> {
     let target = &destination.target;
+    if target.bus().is_some() {
+        return bus::judge(destination, told);
+    }
     let (mut found, fine) = match told {
         Ok(inspection) => {
             (compare(destination, inspection), is_there(target, &inspection.properties))
@@ -58,15 +62,16 @@ fn subject(destination: &Destination) -> String {
 fn kind(target: &Target) -> &'static str {
     match target {
         Target::Queue { .. } => "queue",
+        Target::Topic { .. } if target.bus().is_some() => "event bus",
         Target::Topic { .. } => "topic",
     }
 }
 
-/// The queue's URL or the topic's ARN.
+/// The queue's URL, or the ARN of the topic or bus.
 pub(crate) fn address(target: &Target) -> &str {
     match target {
         Target::Queue { url, .. } => url,
-        Target::Topic { arn, .. } => arn,
+        Target::Topic { arn, .. } => target.bus().map_or(arn.as_str(), |bus| bus.arn),
     }
 }
 

@@ -50,8 +50,14 @@ pub(super) fn refused(target: &Target, failure: &Failure) -> (Severity, String) 
 }
 
 fn is_missing(failure: &Failure) -> bool {
-    ["NonExistentQueue", "QueueDoesNotExist", "QueueDeletedRecently", "NotFound"]
-        .contains(&failure.code.as_str())
+    [
+        "NonExistentQueue",
+        "QueueDoesNotExist",
+        "QueueDeletedRecently",
+        "NotFound",
+        "ResourceNotFound",
+    ]
+    .contains(&failure.code.as_str())
 }
 
 /// Why nothing was told, and what to do about it.

@@ -1,0 +1,34 @@
+//! The findings for an event bus. Sending can't be tested: a request names its bus only inside an event.
+
+use outbox::{Destination, Failure};
+use outbox_admin::Finding;
+use outbox_publish::Inspection;
+
+use super::refusal::{is_denied, unanswered};
+use super::{address, subject};
+
+pub(super) fn judge(destination: &Destination, told: &Result<Inspection, Failure>) -> Vec<Finding> {
+    let note = |advice: &str| Finding::note(subject(destination), advice.to_owned());
+    let rules = match told {
+        Ok(inspection) => inspection.rules,
+        Err(failure) if is_denied(failure) => {
+            return vec![note(&format!(
+                "could not check that the event bus {} exists ({}). AWS silently drops events to a \
+                 missing bus, so allow events:DescribeEventBus as well as events:PutEvents",
+                address(&destination.target),
+                failure.code
+            ))];
+        }
+        Err(failure) => {
+            let problem = unanswered(&destination.target, failure);
+            return vec![Finding::problem(subject(destination), problem)];
+        }
+    };
+    let fine = "the event bus exists; events:PutEvents was not tested, as that would send an event";
+    let advice = match rules {
+        Some(0) => Some("the event bus has no enabled rule, so an event sent to it reaches nobody"),
+        Some(_) => None,
+        None => Some("could not list the event bus's rules. To check them, allow events:ListRules"),
+    };
+    [Finding::ok(subject(destination), fine)].into_iter().chain(advice.map(note)).collect()
+}

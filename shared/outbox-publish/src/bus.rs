@@ -1,0 +1,148 @@
+//! `PutEvents`: entries to an event bus, and its answer to outcomes.
+//!
+//! AWS reports success for events to a bus that does not exist, and drops them (aws/aws-sdk#186). So the bus is looked up
+//! before sending.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use aws_config::timeout::TimeoutConfig;
+use aws_sdk_eventbridge::Client;
+use aws_sdk_eventbridge::config::{Builder, Config, Region};
+use aws_sdk_eventbridge::operation::RequestId;
+use aws_sdk_eventbridge::types::{PutEventsRequestEntry, PutEventsResultEntry, RuleState};
+use outbox::{Bus, Destination, Entry, Outcome};
+
+use crate::answer::{Answer, entry_id};
+use crate::inspect::Inspection;
+use crate::request_error::RequestError;
+use crate::span::record_request_id;
+
+/// Time between two lookups of a bus. Their quota is far below that of `PutEvents`.
+const LOOKUP_INTERVAL: Duration = Duration::from_mins(1);
+
+/// The longest that a repeated lookup delays a request.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The client for all event buses.
+#[derive(Debug)]
+pub(crate) struct Buses {
+    client: Client,
+    /// When each bus last passed its lookup, by ARN. The monotonic clock may stand still in a frozen function.
+    passed_at: Mutex<HashMap<String, SystemTime>>,
+}
+
+impl Buses {
+    pub(crate) fn new(config: Config) -> Self {
+        Self { client: Client::from_conf(config), passed_at: Mutex::default() }
+    }
+
+    /// Puts the entries on the bus with one call.
+    pub(crate) async fn send(
+        &self,
+        bus: Bus<'_>,
+        destination: &Destination,
+        request: &[Entry],
+    ) -> Result<Vec<Outcome>, RequestError> {
+        self.check_exists(bus).await?;
+        let mut call = self.client.put_events();
+        for entry in request {
+            let event = PutEventsRequestEntry::builder()
+                .event_bus_name(bus.arn)
+                .source(bus.source(destination))
+                .detail_type(bus.detail_type(&entry.message))
+                .detail(entry.body())
+                .set_trace_header(entry.trace_header.clone());
+            call = call.entries(event.build());
+        }
+        let mut call = call.customize();
+        if self.client.config().region().map(AsRef::as_ref) != Some(bus.region) {
+            call = call.config_override(in_region(bus));
+        }
+        let output = call.send().await;
+        record_request_id(output.request_id());
+        Ok(outcomes(output?.entries(), request.len()))
+    }
+
+    /// Asks whether the bus exists, and counts its enabled rules.
+    pub(crate) async fn inspect(&self, bus: Bus<'_>) -> Result<Inspection, RequestError> {
+        self.describe(bus, in_region(bus)).await?;
+        let call = self.client.list_rules().event_bus_name(bus.arn).customize();
+        let rules = call.config_override(in_region(bus)).send().await.ok().map(|listed| {
+            listed.rules().iter().filter(|rule| rule.state != Some(RuleState::Disabled)).count()
+        });
+        Ok(Inspection { rules, ..Inspection::default() })
+    }
+
+    /// Fails if the bus is missing, or if AWS has never answered a lookup. A denied lookup passes: another account's bus
+    /// usually allows only `PutEvents`.
+    async fn check_exists(&self, bus: Bus<'_>) -> Result<(), RequestError> {
+        let passed_at = || self.passed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = passed_at().get(bus.arn).copied();
+        let config = match last {
+            None => in_region(bus),
+            Some(at) if at.elapsed().is_ok_and(|age| age < LOOKUP_INTERVAL) => return Ok(()),
+            Some(_) => in_region(bus)
+                .timeout_config(TimeoutConfig::builder().operation_timeout(LOOKUP_TIMEOUT).build()),
+        };
+        if let Err(error) = self.describe(bus, config).await {
+            if stops_sending(error.code(), last.is_some()) {
+                passed_at().remove(bus.arn);
+                return Err(error.blaming_destination());
+            }
+            if last.is_none() {
+                tracing::warn!(
+                    bus = bus.arn,
+                    "events:DescribeEventBus is denied; if this bus is missing, its events are lost"
+                );
+            }
+        }
+        passed_at().insert(bus.arn.to_owned(), SystemTime::now());
+        Ok(())
+    }
+
+    async fn describe(&self, bus: Bus<'_>, config: Builder) -> Result<(), RequestError> {
+        let call = self.client.describe_event_bus().name(bus.arn).customize();
+        Ok(call.config_override(config).send().await.map(drop)?)
+    }
+}
+
+fn stops_sending(lookup_code: &str, has_passed_before: bool) -> bool {
+    match lookup_code {
+        "ResourceNotFound" => true,
+        "AccessDenied" => false,
+        _ => !has_passed_before,
+    }
+}
+
+fn in_region(bus: Bus<'_>) -> Builder {
+    Config::builder().region(Region::new(bus.region.to_owned()))
+}
+
+/// Results match entries by position alone, so a list of another length says nothing about any entry.
+fn outcomes(results: &[PutEventsResultEntry], n_entries: usize) -> Vec<Outcome> {
+    let mut answer = Answer::to(n_entries);
+    if results.len() == n_entries {
+        for (index, result) in results.iter().enumerate() {
+            if let Some(code) = result.error_code().filter(|code| !code.is_empty()) {
+                answer.failed(&entry_id(index), code, result.error_message());
+            } else if let Some(event_id) = result.event_id().filter(|id| !id.is_empty()) {
+                answer.accepted(&entry_id(index), event_id);
+            }
+        }
+    }
+    answer.into_outcomes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_lookup_stops_a_known_bus_only_if_it_is_gone() {
+        let codes = ["ResourceNotFound", "AccessDenied", "Throttling"];
+        assert_eq!(codes.map(|code| stops_sending(code, true)), [true, false, false]);
+        assert_eq!(codes.map(|code| stops_sending(code, false)), [true, false, true]);
+    }
+}

@@ -1,0 +1,106 @@
+//! An event bus as a target, and the event that a message becomes there.
+//!
+//! Programs match [`Target`] and build [`Destination`] exhaustively, so neither can grow. A bus is therefore stored as a
+//! [`Target::Topic`] whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it has options. Only this file knows that form.
+
+use std::collections::BTreeMap;
+
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::attribute::{Attribute, AttributeType};
+use crate::defect::Defect;
+use crate::destination::Destination;
+use crate::message::Message;
+use crate::target::{Target, TargetError};
+
+/// AWS reserves sources with this prefix for its own services.
+const RESERVED_PREFIX: &str = "aws.";
+
+/// An event bus and its options, from [`Target::bus`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Bus<'a> {
+    /// The bus's ARN.
+    pub arn: &'a str,
+    /// The bus's region, from its ARN.
+    pub region: &'a str,
+    source: Option<&'a str>,
+    detail_type: Option<&'a str>,
+}
+
+impl Target {
+    /// The event bus, if the target is one. Ask this before matching on the variants.
+    pub fn bus(&self) -> Option<Bus<'_>> {
+        let Self::Topic { arn, region } = self else { return None };
+        let mut parts = arn.splitn(3, ' ');
+        let mut next = || parts.next().filter(|part| !part.is_empty());
+        let arn = next().filter(|arn| arn.split(':').nth(2) == Some("events"))?;
+        Some(Bus { arn, region, source: next(), detail_type: next() })
+    }
+}
+
+impl<'a> Bus<'a> {
+    /// The events' `source`: the option of that name, or else the destination's name.
+    pub fn source(self, destination: &'a Destination) -> &'a str {
+        self.source.unwrap_or(&destination.name)
+    }
+
+    /// An event's `detail-type`: the option `detail_type`, or else the message's type.
+    pub fn detail_type(self, message: &'a Message) -> &'a str {
+        self.detail_type.unwrap_or(&message.message_type)
+    }
+
+    /// The bus with these options, as the target of the destination `name`.
+    pub(crate) fn with_options(
+        self,
+        name: &str,
+        source: Option<&str>,
+        detail_type: Option<&str>,
+    ) -> Result<Target, TargetError> {
+        let is_source =
+            |it: &str| (1..=256).contains(&it.len()) && it.bytes().all(|b| b.is_ascii_graphic());
+        if !source.is_none_or(is_source) || source.unwrap_or(name).starts_with(RESERVED_PREFIX) {
+            return Err(TargetError::new(
+                self.arn,
+                "an event bus with an invalid source (the destination's name by default)",
+                "1 to 256 ASCII characters without spaces, not starting with \"aws.\", for example \
+                 \"source\": \"shop.orders\"",
+            ));
+        }
+        let is_detail_type = |it: &str| {
+            !it.trim().is_empty() && it.chars().count() <= 128 && !it.contains(char::is_control)
+        };
+        if !detail_type.is_none_or(is_detail_type) {
+            return Err(TargetError::new(
+                self.arn,
+                "an event bus with an invalid detail_type",
+                "1 to 128 printable characters, for example \"detail_type\": \"Order Changed\"",
+            ));
+        }
+        let arn = match (source.unwrap_or_default(), detail_type.unwrap_or_default()) {
+            ("", "") => self.arn.to_owned(),
+            (source, detail_type) => format!("{} {source} {detail_type}", self.arn),
+        };
+        Ok(Target::Topic { arn, region: self.region.to_owned() })
+    }
+}
+
+/// An event's `detail`. Events have no attributes, so these go under `metadata`. The payload goes under `data`, as stored.
+pub(crate) fn detail(payload: &str, attributes: &[Attribute]) -> Result<String, Defect> {
+    if !serde_json::from_str::<&RawValue>(payload).is_ok_and(|it| it.get().starts_with('{')) {
+        return Err(Defect::NOT_AN_OBJECT);
+    }
+    let mut metadata = BTreeMap::new();
+    for Attribute { name, data_type, value } in attributes {
+        let value = match data_type {
+            AttributeType::String => to_raw_value(value),
+            AttributeType::Number => RawValue::from_string(value.clone()),
+        };
+        metadata.insert(name, value.map_err(|_| Defect::Headers)?);
+    }
+    let metadata = serde_json::to_string(&metadata).map_err(|_| Defect::Headers)?;
+    Ok(format!(r#"{{"metadata":{metadata},"data":{payload}}}"#))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,107 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::message::tests::message;
+use crate::{Destinations, Entry};
+
+const BUS: &str = "arn:aws:events:eu-west-1:123456789012:event-bus/shop.fifo";
+
+fn read(name: &str, target: &str, mut options: Value) -> Result<Destination, String> {
+    options["target"] = target.into();
+    let all = Destinations::from_json(&json!({ name: options }).to_string());
+    all.map(|all| Destination::clone(all.get(name).unwrap())).map_err(|error| error.to_string())
+}
+
+fn prepare(message: Message) -> Result<Entry, Defect> {
+    Entry::prepare(message, &read("orders", BUS, json!({})).unwrap()).map_err(|it| it.defect)
+}
+
+#[test]
+fn source_and_detail_type_default_to_destination_and_message_type() {
+    for (options, expected) in [
+        (json!({}), ("orders", "order.placed.v1")),
+        (json!({"source": "shop"}), ("shop", "order.placed.v1")),
+        (json!({"detail_type": "An Order Changed"}), ("orders", "An Order Changed")),
+        (json!({"source": "a:b/c", "detail_type": " é "}), ("a:b/c", " é ")),
+    ] {
+        let destination = read("orders", BUS, options).unwrap();
+        let bus = destination.target.bus().unwrap();
+        assert_eq!((bus.arn, bus.region), (BUS, "eu-west-1"));
+        assert_eq!((bus.source(&destination), bus.detail_type(&message(1))), expected);
+    }
+}
+
+#[test]
+fn only_the_arn_of_a_bus_is_a_bus() {
+    for other in ["arn:aws:sns:eu-west-1:1:events", "arn:aws:sqs:eu-west-1:1:events"] {
+        assert_eq!(Target::parse(other).unwrap().bus(), None);
+        let error = read("orders", other, json!({"detail_type": "Changed"})).unwrap_err();
+        assert!(error.contains("takes no detail_type"), "{error}");
+    }
+    for name in ["shop", "rule/a", "event-bus/", "event-bus/a b", "event-bus/aws.partner/a/b"] {
+        assert!(Target::parse(&format!("arn:aws:events:eu-west-1:1:{name}")).is_err(), "{name}");
+    }
+    assert!(Target::parse("arn:aws:sns:eu-west-1:1:event-bus/shop").is_err());
+}
+
+#[test]
+fn options_that_a_bus_cannot_use_are_refused_by_name() {
+    for (option, value) in [
+        ("fair", json!(true)),
+        ("envelope", json!("cloudevents")),
+        ("claim_check", json!("s3://s3cret/outbox")),
+        ("source", json!("")),
+        ("source", json!("aws.s3cret")),
+        ("source", json!("my s3cret")),
+        ("source", json!("s".repeat(257))),
+        ("detail_type", json!(" ")),
+        ("detail_type", json!("s3cret\n")),
+        ("detail_type", json!("d".repeat(129))),
+    ] {
+        let error = read("orders", BUS, json!({ option: value })).unwrap_err();
+        let (problem, allowed) = error.split_once("allowed: ").unwrap();
+        assert!(problem.contains(option) && allowed.contains("for example"), "{error}");
+        assert!(!error.contains("s3cret"), "{error}");
+    }
+    assert!(read("aws.orders", BUS, json!({})).is_err());
+    let longest = json!({"source": "s".repeat(256), "detail_type": "é".repeat(128)});
+    assert!(read("aws.orders", BUS, longest).is_ok());
+}
+
+#[test]
+fn the_detail_has_the_attributes_and_the_payload_as_stored() {
+    let entry = prepare(Message {
+        payload: r#" {"b": 1.10, "a": 2}"#.into(),
+        headers: r#"{"amount": 1.10, "tenant": "a\"b"}"#.into(),
+        message_group: Some("any group".into()),
+        ..message(1)
+    });
+    let entry = entry.unwrap();
+    let expected = concat!(
+        r#"{"metadata":{"amount":1.10,"content_type":"application/json","#,
+        r#""message_id":"00000000-0000-0000-0000-000000000001","message_type":"order.placed.v1","#,
+        r#""tenant":"a\"b"},"data": {"b": 1.10, "a": 2}}"#
+    );
+    assert_eq!(entry.body(), expected);
+    assert_eq!((entry.group_id, entry.deduplication_id), (None, None));
+}
+
+#[test]
+fn a_payload_that_is_not_a_json_object_is_a_defect() {
+    for payload in ["s3cret", r#""s3cret""#, "[{}]", "7", "null", "{", r#"{},"metadata":{}"#] {
+        let defect = prepare(Message { payload: payload.into(), ..message(1) }).unwrap_err();
+        assert_eq!(defect.code(), "payload_not_json");
+        let text = defect.to_string();
+        assert!(text.contains("not a JSON object") && !text.contains("s3cret"), "{text}");
+    }
+}
+
+#[test]
+fn an_event_must_be_smaller_than_one_mebibyte() {
+    let padded =
+        |n| prepare(Message { payload: json!({"a": "x".repeat(n)}).to_string(), ..message(1) });
+    let room =
+        1_048_575 - padded(0).unwrap().body().len() - "orders".len() - "order.placed.v1".len();
+    assert!(padded(room).is_ok());
+    assert_eq!(padded(room + 1).unwrap_err().code(), "too_large");
+}
