@@ -7,7 +7,7 @@
 # group has them. A parameter added later has a default with which a stack that is there stays as it is.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
-Description: Transactional outbox relay - publishes rows of a Postgres table to SQS and SNS.
+Description: Transactional outbox relay - publishes rows of a Postgres table to SQS, SNS and EventBridge.
 
 Metadata:
   AWS::CloudFormation::Interface:
@@ -28,19 +28,23 @@ Metadata:
           - AdminSecretArn
           - SecretKmsKeyArn
           - DatabaseSslMode
+          - DatabaseTrust
           - DatabaseCaFile
           - DatabaseConnectTimeoutSeconds
+          - DatabasePauses
       - Label: { default: Destinations }
         Parameters:
           - Destinations
           - DestinationsFile
           - QueueArns
           - TopicArns
+          - EventBusArns
           - DestinationKmsKeyArns
           - ClaimCheckLocation
           - ClaimCheckKmsKeyArn
       - Label: { default: Runs }
         Parameters:
+          - WakeUp
           - Schedule
           - ScheduleState
           - Linger
@@ -84,8 +88,9 @@ Metadata:
 
 Parameters:
   SubnetIds:
-    Type: List<AWS::EC2::Subnet::Id>
-    Description: Subnets for the functions. They must reach the database, SQS, SNS and, if used, Secrets Manager.
+    Type: CommaDelimitedList
+    Description: Subnets that reach the database and the AWS services you use. If empty, no VPC.
+    Default: ""
   SecurityGroupIds:
     # No list of AWS's own ids: such a parameter cannot be left empty.
     Type: CommaDelimitedList
@@ -157,20 +162,30 @@ Parameters:
     Description: TLS mode. Use disable only with a local emulator.
     Default: verify-full
     AllowedValues: [verify-full, disable]
+  DatabaseTrust:
+    Type: String
+    Description: Certificate authorities to trust.
+    Default: rds
+    AllowedValues: [rds, public]
   DatabaseCaFile:
     Type: String
     Description: PEM file in a layer, such as /opt/ca.pem. It replaces the built-in certificate authorities.
     Default: ""
   DatabaseConnectTimeoutSeconds:
     Type: Number
-    Description: Time limit for connecting. Use 20 for a database that pauses when idle.
+    Description: Time limit for connecting.
     Default: 5
     MinValue: 1
-    MaxValue: 30
+    MaxValue: 50
+  DatabasePauses:
+    Type: String
+    Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting.
+    Default: "false"
+    AllowedValues: ["true", "false"]
 
   Destinations:
     Type: String
-    Description: 'The queue or topic of each destination, such as {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}. Lambda limits the whole environment to 4 KB.'
+    Description: 'The target of each destination, such as {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}. Lambda limits the whole environment to 4 KB.'
     Default: ""
   DestinationsFile:
     Type: String
@@ -183,6 +198,10 @@ Parameters:
   TopicArns:
     Type: CommaDelimitedList
     Description: Topics that the relay may publish to.
+    Default: ""
+  EventBusArns:
+    Type: CommaDelimitedList
+    Description: Buses that the relay may send to.
     Default: ""
   DestinationKmsKeyArns:
     Type: CommaDelimitedList
@@ -199,6 +218,11 @@ Parameters:
     Description: Customer managed key of the claim check bucket, if any.
     Default: ""
 
+  WakeUp:
+    Type: String
+    Description: Create a queue that wakes the relay.
+    Default: "false"
+    AllowedValues: ["true", "false"]
   Schedule:
     Type: String
     Description: When the relay runs.
@@ -401,9 +425,15 @@ Parameters:
 
 Rules:
   FunctionsNeedASecurityGroup:
+    RuleCondition: !Not ["Fn::EachMemberEquals": [!Ref SubnetIds, ""]]
     Assertions:
       - Assert: !Or [!Not [!Equals [!Ref VpcId, ""]], !Not ["Fn::EachMemberEquals": [!Ref SecurityGroupIds, ""]]]
         AssertDescription: Set SecurityGroupIds, or set VpcId to create a security group.
+  AVpcNeedsSubnets:
+    RuleCondition: { "Fn::EachMemberEquals": [!Ref SubnetIds, ""] }
+    Assertions:
+      - Assert: !And [!Equals [!Ref VpcId, ""], "Fn::EachMemberEquals": [!Ref SecurityGroupIds, ""]]
+        AssertDescription: Set SubnetIds, or leave VpcId and SecurityGroupIds empty to run without a VPC.
   DestinationsComeFromOnePlace:
     Assertions:
       - Assert: !Or [!Not [!Equals [!Ref Destinations, ""]], !Not [!Equals [!Ref DestinationsFile, ""]]]
@@ -422,6 +452,21 @@ Rules:
         AssertDescription: DatabaseAuth secret needs RelaySecretArn.
       - Assert: !Not [!Equals [!Ref AdminSecretArn, ""]]
         AssertDescription: DatabaseAuth secret needs AdminSecretArn.
+  WakesLeaveRoomForTheTimer:
+    RuleCondition: !Equals [!Ref WakeUp, "true"]
+    Assertions:
+      - Assert: !Not [!Or [!Equals [!Ref ReservedConcurrency, "1"], !Equals [!Ref ReservedConcurrency, "2"]]]
+        AssertDescription: WakeUp runs two relays besides the timer's. Set ReservedConcurrency to 3 or more, or leave it empty.
+  AlarmsKnowTheSchedule:
+    RuleCondition: !And [!Equals [!Ref WakeUp, "true"], !Equals [!Ref AlarmPeriodSeconds, "180"]]
+    Assertions:
+      - Assert: !Or [!Equals [!Ref Schedule, rate(1 minute)], !Equals [!Ref Schedule, rate(1 hour)]]
+        AssertDescription: With WakeUp, use the Schedule rate(1 minute) or rate(1 hour), or set AlarmPeriodSeconds to two of its intervals.
+  APauseNeedsAnIdleRelay:
+    RuleCondition: !Equals [!Ref DatabasePauses, "true"]
+    Assertions:
+      - Assert: !And [!Equals [!Ref WakeUp, "true"], !Not [!Equals [!Ref Schedule, rate(1 minute)]]]
+        AssertDescription: DatabasePauses needs WakeUp and a slow Schedule, such as rate(1 hour).
 
 Mappings:
   # How long a run may last, by Linger. A lease that ended before its run would let messages go out twice.
@@ -449,6 +494,7 @@ Conditions:
   HasSecretKey: !And [!Condition UsesSecret, !Not [!Equals [!Ref SecretKmsKeyArn, ""]]]
   HasQueues: !Not [!Equals [!Join ["", !Ref QueueArns], ""]]
   HasTopics: !Not [!Equals [!Join ["", !Ref TopicArns], ""]]
+  HasBuses: !Not [!Equals [!Join ["", !Ref EventBusArns], ""]]
   HasDestinationKeys: !Not [!Equals [!Join ["", !Ref DestinationKmsKeyArns], ""]]
   HasClaimCheck: !Not [!Equals [!Ref ClaimCheckLocation, ""]]
   HasClaimCheckKey: !And [!Condition HasClaimCheck, !Not [!Equals [!Ref ClaimCheckKmsKeyArn, ""]]]
@@ -461,8 +507,19 @@ Conditions:
   HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, ""]]
   RunsEveryMinute: !Equals [!Ref Schedule, rate(1 minute)]
   NotifiesOfMissingData: !And [!Condition HasAlarmTopic, !Condition RunsEveryMinute]
+  WakesUp: !Equals [!Ref WakeUp, "true"]
+  ReliesOnWakes: !And [!Condition WakesUp, !Not [!Condition RunsEveryMinute]]
+  ReliesOnTimer: !Not [!Condition ReliesOnWakes]
+  LetsDatabasePause: !Equals [!Ref DatabasePauses, "true"]
+  # Each of these four replaces a parameter's default. Any other value is used as given.
+  AlarmsHourly: !And [!Condition WakesUp, !Equals [!Ref Schedule, rate(1 hour)], !Equals [!Ref AlarmPeriodSeconds, 180]]
+  WaitsForResume: !And [!Condition LetsDatabasePause, !Equals [!Ref DatabaseConnectTimeoutSeconds, 5]]
+  PurgesDaily: !And [!Condition LetsDatabasePause, !Equals [!Ref PurgeSchedule, rate(1 hour)]]
+  ExpectsDailyPurge: !And [!Condition PurgesDaily, !Equals [!Ref PurgeAlarmHours, 6]]
+  TrustsRds: !Equals [!Ref DatabaseTrust, rds]
+  HasSubnets: !Not [!Equals [!Join ["", !Ref SubnetIds], ""]]
   HasSecurityGroups: !Not [!Equals [!Join ["", !Ref SecurityGroupIds], ""]]
-  MakesSecurityGroup: !Not [!Condition HasSecurityGroups]
+  MakesSecurityGroup: !And [!Condition HasSubnets, !Not [!Condition HasSecurityGroups]]
   UsesIpv6: !Equals [!Ref Ipv6DualStack, "on"]
   HasLayers: !Not [!Equals [!Join ["", !Ref Layers], ""]]
   IsTraced: !Equals [!Ref TracingMode, Active]
@@ -477,10 +534,12 @@ Globals:
     Runtime: provided.al2023
     Handler: bootstrap
     Architectures: [!Ref Architecture]
-    VpcConfig:
-      SubnetIds: !Ref SubnetIds
-      SecurityGroupIds: !If [HasSecurityGroups, !Ref SecurityGroupIds, [!GetAtt SecurityGroup.GroupId]]
-      Ipv6AllowedForDualStack: !If [UsesIpv6, true, false]
+    VpcConfig: !If
+      - HasSubnets
+      - SubnetIds: !Ref SubnetIds
+        SecurityGroupIds: !If [MakesSecurityGroup, [!GetAtt SecurityGroup.GroupId], !Ref SecurityGroupIds]
+        Ipv6AllowedForDualStack: !If [UsesIpv6, true, false]
+      - !Ref AWS::NoValue
     Layers: !If [HasLayers, !Ref Layers, !Ref AWS::NoValue]
     Tracing: !Ref TracingMode
     LoggingConfig:
@@ -502,8 +561,10 @@ Globals:
         OUTBOX_DATABASE_NAME: !Ref DatabaseName
         OUTBOX_DATABASE_AUTH: !Ref DatabaseAuth
         OUTBOX_DATABASE_SSLMODE: !Ref DatabaseSslMode
+        OUTBOX_DATABASE_TRUST: !If [TrustsRds, !Ref AWS::NoValue, !Ref DatabaseTrust]
         OUTBOX_DATABASE_CA_FILE: !Ref DatabaseCaFile
-        OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS: !Ref DatabaseConnectTimeoutSeconds
+        OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS: !If [WaitsForResume, "40", !Ref DatabaseConnectTimeoutSeconds]
+        OUTBOX_DATABASE_IDLE_SECONDS: !If [LetsDatabasePause, "60", !Ref AWS::NoValue]
         OUTBOX_SCHEMA: !Ref Schema
         OUTBOX_LOG_LEVEL: !Ref LogLevel
         OUTBOX_METRICS_NAMESPACE: !Ref MetricsNamespace
@@ -545,6 +606,8 @@ Resources:
           OUTBOX_FANOUT_THRESHOLD: !Ref FanoutThreshold
           OUTBOX_MAX_HELPERS: !Ref MaxHelpers
           OUTBOX_ENABLED: !Ref RelayEnabled
+          OUTBOX_WAKE_QUEUE_URL: !If [WakesUp, !Ref WakeQueue, !Ref AWS::NoValue]
+          OUTBOX_RUN_INTERVAL_SECONDS: !If [AlarmsHourly, "3600", !If [ReliesOnWakes, !Ref AlarmPeriodSeconds, !Ref AWS::NoValue]]
           OUTBOX_LINGER_SECONDS: !If
             - RunsAlone
             - !FindInMap [Run, !Ref Linger, LingerAloneSeconds]
@@ -628,6 +691,22 @@ Resources:
                   Resource: !Ref TopicArns
                 - !Ref AWS::NoValue
               - !If
+                - HasBuses
+                - Sid: SendToBuses
+                  Effect: Allow
+                  # PutEvents reports success for a bus that doesn't exist, so the relay looks the bus up.
+                  Action: [events:DescribeEventBus, events:PutEvents]
+                  Resource: !Ref EventBusArns
+                - !Ref AWS::NoValue
+              # Lambda polls with this role. The relay sends wakes for messages that are due later.
+              - !If
+                - WakesUp
+                - Sid: UseWakeQueue
+                  Effect: Allow
+                  Action: [sqs:DeleteMessage, sqs:GetQueueAttributes, sqs:ReceiveMessage, sqs:SendMessage]
+                  Resource: !GetAtt WakeQueue.Arn
+                - !Ref AWS::NoValue
+              - !If
                 - HasDestinationKeys
                 - Sid: EncryptForDestinations
                   Effect: Allow
@@ -674,6 +753,55 @@ Resources:
                     - Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName]
                 - !Ref AWS::NoValue
 
+  # --- Wake-up --------------------------------------------------------------------------------------
+
+  WakeQueue:
+    Type: AWS::SQS::Queue
+    # checkov:skip=CKV_AWS_27: It is encrypted with the key of SQS (SqsManagedSseEnabled).
+    Condition: WakesUp
+    DeletionPolicy: Delete
+    UpdateReplacePolicy: Delete
+    Properties:
+      QueueName: !Sub ["${Prefix}-wake", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+      # The shortest that Lambda accepts, because a failed run is retried after this time. A duplicate wake is harmless.
+      VisibilityTimeout: !FindInMap [Run, !Ref Linger, TimeoutSeconds]
+      # Longer than an hourly timer's gap, so that WakeWaitingAlarm stays on between two probes.
+      MessageRetentionPeriod: 14400
+      RedrivePolicy:
+        deadLetterTargetArn: !GetAtt FailureQueue.Arn
+        # A quarter of an hour outlasts a database restart. RelayFailuresAlarm rings earlier.
+        maxReceiveCount: 15
+      SqsManagedSseEnabled: true
+
+  WakeQueuePolicy:
+    Type: AWS::SQS::QueuePolicy
+    Condition: WakesUp
+    Properties:
+      Queues: [!Ref WakeQueue]
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Sid: RefuseWithoutTls
+            Effect: Deny
+            Principal: "*"
+            Action: sqs:*
+            Resource: !GetAtt WakeQueue.Arn
+            Condition:
+              Bool:
+                aws:SecureTransport: "false"
+
+  # An entry in the function's Events could not have a condition.
+  WakeEventSource:
+    Type: AWS::Lambda::EventSourceMapping
+    Condition: WakesUp
+    Properties:
+      EventSourceArn: !GetAtt WakeQueue.Arn
+      FunctionName: !Ref RelayFunction
+      # A larger batch needs a window of at least a second.
+      BatchSize: 10
+      MaximumBatchingWindowInSeconds: 0
+      ScalingConfig: { MaximumConcurrency: 2 }
+
   # --- Purge ----------------------------------------------------------------------------------------
 
   PurgeFunction:
@@ -707,7 +835,7 @@ Resources:
             Name: !Sub ["${Prefix}-purge", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
             GroupName: !Ref ScheduleGroup
             Description: Starts a purge.
-            ScheduleExpression: !Ref PurgeSchedule
+            ScheduleExpression: !If [PurgesDaily, rate(1 day), !Ref PurgeSchedule]
             State: !Ref ScheduleState
             RoleArn: !GetAtt SchedulerRole.Arn
             FlexibleTimeWindow: { Mode: FLEXIBLE, MaximumWindowInMinutes: 15 }
@@ -806,6 +934,7 @@ Resources:
         Variables:
           OUTBOX_DATABASE_USER: !If [UsesIam, !Ref AdminDatabaseUser, ""]
           OUTBOX_DATABASE_SECRET_ARN: !If [UsesSecret, !Ref AdminSecretArn, ""]
+          OUTBOX_WAKE_QUEUE_URL: !If [WakesUp, !Ref WakeQueue, !Ref AWS::NoValue]
 
   AdminLogGroup:
     Type: AWS::Logs::LogGroup
@@ -851,6 +980,13 @@ Resources:
                   Action: secretsmanager:GetSecretValue
                   Resource: !Ref AdminSecretArn
                 - !Ref AWS::NoValue
+              - !If
+                - WakesUp
+                - Sid: WakeRelay
+                  Effect: Allow
+                  Action: sqs:SendMessage
+                  Resource: !GetAtt WakeQueue.Arn
+                - !Ref AWS::NoValue
 
   # --- What they share ------------------------------------------------------------------------------
 
@@ -877,33 +1013,39 @@ Resources:
         Version: "2012-10-17"
         Statement:
           # AWS forces the asterisk: Lambda attaches with the function's role, and asks for these on whatever there is.
-          - Sid: AttachToSubnets
-            Effect: Allow
-            Action:
-              - ec2:AssignPrivateIpAddresses
-              - ec2:CreateNetworkInterface
-              - ec2:DeleteNetworkInterface
-              - ec2:DescribeNetworkInterfaces
-              - ec2:DescribeSubnets
-              - ec2:UnassignPrivateIpAddresses
-            Resource: "*"
+          - !If
+            - HasSubnets
+            - Sid: AttachToSubnets
+              Effect: Allow
+              Action:
+                - ec2:AssignPrivateIpAddresses
+                - ec2:CreateNetworkInterface
+                - ec2:DeleteNetworkInterface
+                - ec2:DescribeNetworkInterfaces
+                - ec2:DescribeSubnets
+                - ec2:UnassignPrivateIpAddresses
+              Resource: "*"
+            - !Ref AWS::NoValue
           # So the functions' own code may not.
-          - Sid: LeaveSubnetsToLambda
-            Effect: Deny
-            Action:
-              - ec2:AssignPrivateIpAddresses
-              - ec2:CreateNetworkInterface
-              - ec2:DeleteNetworkInterface
-              - ec2:DescribeNetworkInterfaces
-              - ec2:DescribeSubnets
-              - ec2:UnassignPrivateIpAddresses
-            Resource: "*"
-            Condition:
-              ArnEquals:
-                lambda:SourceFunctionArn:
-                  - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-relay", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
-                  - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-purge", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
-                  - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-admin", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+          - !If
+            - HasSubnets
+            - Sid: LeaveSubnetsToLambda
+              Effect: Deny
+              Action:
+                - ec2:AssignPrivateIpAddresses
+                - ec2:CreateNetworkInterface
+                - ec2:DeleteNetworkInterface
+                - ec2:DescribeNetworkInterfaces
+                - ec2:DescribeSubnets
+                - ec2:UnassignPrivateIpAddresses
+              Resource: "*"
+              Condition:
+                ArnEquals:
+                  lambda:SourceFunctionArn:
+                    - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-relay", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+                    - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-purge", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+                    - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-admin", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+            - !Ref AWS::NoValue
           # AWS forces the asterisk: X-Ray has no resource that could be named here.
           - !If
             - IsTraced
@@ -1006,7 +1148,7 @@ Resources:
       MetricName: outbox.backlog.age
       Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
       Statistic: Maximum
-      Period: !Ref AlarmPeriodSeconds
+      Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
       EvaluationPeriods: 1
       Threshold: !Ref OldestDueLimitSeconds
       ComparisonOperator: GreaterThanThreshold
@@ -1032,7 +1174,7 @@ Resources:
               Namespace: !Ref MetricsNamespace
               MetricName: outbox.run.count
               Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
-            Period: !Ref AlarmPeriodSeconds
+            Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
             Stat: Sum
           ReturnData: false
         - Id: since_the_first
@@ -1071,7 +1213,8 @@ Resources:
       MetricName: outbox.held.groups
       Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
       Statistic: Maximum
-      Period: 300
+      # A period must span the timer's gap, or the alarm would clear and ring again with every run.
+      Period: !If [AlarmsHourly, 3600, !If [ReliesOnWakes, !Ref AlarmPeriodSeconds, 300]]
       EvaluationPeriods: 1
       Threshold: !Ref HeldGroupsLimit
       ComparisonOperator: GreaterThanThreshold
@@ -1119,8 +1262,10 @@ Resources:
 
   # A run stops sending three seconds before its timeout, and what it could not send is claimed by the next one. A run
   # that was cut off counts as an error instead.
+  # This alarm needs a run almost every minute. With wakes and a slow timer, slow runs show in BacklogAgeAlarm.
   RelayDurationAlarm:
     Type: AWS::CloudWatch::Alarm
+    Condition: ReliesOnTimer
     Properties:
       AlarmName: !Sub ["${Prefix}-relay-duration", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
       AlarmDescription: Relay runs are close to their timeout. Check the database's load (docs/operations.md#relay-duration).
@@ -1190,7 +1335,7 @@ Resources:
           ReturnData: false
         - Id: since_the_first
           Expression: IF(RUNNING_SUM(FILL(runs, 0)), FILL(runs, 0))
-      EvaluationPeriods: !Ref PurgeAlarmHours
+      EvaluationPeriods: !If [ExpectsDailyPurge, 48, !Ref PurgeAlarmHours]
       Threshold: 1
       ComparisonOperator: LessThanThreshold
       TreatMissingData: ignore
@@ -1199,19 +1344,61 @@ Resources:
 
   # By what arrived, not by what is there: nobody empties the queue, and each message stays for a day. Half an hour, because
   # CloudWatch hears of a queue that was silent for hours only after a quarter of one.
+  # SQS doesn't count a wake that it moves here as sent. So with WakeUp, the alarm is on while the queue holds a message.
   FailureQueueAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmName: !Sub ["${Prefix}-failure-queue", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
-      AlarmDescription: A run failed or could not start in the last 30 minutes. The failure queue has the reason (docs/operations.md#failure-queue).
+      AlarmDescription: !If
+        - WakesUp
+        - A run failed or could not start. Check the failure queue and the relay's log. After the fix, invoke the relay once and purge that queue (docs/operations.md#failure-queue).
+        - A run failed or could not start in the last 30 minutes. The failure queue has the reason (docs/operations.md#failure-queue).
       Namespace: AWS/SQS
-      MetricName: NumberOfMessagesSent
+      MetricName: !If [WakesUp, ApproximateNumberOfMessagesVisible, NumberOfMessagesSent]
       Dimensions: [{ Name: QueueName, Value: !GetAtt FailureQueue.QueueName }]
       Statistic: Sum
       Period: 300
       EvaluationPeriods: 6
       DatapointsToAlarm: 1
       Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+      OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+
+  # Each timer run sends a probe to the wake queue, so this alarm and the next also work while no producer is active.
+  WakeFailuresAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Condition: WakesUp
+    Properties:
+      AlarmName: !Sub ["${Prefix}-wake-failures", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+      AlarmDescription: The wake queue is deleted, forbidden, throttled or unreachable, so messages wait for the timer. Search the relay's log for "could not send to the wake queue" (docs/operations.md#wake-failures).
+      Namespace: !Ref MetricsNamespace
+      MetricName: outbox.wake.failed
+      Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
+      Statistic: Sum
+      Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
+      EvaluationPeriods: 1
+      Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+      OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+
+  # The limit is above the longest delay of a wake, 15 minutes, so that a delayed wake cannot reach it.
+  WakeWaitingAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Condition: WakesUp
+    Properties:
+      AlarmName: !Sub ["${Prefix}-wake-waiting", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+      AlarmDescription: Wakes are piling up. The relay's event source is disabled, may not read the wake queue, or cannot keep up (docs/operations.md#wake-waiting).
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt WakeQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 1200
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
@@ -1225,7 +1412,8 @@ Resources:
     Condition: HasDashboard
     Properties:
       DashboardName: !Sub ["${Prefix}-outbox", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
-      DashboardBody: !Sub |
+      DashboardBody: !Sub
+      - |
         { "widgets": [
           { "type": "alarm", "x": 0, "y": 0, "width": 24, "height": 2, "properties": {
             "title": "Alarms",
@@ -1236,8 +1424,9 @@ Resources:
               "${HeldGroupsAlarm.Arn}",
               "${BreakerOpenAlarm.Arn}",
               "${RelayFailuresAlarm.Arn}",
-              "${RelayDurationAlarm.Arn}",
+              ${TimerAlarms}
               "${RelayThrottlesAlarm.Arn}",
+              ${WakeAlarms}
               "${PurgeFailuresAlarm.Arn}",
               "${PurgeNotRunningAlarm.Arn}",
               "${FailureQueueAlarm.Arn}"
@@ -1292,6 +1481,7 @@ Resources:
             "metrics": [
               ["${MetricsNamespace}", "outbox.run.count", "service", "${RelayFunction}", {"stat": "Sum", "label": "relay"}],
               ["${MetricsNamespace}", "outbox.run.failed", "service", "${RelayFunction}", {"stat": "Sum", "label": "relay, failed"}],
+              ${WakeFailures}
               ["${MetricsNamespace}", "outbox.run.count", "service", "${PurgeFunction}", {"stat": "Sum", "label": "purge"}],
               ["${MetricsNamespace}", "outbox.run.failed", "service", "${PurgeFunction}", {"stat": "Sum", "label": "purge, failed"}],
               ["${MetricsNamespace}", "outbox.run.count", "service", "${AdminFunction}", {"stat": "Sum", "label": "admin"}],
@@ -1318,7 +1508,7 @@ Resources:
           { "type": "metric", "x": 12, "y": 20, "width": 12, "height": 6, "properties": {
             "title": "Runs that failed or never started", "region": "${AWS::Region}", "view": "timeSeries", "period": 300, "yAxis": {"left": {"min": 0}},
             "metrics": [
-              ["AWS/SQS", "NumberOfMessagesSent", "QueueName", "${FailureQueue.QueueName}", {"stat": "Sum", "label": "failure queue"}]
+              ["AWS/SQS", "${FailureMetric}", "QueueName", "${FailureQueue.QueueName}", {"stat": "${FailureStatistic}", "label": "failure queue"}]
             ]
           } },
           { "type": "log", "x": 0, "y": 26, "width": 24, "height": 7, "properties": {
@@ -1326,6 +1516,14 @@ Resources:
             "query": "SOURCE '${RelayLogGroup}' | SOURCE '${PurgeLogGroup}' | SOURCE '${AdminLogGroup}' | fields @timestamp, message, `error.type`, error, record.status, @log | filter level = 'ERROR' or record.status in ['error', 'timeout'] | sort @timestamp desc | limit 20"
           } }
         ] }
+      - TimerAlarms: !If [ReliesOnTimer, !Sub '"${RelayDurationAlarm.Arn}",', ""]
+        WakeAlarms: !If [WakesUp, !Sub '"${WakeFailuresAlarm.Arn}", "${WakeWaitingAlarm.Arn}",', ""]
+        WakeFailures: !If
+          - WakesUp
+          - !Sub '["${MetricsNamespace}", "outbox.wake.failed", "service", "${RelayFunction}", {"stat": "Sum", "label": "wakes not sent"}],'
+          - ""
+        FailureMetric: !If [WakesUp, ApproximateNumberOfMessagesVisible, NumberOfMessagesSent]
+        FailureStatistic: !If [WakesUp, Maximum, Sum]
 
 Outputs:
   SecurityGroup:
@@ -1344,3 +1542,11 @@ Outputs:
   FailureQueue:
     Description: URL of the queue that records failed runs.
     Value: !Ref FailureQueue
+  WakeQueueUrl:
+    Condition: WakesUp
+    Description: Producers send a message here after they commit.
+    Value: !Ref WakeQueue
+  WakeQueueArn:
+    Condition: WakesUp
+    Description: Allow producers sqs:SendMessage on this queue.
+    Value: !GetAtt WakeQueue.Arn

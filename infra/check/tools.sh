@@ -45,7 +45,7 @@ guard() {
 
 # --- Checks, each of which says nothing but what is wrong -----------------------------------------
 
-lint() { "$tools/sam/bin/cfn-lint" "$1"; }
+lint() { "$tools/sam/bin/cfn-lint" "$@"; }
 
 scan() {
     "$tools/checkov/bin/checkov" --framework cloudformation --file "$1" --skip-download --compact --quiet

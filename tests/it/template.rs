@@ -10,6 +10,7 @@ mod alarms;
 pub(crate) mod cloudformation;
 mod dashboard;
 mod environment;
+mod wake;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -67,6 +68,11 @@ fn named(suffix: &str) -> Value {
 
 fn attribute(resource: &str) -> Value {
     json!({ "Fn::GetAtt": format!("{resource}.Arn") })
+}
+
+/// The value that an `If` has when its condition is false. Any other value is returned as it is.
+fn otherwise(value: &Value) -> &Value {
+    value["Fn::If"].get(2).unwrap_or(value)
 }
 
 fn of_run(name: &str) -> Value {

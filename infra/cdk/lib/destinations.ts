@@ -1,6 +1,6 @@
 import { Stack, Token } from 'aws-cdk-lib';
+import type { IEventBus } from 'aws-cdk-lib/aws-events';
 import type { IKey } from 'aws-cdk-lib/aws-kms';
-import type { ITopic } from 'aws-cdk-lib/aws-sns';
 import type { IQueue } from 'aws-cdk-lib/aws-sqs';
 import type { Construct } from 'constructs';
 import { exampleOf, PARAMETERS } from './parameters';
@@ -13,6 +13,7 @@ export interface Destinations {
   readonly json: string;
   readonly queueArns: string[];
   readonly topicArns: string[];
+  readonly eventBusArns: string[];
   readonly kmsKeyArns: string[];
   /** The only place for large bodies; undefined if there is none. */
   readonly claimCheckLocation?: string;
@@ -21,12 +22,13 @@ export interface Destinations {
 export function destinations(scope: Construct, props: OutboxRelayProps): Destinations {
   const queueArns = new Set(props.queueArns);
   const topicArns = new Set(props.topicArns);
+  const eventBusArns = new Set(props.eventBusArns);
   const kmsKeyArns = new Set(props.destinationKmsKeyArns);
   const entries = Object.entries(props.destinations ?? {}).map(([name, entry]) => {
     const settings = hasSettings(entry) ? entry : undefined;
     const target = settings ? settings.target : (entry as Target);
     const arn = arnOf(target);
-    permit(name, arn, target, { queueArns, topicArns });
+    permit(name, arn, target, { queueArns, topicArns, eventBusArns });
     const key = keyOf(target);
     if (key) kmsKeyArns.add(key.keyArn);
     return [name, settings ? { target: arn, ...inJson(settings) } : arn] as const;
@@ -35,6 +37,7 @@ export function destinations(scope: Construct, props: OutboxRelayProps): Destina
     json: entries.length === 0 ? '' : Stack.of(scope).toJsonString(Object.fromEntries(entries)),
     queueArns: [...queueArns],
     topicArns: [...topicArns],
+    eventBusArns: [...eventBusArns],
     kmsKeyArns: [...kmsKeyArns],
     claimCheckLocation: claimCheckLocation(props),
   };
@@ -46,28 +49,35 @@ function hasSettings(entry: Target | DestinationSettings): entry is DestinationS
 
 function arnOf(target: Target): string {
   if (typeof target === 'string') return target;
+  if (isBus(target)) return target.eventBusArn;
   return isQueue(target) ? target.queueArn : target.topicArn;
 }
 
-function isQueue(target: IQueue | ITopic): target is IQueue {
+function isBus(target: Exclude<Target, string>): target is IEventBus {
+  return 'eventBusArn' in target;
+}
+
+function isQueue(target: Exclude<Target, string>): target is IQueue {
   return 'queueArn' in target;
 }
 
 function keyOf(target: Target): IKey | undefined {
-  if (typeof target === 'string') return undefined;
+  // EventBridge uses a bus's key under its own name, so the relay needs no grant.
+  if (typeof target === 'string' || isBus(target)) return undefined;
   return isQueue(target) ? target.encryptionMasterKey : target.masterKey;
 }
 
 /** A queue or topic tells what it is, as does an ARN; a URL's queue and a token have to be among the ARNs given. */
-function permit(name: string, arn: string, target: Target, sets: { queueArns: Set<string>; topicArns: Set<string> }): void {
-  const { queueArns, topicArns } = sets;
-  if (typeof target !== 'string') (isQueue(target) ? queueArns : topicArns).add(arn);
-  else if (queueArns.has(arn) || topicArns.has(arn)) return;
+function permit(name: string, arn: string, target: Target, sets: Record<'queueArns' | 'topicArns' | 'eventBusArns', Set<string>>): void {
+  const { queueArns, topicArns, eventBusArns } = sets;
+  if (typeof target !== 'string') (isQueue(target) ? queueArns : isBus(target) ? eventBusArns : topicArns).add(arn);
+  else if (queueArns.has(arn) || topicArns.has(arn) || eventBusArns.has(arn)) return;
   else if (/^arn:[^:]+:sqs:/.test(arn)) queueArns.add(arn);
   else if (/^arn:[^:]+:sns:/.test(arn)) topicArns.add(arn);
+  else if (/^arn:[^:]+:events:.*:event-bus\//.test(arn)) eventBusArns.add(arn);
   else if (Token.isUnresolved(arn) || !isUrlOfOneOf(arn, queueArns)) {
-    const known = Token.isUnresolved(arn) ? 'a token that queueArns or topicArns lists too' : 'an ARN, or a URL whose ARN queueArns lists';
-    throw refusal(`destinations.${name}`, arn, `a queue, a topic, ${known}`, '{ orders: queue }');
+    const known = Token.isUnresolved(arn) ? 'a token that queueArns, topicArns or eventBusArns lists too' : 'an ARN, or a URL whose ARN queueArns lists';
+    throw refusal(`destinations.${name}`, arn, `a queue, a topic, a bus, ${known}`, '{ orders: queue }');
   }
 }
 
@@ -97,8 +107,8 @@ function claimCheckLocation({ destinations = {}, claimCheckLocation: given }: Ou
 
 /** The settings under the names that the relay knows. */
 function inJson(settings: DestinationSettings): Record<string, unknown> {
-  const { maxBytes, fair, envelope, source, claimCheck, claimCheckAbove, onDead } = settings;
+  const { maxBytes, fair, envelope, source, detailType, claimCheck, claimCheckAbove, onDead } = settings;
   const claim = { claim_check: claimCheck, claim_check_above: claimCheckAbove };
-  const named = { max_bytes: maxBytes, fair, envelope, source, ...claim, on_dead: onDead };
+  const named = { max_bytes: maxBytes, fair, envelope, source, detail_type: detailType, ...claim, on_dead: onDead };
   return Object.fromEntries(Object.entries(named).filter(([, value]) => value !== undefined));
 }

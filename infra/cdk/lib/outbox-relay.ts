@@ -1,7 +1,7 @@
 import { Tags } from 'aws-cdk-lib';
 import type { CfnInclude } from 'aws-cdk-lib/cloudformation-include';
 import type { CfnSecurityGroup } from 'aws-cdk-lib/aws-ec2';
-import type { CfnRole } from 'aws-cdk-lib/aws-iam';
+import { type CfnRole, Grant, type IGrantable } from 'aws-cdk-lib/aws-iam';
 import { type CfnFunction, Function, type IFunction } from 'aws-cdk-lib/aws-lambda';
 import { type CfnQueue, type IQueue, Queue } from 'aws-cdk-lib/aws-sqs';
 import { Construct } from 'constructs';
@@ -28,9 +28,11 @@ export class OutboxRelay extends Construct {
   readonly adminFunction: IFunction;
   /** Runs that failed or could not be started. */
   readonly failureQueue: IQueue;
+  /** Producers send a message to its `queueUrl` after they commit. Undefined without `wakeUp`. */
+  readonly wakeQueue?: IQueue;
   /** Who sends, for the policy of a queue, a topic or a key in another account. */
   readonly relayRoleArn: string;
-  /** The security group that was made in `vpcId`, which the database's must let in; undefined if groups were given. */
+  /** The security group that was made in `vpcId`, which the database's must let in; undefined if groups were given or there is no VPC. */
   readonly securityGroupId?: string;
 
   /** @throws Error if a prop is not allowed; it names the prop, its value, what is allowed and an example. */
@@ -47,9 +49,23 @@ export class OutboxRelay extends Construct {
     const failures = template.getResource('FailureQueue') as CfnQueue;
     this.failureQueue = Queue.fromQueueArn(this, 'Failures', failures.attrArn);
     this.relayRoleArn = (template.getResource('RelayRole') as CfnRole).attrArn;
-    if (!props.securityGroupIds?.length) {
+    if (props.wakeUp) {
+      const { attrArn: queueArn, ref: queueUrl } = template.getResource('WakeQueue') as CfnQueue;
+      this.wakeQueue = Queue.fromQueueAttributes(this, 'Wakes', { queueArn, queueUrl });
+    }
+    if (props.subnetIds?.length && !props.securityGroupIds?.length) {
       this.securityGroupId = (template.getResource('SecurityGroup') as CfnSecurityGroup).attrGroupId;
     }
+  }
+
+  /**
+   * Allows a producer to send to the wake queue, and nothing else.
+   *
+   * @throws Error without `wakeUp`.
+   */
+  grantWake(grantee: IGrantable): Grant {
+    if (!this.wakeQueue) throw new Error('OutboxRelay: grantWake needs wakeUp: true');
+    return Grant.addToPrincipal({ grantee, actions: ['sqs:SendMessage'], resourceArns: [this.wakeQueue.queueArn] });
   }
 
   private addCode(template: CfnInclude, name: FunctionName, props: OutboxRelayProps): void {

@@ -1,8 +1,9 @@
+import type { IEventBus } from 'aws-cdk-lib/aws-events';
 import type { ITopic } from 'aws-cdk-lib/aws-sns';
 import type { IQueue } from 'aws-cdk-lib/aws-sqs';
 
-/** A queue's ARN or URL, a topic's ARN, or a queue or topic of this app. */
-export type Target = string | IQueue | ITopic;
+/** A queue's ARN or URL, the ARN of a topic or bus, or a queue, topic or bus of this app. */
+export type Target = string | IQueue | ITopic | IEventBus;
 
 /** A destination with settings of its own, as in `OUTBOX_DESTINATIONS`. */
 export interface DestinationSettings {
@@ -14,8 +15,10 @@ export interface DestinationSettings {
   readonly fair?: boolean;
   /** In what each payload is sent: in nothing, or in an event of CloudEvents 1.0. */
   readonly envelope?: 'raw' | 'cloudevents';
-  /** The attribute `source` of its events, a URI-reference; by default `/outbox/` and the destination's name. */
+  /** The attribute `source` of its events, a URI-reference; by default `/outbox/` and the destination's name. For a bus, the default is the name alone. */
   readonly source?: string;
+  /** For a bus, the detail type of its events. The default is the message type. */
+  readonly detailType?: string;
   /** Where the bodies of large messages go, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end. */
   readonly claimCheck?: string;
   /** Most bytes of a message that is sent whole; by default maxBytes. */
@@ -46,8 +49,8 @@ export interface OutboxRelayProps {
   /** The functions' code: `{ zips: FOLDER }`, `{ zips: { relay, purge, admin } }` or `{ source: CHECKOUT }`. */
   readonly code: OutboxCode;
 
-  /** Subnets of the functions, with a way to the database, to SQS and to SNS (and to Secrets Manager with DatabaseAuth secret). */
-  readonly subnetIds: string[];
+  /** Subnets of the functions, with a way to the database, to SQS and to SNS (and to Secrets Manager with DatabaseAuth secret). Leave it out to run without a VPC. */
+  readonly subnetIds?: string[];
   /** Security groups of the functions; the database's must let them in. Without them one is made in vpcId. */
   readonly securityGroupIds?: string[];
   /** The VPC of the subnets, where a security group is to be made; it lets nothing in, and out only to HTTPS and to the database's port. */
@@ -100,15 +103,25 @@ export interface OutboxRelayProps {
    * @default verify-full
    */
   readonly databaseSslMode?: 'verify-full' | 'disable';
+  /**
+   * Certificate authorities to trust. `public` adds the public ones to those of RDS.
+   * @default rds
+   */
+  readonly databaseTrust?: 'rds' | 'public';
   /** PEM file of the only authorities to trust, as /opt/ca.pem from one of the layers; without it those that are built in are trusted. */
   readonly databaseCaFile?: string;
   /**
-   * Longest time to open one connection, in seconds; 20 for a database that pauses when idle.
+   * Longest time to open one connection, in seconds.
    * @default 5
    */
   readonly databaseConnectTimeoutSeconds?: number;
+  /**
+   * Close idle connections, so that the database can pause. Changes the defaults to a daily purge and 40 seconds for connecting. Needs wakeUp and a slow schedule.
+   * @default false
+   */
+  readonly databasePauses?: boolean;
 
-  /** Where each destination goes, by its name: a queue or topic, its ARN, or an object with `target` and settings. The environment of a function holds 4 KB in all; for more there is destinationsFile. */
+  /** Where each destination goes, by its name: a queue, topic or bus, its ARN, or an object with `target` and settings. The environment of a function holds 4 KB in all; for more there is destinationsFile. */
   readonly destinations?: Record<string, Target | DestinationSettings>;
   /** The same as JSON in a file, as /opt/destinations.json from one of the layers; then leave destinations out. */
   readonly destinationsFile?: string;
@@ -116,6 +129,8 @@ export interface OutboxRelayProps {
   readonly queueArns?: string[];
   /** Topics that the relay may publish to, beside those that `destinations` shows. */
   readonly topicArns?: string[];
+  /** Buses that the relay may send to, besides those in `destinations`. */
+  readonly eventBusArns?: string[];
   /** Customer managed keys that these queues and topics are encrypted with, beside those of queues and topics of this app. */
   readonly destinationKmsKeyArns?: string[];
   /** Where the relay may put the bodies of large messages, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end; by default the `claimCheck` of the destinations, if they have the same. With destinationsFile it has to be given. */
@@ -124,12 +139,17 @@ export interface OutboxRelayProps {
   readonly claimCheckKmsKeyArn?: string;
 
   /**
+   * Create a queue that wakes the relay. Call `grantWake` for each producer. The schedule can then be rate(1 hour).
+   * @default false
+   */
+  readonly wakeUp?: boolean;
+  /**
    * When the relay runs.
    * @default rate(1 minute)
    */
   readonly schedule?: string;
   /**
-   * DISABLED starts no further run, of relay or purge.
+   * DISABLED stops the relay and purge schedules. Wakes still start runs.
    * @default ENABLED
    */
   readonly scheduleState?: 'ENABLED' | 'DISABLED';

@@ -8,7 +8,7 @@ export function refusal(prop: string, value: unknown, allowed: string, example: 
 }
 
 /** Parameters whose prop is no text, number or boolean. */
-const OF_ANOTHER_TYPE = ['Destinations', 'SubnetIds', 'SecurityGroupIds', 'QueueArns', 'TopicArns', 'DestinationKmsKeyArns', 'Layers'];
+const OF_ANOTHER_TYPE = ['Destinations', 'SubnetIds', 'SecurityGroupIds', 'QueueArns', 'TopicArns', 'EventBusArns', 'DestinationKmsKeyArns', 'Layers'];
 
 /**
  * What CloudFormation refuses of the template's parameters and by its rules, refused at synthesis. Tokens are left to
@@ -23,12 +23,10 @@ export function validate(props: OutboxRelayProps): void {
     const { prop, value } = given[name] ?? { prop: name.charAt(0).toLowerCase() + name.slice(1), value: undefined };
     check(prop, value, parameter);
   }
-  if (!Token.isUnresolved(props.subnetIds) && !(props.subnetIds?.length > 0)) {
-    throw refusal('subnetIds', props.subnetIds, 'a list of at least one id', "['subnet-0123456789abcdef0']");
-  }
   checkNetwork(props);
   checkDestinations(props);
   checkAuth(props);
+  checkWakeUp(props);
 }
 
 function check(prop: string, value: unknown, parameter: Parameter): void {
@@ -57,7 +55,12 @@ function isWhole(value: unknown, least: number, greatest = Number.MAX_SAFE_INTEG
   return Number.isInteger(value) && Number(value) >= least && Number(value) <= greatest;
 }
 
-function checkNetwork({ securityGroupIds = [], vpcId }: OutboxRelayProps): void {
+function checkNetwork({ subnetIds = [], securityGroupIds = [], vpcId }: OutboxRelayProps): void {
+  if (subnetIds.length === 0) {
+    if (securityGroupIds.length === 0 && !vpcId) return;
+    const allowed = 'at least one id if vpcId or securityGroupIds is set';
+    throw refusal('subnetIds', subnetIds, allowed, "['subnet-0123456789abcdef0']");
+  }
   if (!Token.isUnresolved(securityGroupIds) && securityGroupIds.length === 0 && !vpcId) {
     const allowed = 'a list of at least one id, or none and vpcId, where one is made';
     throw refusal('securityGroupIds', securityGroupIds, allowed, "['sg-0123456789abcdef0']");
@@ -79,5 +82,19 @@ function checkAuth(props: OutboxRelayProps): void {
       const needs = `what databaseAuth ${iam ? 'iam' : 'secret'} needs`;
       throw refusal(prop, props[prop] ?? '', needs, exampleOf(prop));
     }
+  }
+}
+
+function checkWakeUp({ wakeUp, reservedConcurrency, databasePauses, schedule, alarmPeriodSeconds }: OutboxRelayProps): void {
+  if (wakeUp && (reservedConcurrency === 1 || reservedConcurrency === 2)) {
+    throw refusal('reservedConcurrency', reservedConcurrency, "3 or more, because wakeUp runs two relays besides the timer's", '3');
+  }
+  const runsEveryMinute = schedule === undefined || schedule === PARAMETERS.Schedule?.Default;
+  const hasDefaultPeriod = alarmPeriodSeconds === undefined || alarmPeriodSeconds === PARAMETERS.AlarmPeriodSeconds?.Default;
+  if (wakeUp && hasDefaultPeriod && !runsEveryMinute && schedule !== 'rate(1 hour)') {
+    throw refusal('alarmPeriodSeconds', alarmPeriodSeconds, 'at least two intervals of this schedule', '1800');
+  }
+  if (databasePauses && (!wakeUp || runsEveryMinute)) {
+    throw refusal('databasePauses', databasePauses, 'true only with wakeUp and a slow schedule', "wakeUp: true, schedule: 'rate(1 hour)'");
   }
 }

@@ -12,6 +12,7 @@ export function values(props: OutboxRelayProps, destinations: Destinations): Rec
     Destinations: destinations.json,
     QueueArns: destinations.queueArns,
     TopicArns: destinations.topicArns,
+    EventBusArns: destinations.eventBusArns,
     DestinationKmsKeyArns: destinations.kmsKeyArns,
     ClaimCheckLocation: destinations.claimCheckLocation,
   };

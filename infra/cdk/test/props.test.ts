@@ -3,13 +3,14 @@ import * as fs from 'node:fs';
 import * as path from 'node:path';
 import { test } from 'node:test';
 import { App, CfnParameter, Stack } from 'aws-cdk-lib';
+import { EventBus } from 'aws-cdk-lib/aws-events';
 import { Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam';
 import { Key } from 'aws-cdk-lib/aws-kms';
 import { Topic } from 'aws-cdk-lib/aws-sns';
 import { Queue, QueueEncryption } from 'aws-cdk-lib/aws-sqs';
 import { OutboxRelay, type OutboxRelayProps } from '../lib';
 import { exampleOf, PARAMETERS, wordsOfBoolean } from '../lib/parameters';
-import { LEAST, stackOf, synthesized, ZIPS } from './support/cases';
+import { LEAST, PAUSING, stackOf, synthesized, ZIPS } from './support/cases';
 import type { Template, Value } from './support/resolve';
 
 /** What is wrong with each, in place of the same prop of `LEAST`, and the prop that is named if another one is. */
@@ -57,7 +58,7 @@ for (const [prop, value, named = prop] of REFUSED) {
 }
 
 test('an example of an error is one that is allowed', () => {
-  const ofAnotherType = ['destinations', 'subnetIds', 'securityGroupIds', 'queueArns', 'topicArns', 'destinationKmsKeyArns', 'layers'];
+  const ofAnotherType = ['destinations', 'subnetIds', 'securityGroupIds', 'queueArns', 'topicArns', 'eventBusArns', 'destinationKmsKeyArns', 'layers'];
   for (const [name, parameter] of Object.entries(PARAMETERS)) {
     const prop = name.charAt(0).toLowerCase() + name.slice(1);
     if (ofAnotherType.includes(prop) || prop === 'destinationsFile') continue;
@@ -205,6 +206,67 @@ test('who may invoke the admin function is granted as for any function', () => {
   const policy = Object.entries(template.Resources).find(([id]) => id.startsWith('OperatorDefaultPolicy'));
   assert.match(JSON.stringify(policy), /"lambda:InvokeFunction".*OutboxAdminFunction/);
 });
+
+test('a bus is a destination, as a construct or by its ARN', () => {
+  const app = new App();
+  const stack = new Stack(app, 'outbox');
+  const shop = new EventBus(stack, 'Shop');
+  const audit = 'arn:aws:events:eu-west-1:123456789012:event-bus/audit';
+  new OutboxRelay(stack, 'Outbox', { ...LEAST, destinations: { shop, audit: { target: audit, detailType: 'Audit' } } });
+  const template = app.synth().getStackByName('outbox').template as Template;
+  assert.match(JSON.stringify(variablesOf(template, 'Relay').OUTBOX_DESTINATIONS), /detail_type\W+Audit/);
+  const statements = statementsOf(template, 'Relay');
+  assert.deepEqual(statements.SendToBuses?.Resource, [stack.resolve(shop.eventBusArn), audit]);
+  assert.equal(statements.PublishToTopics, undefined);
+});
+
+test('a producer, the relay and the admin function get rights on the wake queue only', () => {
+  const { stack, outbox } = stackOf(PAUSING);
+  const producer = new Role(stack, 'Producer', { assumedBy: new ServicePrincipal('ec2.amazonaws.com') });
+  outbox.grantWake(producer);
+  const template = (stack.node.root as App).synth().getStackByName('outbox').template as Template;
+  const url = stack.resolve(outbox.wakeQueue?.queueUrl) as { Ref: string };
+  assert.match(url.Ref, /^OutboxWakeQueue/);
+  const send = { Action: 'sqs:SendMessage', Effect: 'Allow', Resource: { 'Fn::GetAtt': [url.Ref, 'Arn'] } };
+  assert.deepEqual(propertiesOf(template, 'ProducerDefaultPolicy').PolicyDocument, { Statement: [send], Version: '2012-10-17' });
+  const arn = new RegExp(`^\\{"Fn::GetAtt":\\W+${url.Ref}\\W+Arn\\W+$`);
+  assert.match(JSON.stringify(statementsOf(template, 'Relay').UseWakeQueue?.Resource), arn);
+  assert.match(JSON.stringify(statementsOf(template, 'Admin').WakeRelay?.Resource), arn);
+  for (const name of ['Relay', 'Admin']) assert.deepEqual(variablesOf(template, name).OUTBOX_WAKE_QUEUE_URL, url);
+  assert.throws(() => stackOf(LEAST).outbox.grantWake(producer), /grantWake needs wakeUp/);
+});
+
+test('by default the stack has nothing for wakes, pauses or buses', () => {
+  assert.doesNotMatch(JSON.stringify(synthesized(LEAST)), /wake|_IDLE_|_INTERVAL_|_TRUST|events:/i);
+});
+
+test('without subnets there is no VPC, security group or EC2 permission', () => {
+  assert.doesNotMatch(JSON.stringify(synthesized(PAUSING)), /VpcConfig|SecurityGroup|ec2:/);
+});
+
+test('an hourly timer and a database that pauses change defaults, but no other value', () => {
+  const timing = (props: OutboxRelayProps) => {
+    const template = synthesized(props);
+    for (const name of ['Relay', 'Purge', 'Admin']) assert.equal(variablesOf(template, name).OUTBOX_DATABASE_IDLE_SECONDS, '60');
+    const variables = variablesOf(template, 'Relay');
+    const periods = ['BacklogAge', 'HeldGroups', 'WakeFailures'].map((name) => propertiesOf(template, `Outbox${name}Alarm`).Period);
+    return {
+      intervals: [...new Set([variables.OUTBOX_RUN_INTERVAL_SECONDS, ...periods].map(Number))],
+      connect: Number(variables.OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS),
+      purge: propertiesOf(template, 'OutboxPurgeFunctionTimer').ScheduleExpression,
+      purgeAlarm: Number(propertiesOf(template, 'OutboxPurgeNotRunningAlarm').EvaluationPeriods),
+    };
+  };
+  assert.deepEqual(timing(PAUSING), { intervals: [3600], connect: 40, purge: 'rate(1 day)', purgeAlarm: 48 });
+  const own = { ...PAUSING, alarmPeriodSeconds: 7200, databaseConnectTimeoutSeconds: 10, purgeSchedule: 'rate(3 hours)' };
+  assert.deepEqual(timing(own), { intervals: [7200], connect: 10, purge: 'rate(3 hours)', purgeAlarm: 6 });
+});
+
+function propertiesOf(template: Template, prefix: string): Record<string, Value> {
+  const found = Object.entries(template.Resources).find(([id]) => id.startsWith(prefix));
+  assert.ok(found, prefix);
+  return found[1].Properties;
+}
 
 function functionOf(template: Template, name: string): Record<string, Value> {
   const found = Object.entries(template.Resources).find(([id, { Type }]) => {

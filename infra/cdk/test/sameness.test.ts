@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import * as fs from 'node:fs';
 import * as path from 'node:path';
 import { test } from 'node:test';
-import { CASES, synthesized } from './support/cases';
+import type { OutboxRelayProps } from '../lib';
+import { CASES, LEAST, PAUSING, stackOf, synthesized } from './support/cases';
 import { Resolver, type Template, type Value } from './support/resolve';
 import { PACKAGE, parameters, translate } from './support/sam';
 
@@ -56,6 +57,25 @@ test('every parameter of the template was given a value that is not its default'
   for (const [name, parameter] of Object.entries(sam.template.Parameters ?? {})) {
     const standard = String(parameter.Default ?? '');
     assert.ok(given.some((set) => (set[name] ?? standard) !== standard), name);
+  }
+});
+
+test('the template and the construct refuse the same combinations', () => {
+  const broken = (props: OutboxRelayProps) => new Resolver(sam.template, parameters(props as never)).brokenRules();
+  for (const [name, props] of cases) assert.deepEqual(broken(props), [], name);
+  const refused: [props: OutboxRelayProps, rule: string, prop: string][] = [
+    [{ ...LEAST, securityGroupIds: undefined }, 'FunctionsNeedASecurityGroup', 'securityGroupIds'],
+    [{ ...LEAST, subnetIds: undefined }, 'AVpcNeedsSubnets', 'subnetIds'],
+    [{ ...PAUSING, vpcId: 'vpc-0123456789abcdef0' }, 'AVpcNeedsSubnets', 'subnetIds'],
+    [{ ...PAUSING, reservedConcurrency: 1 }, 'WakesLeaveRoomForTheTimer', 'reservedConcurrency'],
+    [{ ...PAUSING, reservedConcurrency: 2 }, 'WakesLeaveRoomForTheTimer', 'reservedConcurrency'],
+    [{ ...PAUSING, schedule: 'rate(15 minutes)' }, 'AlarmsKnowTheSchedule', 'alarmPeriodSeconds'],
+    [{ ...PAUSING, wakeUp: false }, 'APauseNeedsAnIdleRelay', 'databasePauses'],
+    [{ ...PAUSING, schedule: undefined }, 'APauseNeedsAnIdleRelay', 'databasePauses'],
+  ];
+  for (const [props, rule, prop] of refused) {
+    assert.deepEqual(broken(props), [rule]);
+    assert.throws(() => stackOf(props), new RegExp(`OutboxRelay: ${prop} is `));
   }
 });
 

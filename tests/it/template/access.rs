@@ -80,12 +80,16 @@ fn each_function_has_a_role_of_its_own_that_grants_what_it_needs_on_named_resour
         "secretsmanager:GetSecretValue",
     ];
     let sending = [
+        "events:DescribeEventBus",
+        "events:PutEvents",
         "kms:Decrypt",
         "kms:GenerateDataKey",
         "lambda:InvokeFunction",
         "sns:Publish",
         "sqs:SendMessage",
     ];
+    let waking =
+        ["sqs:DeleteMessage", "sqs:GetQueueAttributes", "sqs:ReceiveMessage", "sqs:SendMessage"];
     let storing = ["kms:GenerateDataKey", "s3:PutObject"];
     for (id, function) in functions(&template) {
         let role = format!("{}Role", id.strip_suffix("Function").unwrap());
@@ -97,7 +101,10 @@ fn each_function_has_a_role_of_its_own_that_grants_what_it_needs_on_named_resour
         let (actions, is_for_all) = granted(&policy["PolicyDocument"]);
         let mut expected = own.to_vec();
         if id == "RelayFunction" {
-            expected.extend(sending.into_iter().chain(storing));
+            expected.extend(sending.into_iter().chain(storing).chain(waking));
+        }
+        if id == "AdminFunction" {
+            expected.push("sqs:SendMessage");
         }
         if id == "PurgeFunction" {
             expected.extend(storing);
@@ -227,14 +234,15 @@ fn a_relay_may_invoke_itself_alone_and_only_where_it_fans_out() {
 }
 
 #[test]
-fn the_failure_queue_is_encrypted_at_rest_and_on_the_way() {
+fn every_queue_is_encrypted_at_rest_and_on_the_way() {
     let template = template();
-    let queue = &resources(&template, "AWS::SQS::Queue")["FailureQueue"];
-    assert_eq!(queue["SqsManagedSseEnabled"], true);
-    let policy = &resources(&template, "AWS::SQS::QueuePolicy")["FailureQueuePolicy"];
-    assert_eq!(policy["Queues"], json!([{ "Ref": "FailureQueue" }]));
-    let refused = json!({ "Bool": { "aws:SecureTransport": "false" } });
-    let statements: Vec<_> = statements(&policy["PolicyDocument"]).collect();
-    let [statement] = statements.as_slice() else { panic!("{policy}") };
-    assert_eq!((&statement["Effect"], &statement["Condition"]), (&json!("Deny"), &refused));
+    for (id, queue) in resources(&template, "AWS::SQS::Queue") {
+        assert_eq!(queue["SqsManagedSseEnabled"], true);
+        let policy = &resources(&template, "AWS::SQS::QueuePolicy")[&format!("{id}Policy")];
+        assert_eq!(policy["Queues"], json!([{ "Ref": id }]));
+        let refused = json!({ "Bool": { "aws:SecureTransport": "false" } });
+        let statements: Vec<_> = statements(&policy["PolicyDocument"]).collect();
+        let [statement] = statements.as_slice() else { panic!("{policy}") };
+        assert_eq!((&statement["Effect"], &statement["Condition"]), (&json!("Deny"), &refused));
+    }
 }

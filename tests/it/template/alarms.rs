@@ -3,10 +3,10 @@
 use outbox_lambda::METRICS;
 use serde_json::{Value, json};
 
-use super::{named, resources, template};
+use super::{named, otherwise, resources, template};
 
 /// Each alarm, by the name that docs/operations.md has it under, with its metric.
-const ALARMS: [(&str, &str); 11] = [
+const ALARMS: [(&str, &str); 13] = [
     ("backlog-age", "outbox.backlog.age"),
     ("breaker-open", "outbox.breaker.open"),
     ("dead-messages", "outbox.dead.messages"),
@@ -18,6 +18,8 @@ const ALARMS: [(&str, &str); 11] = [
     ("relay-failures", "Errors"),
     ("relay-not-running", "outbox.run.count"),
     ("relay-throttles", "Throttles"),
+    ("wake-failures", "outbox.wake.failed"),
+    ("wake-waiting", "ApproximateAgeOfOldestMessage"),
 ];
 
 /// The metric that an alarm reads, by itself or for what is computed of it.
@@ -35,7 +37,7 @@ fn every_symptom_has_an_alarm_by_a_metric_that_exists() {
         let (id, alarm) = found.unwrap_or_else(|| panic!("there is no {name}"));
         assert_eq!(id.to_lowercase(), format!("{}alarm", name.replace('-', "")));
         let alarm = metric_of(alarm);
-        assert_eq!(alarm["MetricName"], metric, "{name}");
+        assert_eq!(*otherwise(&alarm["MetricName"]), metric, "{name}");
         let is_ours = alarm["Namespace"] == json!({ "Ref": "MetricsNamespace" });
         assert_eq!(is_ours, METRICS.iter().any(|known| known.name == metric), "{name}");
         let function = if name.starts_with("purge") { "PurgeFunction" } else { "RelayFunction" };
@@ -73,7 +75,8 @@ fn a_stop_rings_within_five_minutes_and_a_stack_without_a_first_run_has_insuffic
         }
     }
     let relay = &resources(&template, "AWS::CloudWatch::Alarm")["RelayNotRunningAlarm"];
-    assert_eq!(relay["Metrics"][0]["MetricStat"]["Period"], json!({ "Ref": "AlarmPeriodSeconds" }));
+    let period = json!({ "Fn::If": ["AlarmsHourly", 3600, { "Ref": "AlarmPeriodSeconds" }] });
+    assert_eq!(relay["Metrics"][0]["MetricStat"]["Period"], period);
     // Three default periods span a schedule of five minutes.
     assert_eq!(relay["EvaluationPeriods"], json!({ "Fn::If": ["RunsEveryMinute", 1, 3] }));
     let age = &resources(&template, "AWS::CloudWatch::Alarm")["BacklogAgeAlarm"];
@@ -88,7 +91,7 @@ fn an_alarm_says_what_is_the_matter_and_where_to_read_on_and_when_it_is_over() {
     for (name, _) in ALARMS {
         let alarms = resources(&template(), "AWS::CloudWatch::Alarm");
         let alarm = alarms.values().find(|alarm| alarm["AlarmName"] == named(name)).unwrap();
-        let description = alarm["AlarmDescription"].as_str().unwrap();
+        let description = otherwise(&alarm["AlarmDescription"]).as_str().unwrap();
         assert!(description.ends_with(&format!(" (docs/operations.md#{name}).")), "{description}");
         let topic = json!([
             { "Fn::If": ["HasAlarmTopic", { "Ref": "AlarmTopicArn" }, { "Ref": "AWS::NoValue" }] }

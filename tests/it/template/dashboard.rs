@@ -11,8 +11,14 @@ use super::{resources, template};
 fn widgets() -> Vec<Value> {
     let template = template();
     let dashboards = resources(&template, "AWS::CloudWatch::Dashboard");
-    let body = dashboards["OperationsDashboard"]["DashboardBody"]["Fn::Sub"].as_str().unwrap();
-    let body = body.replace("${OldestDueLimitSeconds}", "300");
+    let sub = &dashboards["OperationsDashboard"]["DashboardBody"]["Fn::Sub"];
+    let mut body = sub[0].as_str().unwrap().replace("${OldestDueLimitSeconds}", "300");
+    // Include every optional part.
+    for (name, choice) in sub[1].as_object().unwrap() {
+        let part = &choice["Fn::If"][1];
+        let text = part.get("Fn::Sub").unwrap_or(part).as_str().unwrap();
+        body = body.replace(&format!("${{{name}}}"), text);
+    }
     for name in body.split("${").skip(1).map(|rest| rest.split('}').next().unwrap()) {
         let name = name.split('.').next().unwrap();
         let is_known =

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use outbox_lambda::settings::{Allowed, Setting, WhenUnset, all};
 use serde_json::{Value, json};
 
-use super::{functions, root, template};
+use super::{functions, otherwise, root, template};
 
 /// Settings that no parameter decides, and why.
 const LEFT_OUT: [(&str, &str); 4] = [
@@ -46,7 +46,9 @@ fn understood(function: &str) -> Vec<String> {
         other => panic!("which functions understand {other}?"),
     };
     let sections = sections().into_iter().filter(|(section, _)| is_for(section));
-    sections.flat_map(|(_, names)| names).collect()
+    // The admin function wakes the relay when a command makes messages due.
+    let wake_queue = (function == "AdminFunction").then(|| "OUTBOX_WAKE_QUEUE_URL".to_owned());
+    sections.flat_map(|(_, names)| names).chain(wake_queue).collect()
 }
 
 fn setting(name: &str) -> &'static Setting {
@@ -80,7 +82,8 @@ fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() 
     let mut n_compared = 0;
     for (id, function) in functions(&template) {
         for (name, value) in function["Environment"]["Variables"].as_object().unwrap() {
-            let Some(parameter) = value["Ref"].as_str().filter(|_| name != OF_AWS) else {
+            let parameter = otherwise(value)["Ref"].as_str().filter(|id| *id != "AWS::NoValue");
+            let Some(parameter) = parameter.filter(|_| name != OF_AWS) else {
                 continue;
             };
             let (setting, parameter) = (setting(name), &template["Parameters"][parameter]);

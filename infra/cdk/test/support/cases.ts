@@ -8,6 +8,7 @@ import type { Template } from './resolve';
 const ACCOUNT = 'eu-west-1:123456789012';
 const QUEUE = `arn:aws:sqs:${ACCOUNT}:orders`;
 const TOPIC = `arn:aws:sns:${ACCOUNT}:events`;
+const BUS = `arn:aws:events:${ACCOUNT}:event-bus/shop`;
 const KEYS = ['secrets', 'orders', 'events', 'archive', 'logs', 'bodies'];
 const key = (name: string) => `arn:aws:kms:${ACCOUNT}:key/00000000-0000-0000-0000-00000000000${KEYS.indexOf(name)}`;
 const secret = (name: string) => `arn:aws:secretsmanager:${ACCOUNT}:secret:${name}-AbCdEf`;
@@ -36,6 +37,17 @@ export const LEAST: OutboxRelayProps = {
 
 const { databaseResourceId: _id, ...WITHOUT_IAM } = LEAST;
 
+/** Wakes, an hourly timer and a database that pauses, without a VPC. */
+export const PAUSING: OutboxRelayProps = {
+  ...LEAST,
+  subnetIds: undefined,
+  securityGroupIds: undefined,
+  databaseTrust: 'public',
+  databasePauses: true,
+  wakeUp: true,
+  schedule: 'rate(1 hour)',
+};
+
 /** Sets of props that together meet each condition of the template both ways. */
 export const CASES: Record<string, OutboxRelayProps> = {
   'iam, the least': LEAST,
@@ -55,6 +67,8 @@ export const CASES: Record<string, OutboxRelayProps> = {
   },
   'linger': { ...LEAST, linger: true, memorySize: 512, reservedConcurrency: 2 },
   'linger, one relay at a time': { ...LEAST, linger: true, reservedConcurrency: 1 },
+  'wakes and a bus': { ...LEAST, wakeUp: true, reservedConcurrency: 3, destinations: { shop: BUS }, eventBusArns: [BUS] },
+  'a database that pauses': PAUSING,
   'topics alone': { ...LEAST, destinations: { events: TOPIC }, queueArns: undefined, topicArns: [TOPIC] },
   'queues, topics and their keys': {
     ...LEAST,

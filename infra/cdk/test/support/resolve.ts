@@ -11,6 +11,7 @@ export interface Resource {
 /** What is read of a CloudFormation template. */
 export interface Template {
   Parameters?: Record<string, Record<string, Value>>;
+  Rules?: Record<string, { RuleCondition?: Value; Assertions: { Assert: Value }[] }>;
   Conditions?: Record<string, Value>;
   Mappings?: Record<string, Record<string, Record<string, Value>>>;
   Resources: Record<string, Resource>;
@@ -51,6 +52,14 @@ export class Resolver {
     const found = this.template.Conditions?.[condition];
     if (found === undefined) throw new Error(`no condition ${condition}`);
     return this.test(found);
+  }
+
+  /** The names of the rules that refuse these parameters. */
+  brokenRules(): string[] {
+    return Object.entries(this.template.Rules ?? {})
+      .filter(([, { RuleCondition }]) => RuleCondition === undefined || this.test(RuleCondition))
+      .filter(([, { Assertions }]) => Assertions.some(({ Assert }) => !this.test(Assert)))
+      .map(([name]) => name);
   }
 
   private value(value: Value): Resolved {
@@ -122,6 +131,8 @@ export class Resolver {
         return this.holds(argument as string);
       case 'Fn::Equals':
         return this.value(list[0] as Value) === this.value(list[1] as Value);
+      case 'Fn::EachMemberEquals':
+        return (this.value(list[0] as Value) as string[]).every((member) => member === list[1]);
       case 'Fn::Not':
         return !this.test(list[0] as Value);
       case 'Fn::And':

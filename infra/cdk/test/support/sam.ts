@@ -33,7 +33,7 @@ export function parameterOf(prop: string): string {
 }
 
 function text(prop: string, value: Value): string {
-  if (prop === 'relayEnabled') return String(value);
+  if (['relayEnabled', 'wakeUp', 'databasePauses'].includes(prop)) return String(value);
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   if (Array.isArray(value)) return value.join(',');
   return typeof value === 'object' ? JSON.stringify(value) : String(value);

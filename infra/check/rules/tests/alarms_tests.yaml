@@ -37,3 +37,12 @@
     rules:
       alarms_say_what_to_do: PASS
       alarms_say_what_silence_means: PASS
+- name: Both descriptions of a choice must name a paragraph.
+  input:
+    Resources:
+      Alarm:
+        Type: AWS::CloudWatch::Alarm
+        Properties: { AlarmDescription: { "Fn::If": [WakesUp, "See docs/operations.md#failure-queue.", Failed.] } }
+  expectations:
+    rules:
+      alarms_say_what_to_do: FAIL

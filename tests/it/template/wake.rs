@@ -1,0 +1,47 @@
+//! The wake queue and its event source. `infra/cdk/test` checks combinations of parameters.
+
+use serde_json::json;
+
+use super::{attribute, functions, resources, template};
+
+#[test]
+fn wakes_start_at_most_two_relays_without_waiting_for_a_batch() {
+    let sources = resources(&template(), "AWS::Lambda::EventSourceMapping");
+    let expected = json!({
+        "EventSourceArn": attribute("WakeQueue"),
+        "FunctionName": { "Ref": "RelayFunction" },
+        "BatchSize": 10,
+        "MaximumBatchingWindowInSeconds": 0,
+        "ScalingConfig": { "MaximumConcurrency": 2 },
+    });
+    assert_eq!(sources.into_values().collect::<Vec<_>>(), [expected]);
+}
+
+/// AWS refuses a shorter visibility timeout, but the emulators don't.
+#[test]
+fn a_failed_wake_returns_after_the_function_timeout() {
+    let template = template();
+    let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
+    assert_eq!(queue["VisibilityTimeout"], functions(&template)["RelayFunction"]["Timeout"]);
+}
+
+/// `NumberOfMessagesSent` doesn't count messages that a redrive policy moves.
+#[test]
+fn a_wake_that_keeps_failing_rings_the_failure_queue_alarm() {
+    let template = template();
+    let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
+    assert_eq!(queue["RedrivePolicy"]["deadLetterTargetArn"], attribute("FailureQueue"));
+    let alarm = &resources(&template, "AWS::CloudWatch::Alarm")["FailureQueueAlarm"];
+    let choice = json!(["WakesUp", "ApproximateNumberOfMessagesVisible", "NumberOfMessagesSent"]);
+    assert_eq!(alarm["MetricName"]["Fn::If"], choice);
+}
+
+#[test]
+fn a_waiting_wake_rings_after_the_longest_delay_and_until_the_next_hourly_probe() {
+    let template = template();
+    let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
+    let alarm = &resources(&template, "AWS::CloudWatch::Alarm")["WakeWaitingAlarm"];
+    let limit = alarm["Threshold"].as_u64().unwrap();
+    assert!(limit > 900);
+    assert!(queue["MessageRetentionPeriod"].as_u64().unwrap() > 3_600 + limit);
+}
