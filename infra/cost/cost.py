@@ -26,11 +26,23 @@ GB_OF_A_CPU = 1769 / 1024
 # A request of ten small messages and its answer; a line of the log and of metrics for each run.
 BYTES_OF_A_MESSAGE = 700
 LOG_BYTES_OF_A_RUN = 2_000
-# Alarms of the template.
+# Alarms of the template. WakeUp with a slow timer adds two and leaves out one.
 ALARMS = 11
+ALARMS_WITH_WAKES = 12
 
 # Of the template's mapping Run: each run stays until the next one has started.
 LINGER_SECONDS = 62
+
+HOUR = 3600
+# Assumed for a woken run, which finds its connections open.
+SECONDS_OF_A_WOKEN_RUN = 0.05
+# Lambda keeps up to five long polls of 20 seconds open on the wake queue, and SQS bills each.
+IDLE_POLLS = 5 * MONTH / 20
+# With WakeUp, counts of 0 are not written. That leaves runs, duration and backlog age, and with traffic claimed and published.
+IDLE_METRICS, TRAFFIC_METRICS = 3, 2
+# Aurora Serverless at its smallest. After each run it stays awake to resume, for our idle limit, and for its shortest pause delay.
+AURORA_ACU = 0.5
+AURORA_AWAKE_SECONDS = 15 + 60 + 300
 
 RATES = [1, 100, 1_000, 10_000]
 
@@ -38,6 +50,7 @@ RATES = [1, 100, 1_000, 10_000]
 def relay_metrics():
     """How many metrics a relay with one destination writes, by the table of docs/metrics.md."""
     rows = [line.split("|") for line in METRICS.read_text().splitlines() if line.startswith("|`outbox.")]
+    rows = [row for row in rows if row[1] != "`outbox.wake.failed`"]  # Written only on failure.
     of_relay = [dimensions for _, _, _, dimensions, written_by, *_ in rows if "relay" in written_by]
     return sum(len(dimensions.split(";")) for dimensions in of_relay)
 
@@ -59,6 +72,10 @@ def parts(rate, every=60, linger=0, memory_gb=0.25, batch=None, network="none", 
     runs = MONTH / every
     messages = rate * MONTH
     requests = messages / (batch or fill(rate, every, linger)) if rate else 0
+    if target == "bus":
+        sending = messages / MILLION * PRICE["eventbridge_million_events"]
+    else:
+        sending = requests / MILLION * PRICE[f"{target}_million_requests"]
     gb_seconds = runs * run_seconds(rate, every, linger, memory_gb) * memory_gb
     sent_gb = messages * BYTES_OF_A_MESSAGE / 1e9
     per_network = {
@@ -69,7 +86,7 @@ def parts(rate, every=60, linger=0, memory_gb=0.25, batch=None, network="none", 
     return {
         "Lambda": gb_seconds * PRICE["lambda_gb_second_arm64"] + runs / MILLION * PRICE["lambda_million_requests"],
         "Scheduler": runs / MILLION * PRICE["scheduler_million_invocations"],
-        "SQS": requests / MILLION * PRICE[f"{target}_million_requests"],
+        "SQS": sending,
         "Logs": runs * LOG_BYTES_OF_A_RUN / 1e9 * PRICE["logs_gb"],
         "Metrics and alarms": relay_metrics() * PRICE["metric_month"] + ALARMS * PRICE["alarm_month"],
         "Network": per_network[network],
@@ -82,6 +99,33 @@ def month(rate, **settings):
 
 def million(rate, **settings):
     return month(rate, **settings) / (rate * MONTH) * MILLION
+
+
+def million_wakes(memory_gb: float = 0.25) -> float:
+    """Dollars if no wakes share a batch: each is sent, received and deleted, and has its own run and log lines."""
+    compute = MILLION * SECONDS_OF_A_WOKEN_RUN * memory_gb * PRICE["lambda_gb_second_arm64"]
+    logs = MILLION * LOG_BYTES_OF_A_RUN / 1e9 * PRICE["logs_gb"]
+    return 3 * PRICE["sqs_million_requests"] + PRICE["lambda_million_requests"] + compute + logs
+
+
+def idle_month_with_wakes() -> float:
+    """Dollars with an hourly timer. CloudWatch bills a metric for each hour with data, so these count in full."""
+    costs = parts(0, every=HOUR)
+    costs["Metrics and alarms"] = IDLE_METRICS * PRICE["metric_month"] + ALARMS_WITH_WAKES * PRICE["alarm_month"]
+    costs["SQS"] = IDLE_POLLS / MILLION * PRICE["sqs_million_requests"]
+    probes = MONTH / HOUR / MILLION * million_wakes()
+    return sum(costs.values()) + probes
+
+
+def break_even_rate() -> float:
+    """Wakes per second at which lingering costs the same."""
+    saved = month(0, linger=LINGER_SECONDS) - idle_month_with_wakes() - TRAFFIC_METRICS * PRICE["metric_month"]
+    return saved / million_wakes() * MILLION / MONTH
+
+
+def idle_aurora_month(runs_a_day: int) -> float:
+    awake = min(1, runs_a_day * AURORA_AWAKE_SECONDS / (24 * HOUR))
+    return awake * MONTH / HOUR * AURORA_ACU * PRICE["aurora_acu_hour"]
 
 
 def dollars(value):
@@ -107,11 +151,17 @@ def tables():
         ("lingering, 512 MB", {"linger": LINGER_SECONDS, "memory_gb": 0.5}),
         ("one message per request", {"batch": 1}),
         ("a standard SNS topic", {"target": "sns"}),
+        ("an EventBridge bus", {"target": "bus"}),
         ("an interface endpoint in two zones", {"network": "endpoint"}),
         ("a dedicated NAT gateway", {"network": "nat"}),
     ]
     by_setting = [
         [name, dollars(month(0, **how))] + [dollars(million(rate, **how)) for rate in RATES] for name, how in settings
+    ]
+    idle = [
+        ["defaults", dollars(month(0)), dollars(idle_aurora_month(24 * 60))],
+        # The 25th run of a day is the purge.
+        ["`WakeUp`, `DatabasePauses`, hourly timer", dollars(idle_month_with_wakes()), dollars(idle_aurora_month(25))],
     ]
     return "\n".join(
         [
@@ -120,6 +170,9 @@ def tables():
             table(["messages/s", *names, "a month", "a million messages"], by_rate),
             "This is the cost of an idle month, and of a million messages at each rate:\n",
             table(["setup", "idle month", *[f"{rate:,}/s" for rate in RATES]], by_setting),
+            f"A million wakes cost {dollars(million_wakes())}, logs included."
+            f" Lingering is cheaper above {break_even_rate():.1f} wakes a second.\n",
+            table(["idle month", "relay", f"Aurora Serverless, {AURORA_ACU} ACU"], idle),
         ]
     )
 

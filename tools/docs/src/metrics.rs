@@ -13,6 +13,7 @@ The namespace is `OUTBOX_METRICS_NAMESPACE`. The command line writes no metrics.
 const NOTES: &str = "\
 - `service` is the function's name. Only the 50 destinations with the oldest messages get a `destination` metric; each is billed.
 - Use `Maximum` for seconds, held groups and open breakers, and `Sum` for the rest.
+- With a wake queue, counts and destination ages of 0 are left out.
 - A run that Lambda kills writes nothing, so base failure alarms on Lambda's `Errors`.";
 
 pub(crate) fn page() -> String {
