@@ -2,10 +2,11 @@
 //! command line.
 //!
 //! Everything here ends in bounded time, well under the 10 seconds that Lambda gives a cold start,
-//! whatever the network does (case L09).
+//! whatever the network does (case L09). Only a database that pauses gets longer, so that it can resume.
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use deadpool_postgres::{
@@ -13,6 +14,7 @@ use deadpool_postgres::{
     RecyclingMethod, Runtime,
 };
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -20,7 +22,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::carried::{Unopened, carried};
 use crate::credentials::{self, Asked, Credentials, Login};
 use crate::error::Error;
-use crate::explain::{explain_failure, refuses_login};
+use crate::explain::{explain_failure, may_be_resuming, refuses_login};
 use crate::idle::Idle;
 use crate::settings::Database;
 use crate::tls;
@@ -34,6 +36,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for a connection while all of them are in use.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The wait between attempts to reach a database that is resuming.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A pool of at most two connections, signed in as the settings say. It opens none, and fetches no
 /// credentials, before the first is asked for.
@@ -56,10 +61,14 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
     let connector = Connector::new(database, credentials)?;
     let unasked = ManagerConfig { recycling_method: RecyclingMethod::Fast };
     let manager = Manager::from_connect(database.connection.clone(), connector, unasked);
-    let idle = Arc::new(Idle::default());
+    let idle = Arc::new(Idle::new(database.idle_timeout));
     let ask = Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
         let must_be_asked = idle.must_be_asked(metrics);
+        let has_expired = must_be_asked && idle.has_expired(metrics);
         Box::pin(async move {
+            if has_expired {
+                return Err(HookError::message("idle for too long"));
+            }
             if must_be_asked {
                 let answer = tokio::time::timeout(PROBE_TIMEOUT, client.simple_query("")).await;
                 answer.map_err(|_| HookError::message("no answer"))?.map_err(HookError::Backend)?;
@@ -67,13 +76,15 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
             Ok(())
         })
     });
+    // Both connections may be waiting for the database to resume.
+    let resuming = database.idle_timeout.map_or(Duration::ZERO, |_| database.connect_timeout);
     // The connector bounds the time to open one: it knows who did not answer.
     Ok(Pool::builder(manager)
         .max_size(CONNECTIONS)
         // The one used last is the one most likely alive.
         .queue_mode(QueueMode::Lifo)
         .pre_recycle(ask)
-        .wait_timeout(Some(WAIT_TIMEOUT))
+        .wait_timeout(Some(WAIT_TIMEOUT + resuming))
         .runtime(Runtime::Tokio1)
         .build()
         .expect("a runtime is given, and that is all a pool demands"))
@@ -103,10 +114,8 @@ pub async fn connect(database: &Database) -> Result<Client, Error> {
 /// Leaves nothing behind: a half-open connection is closed.
 pub async fn connect_directly(database: &Database) -> Result<Client, Error> {
     let pooled = || Error::Pooled { database: database.to_string() };
-    let mut connection = database.connection.clone();
-    let options = connection.get_options().map(|given| format!("{given} ")).unwrap_or_default();
     // A session's own setting, of which a server knows afterwards; a pooler refuses it, or drops it.
-    connection.options(format!("{options}-c outbox.direct=on"));
+    let connection = with_option(&database.connection, "outbox.direct=on");
 
     let connector = Connector::new(database, credentials::source(database))?;
     let (client, _task) = connector.open(&connection).await.map_err(|error| {
@@ -118,6 +127,14 @@ pub async fn connect_directly(database: &Database) -> Result<Client, Error> {
         Some("on") => Ok(client),
         _ => Err(pooled()),
     }
+}
+
+/// Adds `NAME=VALUE` to the settings that a session starts with.
+fn with_option(config: &Config, setting: &str) -> Config {
+    let options = config.get_options().map(|given| format!("{given} ")).unwrap_or_default();
+    let mut config = config.clone();
+    config.options(format!("{options}-c {setting}"));
+    config
 }
 
 /// `PgBouncer` says 08P01, RDS Proxy 0A000, and both name what they do not take.
@@ -134,6 +151,10 @@ struct Connector {
     credentials: Arc<dyn Credentials>,
     /// For the credentials, and again for the connection.
     time: Duration,
+    /// Set for a database that pauses.
+    idle_timeout: Option<Duration>,
+    /// Whether a pooler has refused the idle timeout.
+    is_pooled: AtomicBool,
 }
 
 type Opened = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
@@ -141,14 +162,38 @@ type Opened = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
 impl Connect for Connector {
     fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Opened> + Send + '_>> {
         let config = config.clone();
-        Box::pin(async move { self.open(&config).await })
+        Box::pin(async move { self.open_for_pool(&config).await })
     }
 }
 
 impl Connector {
     fn new(database: &Database, credentials: Arc<dyn Credentials>) -> Result<Self, Error> {
         let tls = tls::connector(&database.security)?;
-        Ok(Self { tls, credentials, time: database.connect_timeout })
+        Ok(Self {
+            tls,
+            credentials,
+            time: database.connect_timeout,
+            idle_timeout: database.idle_timeout,
+            is_pooled: AtomicBool::new(false),
+        })
+    }
+
+    /// Has the server close the connection when it is idle, because a frozen function can't.
+    ///
+    /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other clients share.
+    async fn open_for_pool(&self, settings: &Config) -> Opened {
+        if let Some(timeout) = self.idle_timeout
+            && !self.is_pooled.load(Ordering::Relaxed)
+        {
+            let option = format!("idle_session_timeout={}s", timeout.as_secs());
+            match self.open(&with_option(settings, &option)).await {
+                Err(error) if refuses_options(&error) => {}
+                answer => return answer,
+            }
+            self.is_pooled.store(true, Ordering::Relaxed);
+            tracing::info!("the pooler refused the idle timeout; its own settings apply");
+        }
+        self.open(settings).await
     }
 
     /// Opens one. Where the server refuses the login, it asks once for another (case P24).
@@ -179,15 +224,25 @@ impl Connector {
             Ok(config) => config,
             Err(error) => return Err(carried(error.into()).await),
         };
-        match tokio::time::timeout(self.time, open(config, self.tls.clone())).await {
-            Ok(answer) => answer,
-            Err(_) => Err(carried(Unopened::NoAnswer).await),
+        let deadline = Instant::now() + self.time;
+        // The last attempt needs time too, or a timeout would hide the server's answer.
+        let may_retry =
+            || self.idle_timeout.is_some() && Instant::now() + 2 * RETRY_PAUSE < deadline;
+        loop {
+            match tokio::time::timeout_at(deadline, open(&config, self.tls.clone())).await {
+                Ok(Err(error)) if may_be_resuming(&error) && may_retry() => {
+                    tracing::debug!("waiting for the database to resume");
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                Ok(answer) => return answer,
+                Err(_) => return Err(carried(Unopened::NoAnswer).await),
+            }
         }
     }
 }
 
 /// Opens a connection and starts the task that moves its bytes.
-async fn open(config: Config, tls: MakeRustlsConnect) -> Opened {
+async fn open(config: &Config, tls: MakeRustlsConnect) -> Opened {
     let (client, connection) = config.connect(tls).await?;
     let task = tokio::spawn(async move {
         // Whoever uses the client learns of the loss too, and is the one to log it.

@@ -151,6 +151,18 @@ pub(crate) fn refuses_login(answer: &DbError) -> bool {
     states.contains(answer.code()) || is_poolers_refusal(answer)
 }
 
+/// Whether a database that is resuming may fail a connection this way. A refused login or certificate is final.
+pub(crate) fn may_be_resuming(error: &tokio_postgres::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
+    let kind = error.source().and_then(|cause| cause.downcast_ref()).map(io::Error::kind);
+    error.is_closed()
+        || error.code() == Some(&SqlState::CANNOT_CONNECT_NOW)
+        || matches!(
+            kind,
+            Some(BrokenPipe | ConnectionRefused | ConnectionReset | TimedOut | UnexpectedEof)
+        )
+}
+
 /// `PgBouncer` has one SQLSTATE for whatever it refuses; of a login it says "SASL authentication failed" (1.18), or
 /// "password authentication failed".
 fn is_poolers_refusal(answer: &DbError) -> bool {
@@ -208,9 +220,13 @@ fn unknown_issuer(security: &Security) -> String {
              to the PEM file of the server's CA",
             path.display()
         ),
+        Security::Public => "the server's certificate is not signed by a built-in or public CA; \
+                             set OUTBOX_DATABASE_CA_FILE to the PEM file of the server's CA"
+            .to_owned(),
         _ => "the server's certificate is not signed by a built-in CA (RDS, Aurora and RDS \
               Proxy); set OUTBOX_DATABASE_CA_FILE to the PEM file of the server's CA, or to the \
-              RDS bundle if the AWS region is new"
+              RDS bundle if the AWS region is new. For a public CA, set \
+              OUTBOX_DATABASE_TRUST=public"
             .to_owned(),
     }
 }

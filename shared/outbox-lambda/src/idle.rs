@@ -10,16 +10,34 @@ const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
 /// When the pool was used last, by the clock that goes on while a function is frozen.
 #[derive(Debug, Default)]
-pub(crate) struct Idle(Mutex<Used>);
+pub(crate) struct Idle {
+    used: Mutex<Used>,
+    /// The server closes a connection that is idle for this long.
+    timeout: Option<Duration>,
+}
 
 #[derive(Debug, Default)]
 struct Used {
     last: Option<SystemTime>,
     /// The end of the last pause in which nothing was used, by the clock that connections are told by.
     woken_at: Option<Instant>,
+    /// The same for the last pause that was longer than the timeout.
+    expired_at: Option<Instant>,
 }
 
 impl Idle {
+    pub(crate) fn new(timeout: Option<Duration>) -> Self {
+        Self { timeout, ..Self::default() }
+    }
+
+    /// Whether the server has closed the connection. Call [`Self::must_be_asked`] first, which notes pauses. A frozen function may
+    /// have missed that, and a probe would then wait for its time limit.
+    pub(crate) fn has_expired(&self, metrics: &Metrics) -> bool {
+        let used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        used.expired_at.is_some_and(|at| metrics.recycled.unwrap_or(metrics.created) < at)
+            || self.timeout.is_some_and(|timeout| metrics.last_used() > timeout)
+    }
+
     /// Whether a connection must show that it is alive before it is used, now.
     pub(crate) fn must_be_asked(&self, metrics: &Metrics) -> bool {
         self.is_stale(
@@ -30,11 +48,14 @@ impl Idle {
     }
 
     fn is_stale(&self, used_at: Instant, now: Instant, clock: SystemTime) -> bool {
-        let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         // A clock that was set back tells nothing, and is taken for a pause.
         let pause = used.last.map(|last| clock.duration_since(last).unwrap_or(Duration::MAX));
         if pause.is_none_or(|pause| pause > TRUSTED_FOR) {
             used.woken_at = Some(now);
+        }
+        if pause.zip(self.timeout).is_some_and(|(pause, timeout)| pause > timeout) {
+            used.expired_at = Some(now);
         }
         used.last = Some(clock);
         now.duration_since(used_at) > TRUSTED_FOR
@@ -69,6 +90,17 @@ mod tests {
         assert!(idle.is_stale(now + MOMENT, thawed, later), "one connection");
         assert!(idle.is_stale(now + MOMENT, thawed + MOMENT, later + MOMENT), "another");
         assert!(!idle.is_stale(thawed + MOMENT, thawed + 2 * MOMENT, later + 2 * MOMENT));
+    }
+
+    #[test]
+    fn a_pause_longer_than_the_timeout_expires_only_older_connections() {
+        let (idle, now, clock) = (Idle::new(Some(HOUR)), Instant::now(), SystemTime::now());
+        let has_expired = |created| idle.has_expired(&Metrics { created, ..Metrics::default() });
+        idle.is_stale(now, now, clock);
+        idle.is_stale(now, now + MOMENT, clock + HOUR);
+        assert!(!has_expired(now));
+        idle.is_stale(now, now + MOMENT, clock + 3 * HOUR);
+        assert!(has_expired(now) && !has_expired(now + 2 * MOMENT));
     }
 
     #[test]

@@ -22,7 +22,7 @@ use line::Measured::{Count, Seconds};
 use line::{Measured, render};
 use table::dimension;
 
-use crate::settings::{Program, Settings};
+use crate::settings::{Program, Settings, wake_queue};
 
 /// Most destinations of a run that have a line of their own: each is a metric to pay for.
 const MAX_DESTINATIONS: usize = 50;
@@ -32,6 +32,9 @@ const MAX_DESTINATIONS: usize = 50;
 pub struct Metrics {
     namespace: Option<String>,
     service: String,
+    /// Set with wake-ups. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
+    /// The overall age is always written, because its alarm reports missing data.
+    omits_zeros: bool,
 }
 
 /// A run under way, and its clock.
@@ -85,12 +88,21 @@ impl Metrics {
         }
         let service = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
         let service = service.unwrap_or_else(|_| program.name().to_owned());
-        Self { namespace: settings.metrics_namespace.clone(), service }
+        Self {
+            namespace: settings.metrics_namespace.clone(),
+            service,
+            omits_zeros: wake_queue().is_some(),
+        }
     }
 
     /// Starts the clock of a run.
     pub fn start(&self) -> Run<'_> {
         Run { metrics: self, started: Instant::now(), has_ended: false }
+    }
+
+    /// Counts a failed send to the wake queue.
+    pub fn wake_failed(&self) {
+        write(self.line(None, &[(&table::FAILED_WAKES, Count(1))]));
     }
 
     fn line(
@@ -111,6 +123,7 @@ impl Metrics {
         // One without a name would be counted among the ages of all.
         let is_named = |of: &&DestinationMetrics| !of.name.trim().is_empty();
         let mut oldest_first: Vec<_> = destinations.iter().filter(is_named).collect();
+        oldest_first.retain(|of| !self.omits_zeros || age(of) > 0.0);
         oldest_first.sort_by(|a, b| age(b).total_cmp(&age(a)));
         let n_left_out = oldest_first.len().saturating_sub(MAX_DESTINATIONS);
         let lines = oldest_first.into_iter().take(MAX_DESTINATIONS).filter_map(|of| {
@@ -172,6 +185,7 @@ impl Run<'_> {
             (&table::DURATION, Seconds(self.started.elapsed().as_secs_f64())),
         ];
         all.extend_from_slice(values);
+        all.retain(|(_, value)| !(self.metrics.omits_zeros && matches!(value, Count(0))));
         write(self.metrics.line(None, &all));
     }
 }

@@ -15,6 +15,7 @@ mod security;
 mod setting;
 mod table;
 mod value;
+mod wake;
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -27,6 +28,7 @@ pub use reader::SettingsError;
 pub use relay::{FanOut, Relay};
 pub use setting::{Allowed, Setting, WhenUnset};
 pub use table::SECTIONS;
+pub use wake::{run_interval, wake_queue};
 
 pub(crate) use auth::Auth;
 use reader::Reader;
@@ -143,6 +145,7 @@ impl Settings {
             logs: logs(&mut reader),
             metrics_namespace: metrics_namespace(&mut reader),
         };
+        wake::check(&mut reader);
         let calls_aws = program == Program::Relay
             || (program == Program::Purge && settings.purge.archive.is_some())
             || !matches!(settings.database.auth, Auth::Password);

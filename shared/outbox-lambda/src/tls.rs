@@ -19,11 +19,7 @@ const DER_START: &[u8] = &[0x30, 0x82];
 
 /// What the driver needs to speak TLS, if this database is to be spoken to so.
 pub(crate) fn connector(security: &Security) -> Result<MakeRustlsConnect, Error> {
-    let roots = match security {
-        Security::Plain => RootCertStore::empty(),
-        Security::Verified { ca_file: None } => roots::built_in(),
-        Security::Verified { ca_file: Some(path) } => read_roots(path)?,
-    };
+    let roots = trusted(security)?;
     // The provider is named here, so that no program has to install one for the whole process first.
     let config =
         ClientConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()))
@@ -32,6 +28,15 @@ pub(crate) fn connector(security: &Security) -> Result<MakeRustlsConnect, Error>
             .with_root_certificates(roots)
             .with_no_client_auth();
     Ok(MakeRustlsConnect::new(config))
+}
+
+fn trusted(security: &Security) -> Result<RootCertStore, Error> {
+    Ok(match security {
+        Security::Plain => RootCertStore::empty(),
+        Security::Verified { ca_file: None } => roots::built_in(),
+        Security::Verified { ca_file: Some(path) } => read_roots(path)?,
+        Security::Public => roots::with_public(),
+    })
 }
 
 /// The file's authorities, and no others: whoever names his own does not want those that are built in.
@@ -62,6 +67,19 @@ fn add(roots: &mut RootCertStore, pem: &[u8]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Neon's certificates lead to ISRG Root X1.
+    #[test]
+    fn public_authorities_are_trusted_only_on_request_and_amazons_stay() {
+        let trusts = |security: &Security| {
+            let roots = trusted(security).expect("no file is read").roots;
+            ["ISRG Root X1", "Amazon Root CA 1", "Amazon RDS eu-west-1"].map(|name| {
+                roots.iter().any(|root| String::from_utf8_lossy(&root.subject).contains(name))
+            })
+        };
+        assert_eq!(trusts(&Security::Verified { ca_file: None }), [false, true, true]);
+        assert_eq!(trusts(&Security::Public), [true, true, true]);
+    }
 
     #[test]
     fn without_a_file_those_built_in_are_trusted() {

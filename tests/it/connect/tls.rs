@@ -136,6 +136,8 @@ async fn a_server_of_an_own_authority_is_refused_without_its_file() {
             assert!(text.contains(part), "no {part} in {text}");
         }
     }
+    let error = failure(&url, &[(MODE, "require"), ("OUTBOX_DATABASE_TRUST", "public")]).await;
+    assert!(error.to_string().contains("not signed by a built-in or public CA"), "{error}");
     // And where the server demands TLS, a connection without is told so.
     let error = failure(&url, &[]).await;
     assert_eq!(error.code(), "database_sign_in");

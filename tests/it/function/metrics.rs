@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use outbox::NewMessage;
 use outbox_lambda::METRICS;
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, Function, program};
+use outbox_tests::{Database, Function, Queue, program};
 use serde_json::{Map, Value, json};
 
 use super::door::Door;
@@ -226,4 +226,26 @@ async fn the_namespace_of_the_metrics_is_a_setting_and_off_writes_none() {
         let found = lines.first().map(|line| &line["_aws"]["CloudWatchMetrics"][0]["Namespace"]);
         assert_eq!(found.and_then(Value::as_str), expected);
     }
+}
+
+#[tokio::test]
+async fn with_wake_ups_an_idle_run_writes_only_three_metrics() {
+    let (db, orders, wakes) = tokio::join!(Database::fresh(), Queue::standard(), Queue::standard());
+    let mut command = program("relay");
+    command
+        .env("OUTBOX_DATABASE_URL", db.url())
+        .env("OUTBOX_DESTINATIONS", json!({ "orders": orders.url() }).to_string())
+        .env("OUTBOX_WAKE_QUEUE_URL", wakes.url())
+        .env("AWS_ENDPOINT_URL", Queue::endpoint_url());
+    let relay = Function::start(command).await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap();
+    db.insert_raw([NewMessage::new("orders", "t", "")]).await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap();
+
+    let lines = metric_lines(&relay).await;
+    let [idle, busy] = lines.as_slice() else { panic!("{lines:?}") };
+    let names = METRICS.iter().map(|metric| metric.name);
+    let written: Vec<_> = names.filter(|name| idle.get(name).is_some()).collect();
+    assert_eq!(written, ["outbox.run.count", "outbox.run.duration", "outbox.backlog.age"]);
+    assert_eq!(json!(values(busy, COUNTS)), json!([null, 1, null, null, 1]));
 }

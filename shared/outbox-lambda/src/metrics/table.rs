@@ -107,6 +107,12 @@ pub(super) const OPEN_BREAKERS: Metric = count(
     "Destinations with an open circuit breaker. Absent if unknown.",
 );
 
+pub(super) const FAILED_WAKES: Metric = count(
+    "outbox.wake.failed",
+    &["relay", "admin"],
+    "1 for every failed send to the wake queue. Absent otherwise.",
+);
+
 pub(super) const PURGED: Metric = count("outbox.purged.messages", PURGE, "Messages deleted.");
 
 /// All metrics, in the order of `docs/metrics.md`.
@@ -123,6 +129,7 @@ pub const ALL: &[&Metric] = &[
     &BACKLOG_AGE,
     &HELD_GROUPS,
     &OPEN_BREAKERS,
+    &FAILED_WAKES,
     &PURGED,
 ];
 

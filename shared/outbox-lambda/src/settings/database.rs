@@ -15,6 +15,9 @@ use crate::settings::security::Security;
 use crate::settings::setting::Setting;
 use crate::settings::table;
 
+/// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its whole run.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(40);
+
 /// How to reach the database. Neither its text nor its `Debug` form shows the password.
 #[derive(Clone, Debug)]
 pub struct Database {
@@ -24,6 +27,8 @@ pub struct Database {
     pub(crate) auth: Auth,
     /// Longest time to open one connection, all of its steps together.
     pub(crate) connect_timeout: Duration,
+    /// How long a pool's connection may be idle. Set for a database that pauses.
+    pub(crate) idle_timeout: Option<Duration>,
 }
 
 /// Host, port, database and role: what a person needs in order to know which one is meant.
@@ -57,7 +62,11 @@ impl Database {
     pub(super) fn read(reader: &mut Reader, program: Program) -> Self {
         let auth = Auth::read(reader);
         let source = source(reader, &auth);
-        let connect_timeout = Duration::from_secs(reader.whole(&table::CONNECT_TIMEOUT).into());
+        let idle_timeout = reader.seconds_if_given(&table::DATABASE_IDLE);
+        let connect_timeout = match reader.text(&table::CONNECT_TIMEOUT) {
+            None if idle_timeout.is_some() => RESUME_TIMEOUT,
+            _ => Duration::from_secs(reader.whole(&table::CONNECT_TIMEOUT).into()),
+        };
         let security = Security::read(reader, &source, &auth);
         let mut connection = source.connection;
         connection
@@ -72,7 +81,7 @@ impl Database {
         if connection.get_application_name().is_none() {
             connection.application_name(format!("outbox-{}", program.name()));
         }
-        Self { connection, security, auth, connect_timeout }
+        Self { connection, security, auth, connect_timeout, idle_timeout }
     }
 }
 

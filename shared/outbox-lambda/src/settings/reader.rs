@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
+use std::time::Duration;
 
 use crate::settings::setting::{Allowed, Setting, WhenUnset};
 use crate::settings::value::{is_of_kubernetes, unwrapped, without_line_end};
@@ -116,6 +117,11 @@ impl Reader {
             self.refuse(setting, "is not a whole number in the allowed range");
         }
         number
+    }
+
+    /// The same for a number of seconds.
+    pub(super) fn seconds_if_given(&mut self, setting: &Setting) -> Option<Duration> {
+        self.whole_if_given(setting).map(|seconds| Duration::from_secs(seconds.into()))
     }
 
     /// One of the setting's words; the default if none is given.

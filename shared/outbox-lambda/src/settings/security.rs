@@ -22,6 +22,8 @@ pub(crate) enum Security {
         /// The only authorities to trust, if given.
         ca_file: Option<PathBuf>,
     },
+    /// Verified TLS that trusts the public authorities as well as the built-in ones.
+    Public,
 }
 
 impl Security {
@@ -43,7 +45,11 @@ impl Security {
             let problem = "turns TLS off, but a CA file is set (turn TLS on, or unset the file)";
             reader.refuse(&table::DATABASE_SSLMODE, problem);
         }
-        if is_plain { Self::Plain } else { Self::Verified { ca_file } }
+        match reader.word(&table::DATABASE_TRUST) {
+            _ if is_plain => Self::Plain,
+            "public" if ca_file.is_none() => Self::Public,
+            _ => Self::Verified { ca_file },
+        }
     }
 }
 

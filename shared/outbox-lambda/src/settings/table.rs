@@ -63,17 +63,29 @@ pub(super) const DATABASE_SSLMODE: Setting =
         .default_is("verify-full; disable on loopback and sockets, unless iam or a CA file is set")
         .example("verify-full");
 
+pub(super) const DATABASE_TRUST: Setting = Setting::one_of(
+    "OUTBOX_DATABASE_TRUST",
+    &["rds", "public"],
+)
+.about("Trust Amazon's certificate authorities (rds), or also those that browsers trust (public).")
+.default("rds");
+
 pub(super) const DATABASE_CA_FILE: Setting =
     Setting::text("OUTBOX_DATABASE_CA_FILE", "the path of a PEM file")
         .about("Trust only these certificate authorities.")
-        .default_is("the built-in RDS, Aurora and RDS Proxy roots")
+        .default_is("those chosen by OUTBOX_DATABASE_TRUST")
         .example("/opt/rds/global-bundle.pem");
 
 pub(super) const CONNECT_TIMEOUT: Setting =
-    Setting::whole("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", 1..=30)
-        .about("Time limit for connecting, including DNS, TLS and sign-in.")
+    Setting::whole("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", 1..=50)
+        .about("Time limit for connecting, including DNS, TLS and sign-in. With OUTBOX_DATABASE_IDLE_SECONDS, the default is 40.")
         .unit("seconds")
         .default("5");
+
+pub(super) const DATABASE_IDLE: Setting = Setting::whole("OUTBOX_DATABASE_IDLE_SECONDS", 2..=3_600)
+    .about("For a database that pauses. Idle connections close after this time, and new ones wait for it to resume.")
+    .unit("seconds")
+    .example("60");
 
 pub(super) const SCHEMA: Setting = Setting::text("OUTBOX_SCHEMA", "1 to 63 bytes")
     .about("Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA.")
@@ -81,9 +93,9 @@ pub(super) const SCHEMA: Setting = Setting::text("OUTBOX_SCHEMA", "1 to 63 bytes
 
 pub(super) const DESTINATIONS: Setting = Setting::text(
     "OUTBOX_DESTINATIONS",
-    "a JSON object of names and SQS queue URLs or ARNs or SNS topic ARNs",
+    "a JSON object of names and SQS queue URLs or ARNs, SNS topic ARNs or event bus ARNs",
 )
-.about("The queue or topic of each destination. The relay needs this or the file.")
+.about("The queue, topic or event bus of each destination. The relay needs this or the file.")
 .example(r#"{"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}"#);
 
 pub(super) const DESTINATIONS_FILE: Setting =
@@ -159,6 +171,16 @@ pub(super) const FUNCTION_TIMEOUT: Setting =
         .unit("seconds")
         .example("60");
 
+pub(super) const WAKE_QUEUE: Setting =
+    Setting::text("OUTBOX_WAKE_QUEUE_URL", "the URL of a standard SQS queue")
+        .about("The queue that wakes the relay function.")
+        .example("https://sqs.eu-west-1.amazonaws.com/123456789012/outbox-wake");
+
+pub(super) const RUN_INTERVAL: Setting = Setting::whole("OUTBOX_RUN_INTERVAL_SECONDS", 1..=604_800)
+    .about("Longest expected gap between relay runs. The relay records it for outbox status.")
+    .unit("seconds")
+    .example("3600");
+
 pub(super) const RETENTION: Setting = Setting::whole("OUTBOX_RETENTION_HOURS", 0..=87_600)
     .about("How long dispatched messages are kept.")
     .unit("hours")
@@ -203,8 +225,10 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
             &DATABASE_SECRET_ARN,
             &DATABASE_PASSWORD,
             &DATABASE_SSLMODE,
+            &DATABASE_TRUST,
             &DATABASE_CA_FILE,
             &CONNECT_TIMEOUT,
+            &DATABASE_IDLE,
             &SCHEMA,
         ],
     ),
@@ -225,6 +249,8 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
             &FANOUT_THRESHOLD,
             &MAX_HELPERS,
             &FUNCTION_TIMEOUT,
+            &WAKE_QUEUE,
+            &RUN_INTERVAL,
         ],
     ),
     ("Purge", &[&RETENTION, &PURGE_BATCH_SIZE, &ARCHIVE]),

@@ -177,6 +177,32 @@ fn metrics_go_to_a_namespace_that_cloudwatch_takes_or_nowhere() {
     }
 }
 
+#[test]
+fn the_wake_queue_must_be_the_url_of_a_standard_queue() {
+    let (name, url) = (table::WAKE_QUEUE.name, table::WAKE_QUEUE.example);
+    assert!(read(&[(name, url)]).is_ok());
+    assert_refused(&[(name, &format!("{url}.fifo"))], &[name, "is FIFO"]);
+    for bad in ["wake", "arn:aws:sqs:eu-west-1:123456789012:wake", LEAST[0].1] {
+        assert_refused(&[(name, bad)], &[name, "is not a queue URL"]);
+    }
+}
+
+#[test]
+fn a_database_that_pauses_gets_longer_to_connect_unless_a_limit_is_set() {
+    let seconds = |vars: &[(&str, &str)]| read(vars).unwrap().database.connect_timeout.as_secs();
+    let (idle, limit) = ((table::DATABASE_IDLE.name, "60"), (table::CONNECT_TIMEOUT.name, "7"));
+    assert_eq!([seconds(&[]), seconds(&[idle]), seconds(&[idle, limit])], [5, 40, 7]);
+}
+
+#[test]
+fn a_ca_file_replaces_the_public_authorities() {
+    let security = |vars: &[(&str, &str)]| read(vars).unwrap().database.security;
+    let (public, file) = (("OUTBOX_DATABASE_TRUST", "public"), ("OUTBOX_DATABASE_CA_FILE", "/ca"));
+    assert_eq!(security(&[]), Security::Verified { ca_file: None });
+    assert_eq!(security(&[public]), Security::Public);
+    assert_eq!(security(&[public, file]), Security::Verified { ca_file: Some("/ca".into()) });
+}
+
 /// Asserts that there is exactly one problem, which names all the facts and no secret.
 #[track_caller]
 fn assert_refused(vars: &[(&str, &str)], facts: &[&str]) {

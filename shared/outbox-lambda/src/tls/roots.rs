@@ -1,6 +1,6 @@
 //! The authorities that are built in: those of RDS and Aurora, and Amazon's own, which sign RDS Proxy.
 //!
-//! Not the web's: any of a hundred companies could then sign for the database. `roots/README.md` says where the files
+//! The web's only on request: any of a hundred companies could then sign for the database. `roots/README.md` says where the files
 //! come from and how to refresh them.
 
 use rustls::RootCertStore;
@@ -15,6 +15,13 @@ pub(super) fn built_in() -> RootCertStore {
     for pem in [RDS, AMAZON] {
         add(&mut roots, pem).expect("a test reads every certificate that is built in");
     }
+    roots
+}
+
+/// The built-in authorities and Mozilla's.
+pub(super) fn with_public() -> RootCertStore {
+    let mut roots = built_in();
+    roots.roots.extend_from_slice(webpki_roots::TLS_SERVER_ROOTS);
     roots
 }
 

@@ -91,7 +91,7 @@ fn an_sslmode_that_leaves_something_unverified_is_refused_by_name() {
 fn a_ca_file_comes_from_the_url_or_the_setting_and_asks_for_verification() {
     let path_of = |vars: &[(&str, &str)]| match database(vars).unwrap().security {
         Security::Verified { ca_file } => ca_file.unwrap().display().to_string(),
-        Security::Plain => panic!("a CA file asks for verification"),
+        Security::Plain | Security::Public => panic!("a CA file asks for verification"),
     };
     let url = ("OUTBOX_DATABASE_URL", "postgres://u:p@localhost/shop?sslrootcert=/ca%20+1.pem");
     assert_eq!(path_of(&[url]), "/ca +1.pem");

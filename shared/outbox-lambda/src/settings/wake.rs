@@ -1,0 +1,37 @@
+//! The settings for wake-ups and a slow timer.
+//!
+//! Programs build `Settings` field by field, so it can't take new fields. These are checked with it and read separately.
+
+use std::env;
+use std::time::Duration;
+
+use outbox::Target;
+
+use crate::settings::reader::Reader;
+use crate::settings::table;
+
+/// `OUTBOX_WAKE_QUEUE_URL` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
+pub fn wake_queue() -> Option<String> {
+    read_queue(&mut Reader::new(env::vars_os()))
+}
+
+/// `OUTBOX_RUN_INTERVAL_SECONDS` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
+pub fn run_interval() -> Option<Duration> {
+    Reader::new(env::vars_os()).seconds_if_given(&table::RUN_INTERVAL)
+}
+
+pub(super) fn check(reader: &mut Reader) {
+    read_queue(reader);
+    reader.seconds_if_given(&table::RUN_INTERVAL);
+}
+
+fn read_queue(reader: &mut Reader) -> Option<String> {
+    let url = reader.text(&table::WAKE_QUEUE)?;
+    let problem = match Target::parse(url) {
+        Ok(target) if target.is_fifo() => "is FIFO, so it can't delay single messages",
+        Ok(_) if !url.starts_with("arn:") => return Some(url.to_owned()),
+        _ => "is not a queue URL",
+    };
+    reader.refuse(&table::WAKE_QUEUE, problem);
+    None
+}
