@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
-use tokio_postgres::types::{Json, Type};
+use tokio_postgres::types::{Json, ToSql, Type};
 
 use crate::connection;
 use crate::error::Error;
@@ -65,6 +65,21 @@ pub struct LastRuns {
     pub purge: Option<LastRun>,
 }
 
+/// A report with the relay's interval added.
+#[derive(Debug, Serialize)]
+struct WithInterval<'a, R> {
+    #[serde(flatten)]
+    report: &'a R,
+    interval_seconds: u64,
+}
+
+impl LastRun {
+    /// The longest expected gap until the next run, if one was recorded. See [`Store::with_run_interval`].
+    pub fn interval_seconds(&self) -> Option<f64> {
+        self.report["interval_seconds"].as_f64()
+    }
+}
+
 impl Function {
     fn name(self) -> &'static str {
         match self {
@@ -75,6 +90,12 @@ impl Function {
 }
 
 impl Store {
+    /// Records the longest expected gap between runs with each relay run, so that `outbox status` knows it on any machine.
+    #[must_use]
+    pub fn with_run_interval(self, run_interval: Option<Duration>) -> Self {
+        Self { run_interval, ..self }
+    }
+
     /// Writes down a run that has just ended, with the database's clock. `false` where the database takes no writes.
     ///
     /// It takes two seconds at most. A caller leaves it at that: no run fails because its row could not be written.
@@ -85,14 +106,19 @@ impl Store {
     where
         R: Debug + Serialize + Sync,
     {
-        let report = Json(run.report);
+        let report: &(dyn ToSql + Sync) = match (run.function, self.run_interval) {
+            (Function::Relay, Some(interval)) => {
+                &Json(WithInterval { report: run.report, interval_seconds: interval.as_secs() })
+            }
+            _ => &Json(run.report),
+        };
         let duration_ms = connection::milliseconds(run.duration);
         let params = [
             (&run.function.name() as _, Type::TEXT),
             (&run.run_by as _, Type::TEXT),
             (&duration_ms as _, Type::INT8),
             (&run.error_code as _, Type::TEXT),
-            (&report as _, Type::JSONB),
+            (report, Type::JSONB),
         ];
         let recorded = connection::query(&self.pool, &self.sql.record_run, &params);
         let in_time = tokio::time::timeout(WRITTEN_WITHIN, recorded).await;

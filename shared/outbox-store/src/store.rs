@@ -19,12 +19,13 @@ pub struct Store {
     pub(crate) pool: Pool,
     pub(crate) sql: std::sync::Arc<Queries<String>>,
     pub(crate) schema: Schema,
+    pub(crate) run_interval: Option<std::time::Duration>,
 }
 
 impl Store {
     /// A store on that pool; nothing is connected yet.
     pub fn new(pool: Pool, schema: Schema) -> Self {
-        Self { pool, sql: QUERIES.render(&schema).into(), schema }
+        Self { pool, sql: QUERIES.render(&schema).into(), schema, run_interval: None }
     }
 
     /// The name of the outbox's schema.

@@ -194,3 +194,28 @@ async fn nobody_writes_the_runs_but_through_their_function() {
         assert_eq!(error.code(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{sql}");
     }
 }
+
+#[tokio::test]
+async fn status_learns_of_an_hourly_timer_from_the_relays_runs() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let mut command = set_up("relay", &db.url_as("outbox_relay").await, &endpoint);
+    command.env("OUTBOX_RUN_INTERVAL_SECONDS", "3600");
+    Function::start(command).await.invoke(&json!({}), MINUTE).await.unwrap();
+    ran(&db, "purge", 24 * 3_600, "NULL").await;
+    let problems_after = async |minutes: u32| {
+        db.run(&format!(
+            "UPDATE outbox.run SET started_at = started_at - ago, ended_at = ended_at - ago
+             FROM make_interval(mins => {minutes}) AS ago"
+        ))
+        .await;
+        let (status, problems) = status(&db).await;
+        assert_eq!(status["notes"], json!([]));
+        problems.join(" ")
+    };
+    assert_eq!(problems_after(61).await, "");
+    ran(&db, "relay", 30 * 60, "NULL").await;
+    assert_eq!(problems_after(0).await, "", "a run by hand keeps the timer's interval");
+    assert_eq!(problems_after(41).await, "relay_not_running");
+    ran(&db, "relay", 0, "NULL").await;
+    assert_eq!(problems_after(11).await, "relay_not_running", "the interval is out of date");
+}

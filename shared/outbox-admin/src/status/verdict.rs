@@ -19,6 +19,7 @@ use crate::words::{age_in_words, for_a_shell, messages_in_words, messages_wait_i
 pub const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 
 /// A timer starts a relay each minute. What the latest run took is added: a long one leaves its row when it ends.
+/// So is the interval that a relay with a slower timer has recorded.
 pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
 
 /// A purge runs each hour, or each day.
@@ -141,7 +142,8 @@ fn judge_relay(
         }
         return;
     };
-    if exceeds(last.ended_seconds_ago, RELAY_LIMIT_SECONDS + last.duration_seconds) {
+    let interval = last.interval_seconds().unwrap_or_default();
+    if exceeds(last.ended_seconds_ago, RELAY_LIMIT_SECONDS + interval + last.duration_seconds) {
         let age = age_in_words(last.ended_seconds_ago);
         let text = format!("no relay has run for {age}");
         problems.push(problem("relay_not_running", text, START_A_RELAY));

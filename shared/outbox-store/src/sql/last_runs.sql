@@ -2,14 +2,15 @@
 -- Look up the latest run of the relay and of the purge.
 -- Returns function, run_by, ended_at in UTC, ended_seconds_ago, duration_seconds, error_code and report; nothing for a
 -- function that has not run yet.
--- It goes through run_latest_idx, one step for each function.
+-- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
+-- It goes through run_latest_idx, and reads at most the latest 100 runs of each function.
 SELECT latest.function,
        latest.run_by,
        (to_json(latest.ended_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' AS ended_at,
        extract(epoch FROM clock_timestamp() - latest.ended_at)::double precision AS ended_seconds_ago,
        extract(epoch FROM latest.ended_at - latest.started_at)::double precision AS duration_seconds,
        latest.error_code,
-       latest.report - 'payloads_apart' AS report
+       (latest.report - 'payloads_apart') || coalesce(timer.report, '{}') AS report
 FROM (VALUES ('relay'), ('purge')) AS asked (function)
 CROSS JOIN LATERAL (
     SELECT *
@@ -18,3 +19,16 @@ CROSS JOIN LATERAL (
     ORDER BY r.ended_at DESC
     LIMIT 1
 ) AS latest
+LEFT JOIN LATERAL (
+    SELECT jsonb_build_object('interval_seconds', recent.seconds) AS report
+    FROM (
+        SELECT r.ended_at, r.report -> 'interval_seconds' AS seconds
+        FROM outbox.run AS r
+        WHERE r.function = asked.function
+        ORDER BY r.ended_at DESC
+        LIMIT 100
+    ) AS recent
+    WHERE recent.seconds >= to_jsonb(extract(epoch FROM latest.ended_at - recent.ended_at))
+    ORDER BY recent.ended_at DESC
+    LIMIT 1
+) AS timer ON true

@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal};
 use std::process;
 
 use outbox_admin::how_to_grant;
-use outbox_lambda::settings::LogFormat;
+use outbox_lambda::settings::{LogFormat, run_interval};
 use outbox_lambda::{Cause, Program, Settings, describe, logs};
 use outbox_store::{Schema, Store};
 use tracing::level_filters::LevelFilter;
@@ -49,7 +49,7 @@ impl Context {
     /// The store; nothing is connected yet.
     pub(crate) fn store(&self) -> Result<Store, Failure> {
         let pool = outbox_lambda::pool(&self.settings.database)?;
-        Ok(Store::new(pool, self.schema.clone()))
+        Ok(Store::new(pool, self.schema.clone()).with_run_interval(run_interval()))
     }
 
     /// What a failed command means to the user.
