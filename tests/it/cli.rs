@@ -17,6 +17,7 @@ mod operate;
 mod relay;
 mod show;
 mod tail;
+pub(crate) mod wake;
 
 /// A password that must not turn up anywhere.
 const PASSWORD: &str = "kEeP-tHiS-tO-yOuRsElF";

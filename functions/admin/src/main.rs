@@ -3,10 +3,17 @@
 //! The event is one of the commands of `outbox_admin`, the same verbs and names as on the command line:
 //! `{"command": "status"}`. Whoever may invoke the function may do all of them.
 
+use std::time::{Duration, Instant};
+
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
 use outbox_admin::{Error, FullReply, FullRequest, TimeLimits, how_to_grant, so_far};
+use outbox_lambda::settings::wake_queue;
 use outbox_lambda::{Database, Invocation, Metrics, Program, Settings, describe, logs};
 use outbox_store::{Schema, Store};
+use outbox_wake::WakeQueue;
+
+/// Time left for the reply when a wake is given up.
+const REPLY_MARGIN: Duration = Duration::from_millis(200);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
@@ -14,9 +21,13 @@ async fn main() -> anyhow::Result<()> {
     logs::init(&settings.logs, logs::Stream::Stdout);
     let pool = outbox_lambda::pool(&settings.database)?;
     let store = Store::new(pool, Schema::new(&settings.schema)?);
+    let queue = match wake_queue() {
+        Some(url) => Some(WakeQueue::new(&outbox_lambda::aws_config().await, url)),
+        None => None,
+    };
 
     let metrics = Metrics::new(&settings, Program::Admin);
-    let handler = service_fn(|event| invoke(&store, &settings, &metrics, event));
+    let handler = service_fn(|event| invoke(&store, &settings, &metrics, queue.as_ref(), event));
     lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed)
 }
 
@@ -24,6 +35,7 @@ async fn invoke(
     store: &Store,
     settings: &Settings,
     metrics: &Metrics,
+    queue: Option<&WakeQueue>,
     event: LambdaEvent<FullRequest>,
 ) -> Result<FullReply, Diagnostic> {
     let _invocation = Invocation::begin(&event.context.request_id);
@@ -36,9 +48,24 @@ async fn invoke(
         Ok(command) => command.execute(store, &actor, limits).await,
         Err(error) => Err(error),
     };
+    if let Some(queue) = queue
+        && answered.as_ref().map_or_else(Error::needs_wake, |full| full.reply.needs_wake())
+    {
+        Box::pin(wake_relay(queue, metrics, deadline)).await;
+    }
     let reply = answered.map_err(|error| failure(&settings.database, &error))?;
     run.answered();
     Ok(reply)
+}
+
+/// A failed wake does not fail the command, because the change is committed.
+async fn wake_relay(queue: &WakeQueue, metrics: &Metrics, deadline: Instant) {
+    let time = deadline.saturating_duration_since(Instant::now() + REPLY_MARGIN);
+    let sent = tokio::time::timeout(time, queue.send("wake", Duration::ZERO)).await;
+    if let Err(error) = sent.unwrap_or_else(|late| Err(late.into())) {
+        tracing::warn!(error.r#type = error.code(), "could not send to the wake queue");
+        metrics.wake_failed();
+    }
 }
 
 /// What the invoker is told, and the log.

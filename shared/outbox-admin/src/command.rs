@@ -109,6 +109,18 @@ impl Command {
     }
 }
 
+impl Reply {
+    /// Whether the command may have made messages ready to send. A discard can, by freeing their group.
+    pub fn needs_wake(&self) -> bool {
+        matches!(
+            self,
+            Self::Redriven(Redriven { redriven: 1.., .. })
+                | Self::Discarded(Discarded { discarded: 1.., .. })
+                | Self::Resumed(Resumed { resumed: true, .. })
+        )
+    }
+}
+
 impl<'de> Deserialize<'de> for Request {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (command, operator) = read_event(deserializer);

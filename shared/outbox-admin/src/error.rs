@@ -32,6 +32,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the command may have made messages ready to send before it failed.
+    pub fn needs_wake(&self) -> bool {
+        matches!(self, Self::Interrupted { .. })
+    }
+
     /// The kind of error, as a label of few values.
     pub fn code(&self) -> &str {
         match self {

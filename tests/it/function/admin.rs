@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use outbox_tests::{Database, Function, program};
+use outbox_tests::{Database, Function, Queue, program};
 use serde_json::{Value, json};
 
 use super::MINUTE;
+use super::metrics::metric_lines;
 use super::purge::SLOW_STORAGE;
+use crate::cli::wake::n_wakes;
 
 /// An admin function under the role that it is meant for.
 async fn admin(db: &Database) -> Function {
@@ -223,4 +225,27 @@ async fn the_admin_function_breaks_off_before_its_deadline_and_says_what_it_has_
         assert_eq!(admin.invoke(&command, MINUTE).await.unwrap()[past], 1);
         db.run("DELETE FROM outbox.message").await;
     }
+}
+
+/// Pauses and resumes with that wake queue. Returns the number of failed wakes in the metrics.
+async fn pause_and_resume(queue_url: &str) -> usize {
+    let db = Database::fresh().await;
+    let mut command = program("admin");
+    command
+        .env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await)
+        .env("OUTBOX_WAKE_QUEUE_URL", queue_url)
+        .env("AWS_ENDPOINT_URL", Queue::endpoint_url());
+    let admin = Function::start(command).await;
+    for verb in ["pause", "resume", "resume"] {
+        admin.invoke(&json!({ "command": verb, "reason": "repair" }), MINUTE).await.unwrap();
+    }
+    metric_lines(&admin).await.iter().filter(|line| line["outbox.wake.failed"] == 1).count()
+}
+
+#[tokio::test]
+async fn the_admin_function_wakes_the_relay_after_a_change_and_counts_a_failed_wake() {
+    let queue = Queue::standard().await;
+    assert_eq!(pause_and_resume(queue.url()).await, 0);
+    assert_eq!(n_wakes(&queue).await, 1);
+    assert_eq!(pause_and_resume(&format!("{}-deleted", queue.url())).await, 1);
 }

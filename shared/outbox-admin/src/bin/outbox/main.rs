@@ -30,6 +30,7 @@ mod settings;
 mod show;
 mod status;
 mod tail;
+mod wake;
 
 use std::process::ExitCode;
 

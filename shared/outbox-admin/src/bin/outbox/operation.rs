@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use outbox_admin::{
-    Action, Command, Discarded, FullCommand, Operation, Preview, Reach, Redriven, Reply,
+    Action, Command, Discarded, Error, FullCommand, Operation, Preview, Reach, Redriven, Reply,
     TimeLimits, age_in_words,
 };
 use outbox_lambda::Program;
@@ -14,6 +14,7 @@ use crate::context::{Context, actor};
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, messages, plain, table};
 use crate::status::dead_by_code;
+use crate::wake::wake_or_warn;
 
 /// What is selected, with nothing said yet about what to do.
 pub(crate) fn of(selected: Selected) -> (Operation, Reach) {
@@ -63,10 +64,12 @@ pub(crate) async fn carry_out(
         Action::Redrive => Command::Redrive(operation),
         Action::Discard => Command::Discard(operation),
     };
-    let reply = FullCommand::new(command, reach)
-        .execute(&store, &actor(who), TimeLimits::default())
-        .await
-        .map_err(|error| context.failure(error))?;
+    let answered =
+        FullCommand::new(command, reach).execute(&store, &actor(who), TimeLimits::default()).await;
+    if answered.as_ref().map_or_else(Error::needs_wake, |full| full.reply.needs_wake()) {
+        wake_or_warn(&store).await;
+    }
+    let reply = answered.map_err(|error| context.failure(error))?;
     let (n_messages, n_skipped, n_already_there, text) = match &reply.reply {
         Reply::Redriven(Redriven { redriven, skipped, .. }) => {
             let n_redriven = messages(*redriven);

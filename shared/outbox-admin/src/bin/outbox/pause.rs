@@ -7,6 +7,7 @@ use crate::args;
 use crate::context::{Context, actor};
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, plain};
+use crate::wake::wake_or_warn;
 
 pub(crate) async fn pause(args: args::Pause, output: Output) -> Result<Exit, Failure> {
     let args::Pause { destination, reason, who } = args;
@@ -39,6 +40,9 @@ async fn carry_out(
     let mut reply = execute(&store, &command, &actor(who), TimeLimits::default())
         .await
         .map_err(|error| context.failure(error))?;
+    if reply.needs_wake() {
+        wake_or_warn(&store).await;
+    }
     if let (Reply::Paused(paused), Command::Pause(pause)) = (&mut reply, &command) {
         // The settings, if they are given, know of destinations before their first message.
         let known = &context.settings.relay.destinations;
