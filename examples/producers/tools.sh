@@ -12,22 +12,29 @@ debian_packages=(
     libjackson2-{core,databind,annotations}-java
     golang-github-jackc-{pgx-v4,pgconn,pgio,pgpassfile,pgproto3-v2,pgservicefile,pgtype,chunkreader-v2}-dev
     golang-github-google-uuid-dev golang-golang-x-{crypto,text}-dev
+    golang-github-aws-{aws-sdk-go-v2,smithy-go}-dev shellcheck
 )
 jars=$(printf "$debian/usr/share/java/%s.jar:" \
     postgresql spring3-{jdbc,transaction,core,beans} commons-logging jackson-{core,databind,annotations})
+
+aws_jars() {
+    printf '%s:' "$state"/producers/lib/*/site-packages/amazon_kclpy/jars/{*-2.25.64,reactive-streams-*,slf4j-api-*}.jar
+}
 
 install_tools() {
     command -v npm >/dev/null || fail "npm is not installed. Install Node 20.19 or newer."
     [[ -x $target/debug/outbox ]] || fail "$target/debug/outbox is not there." "Build it: cargo build --workspace --all-targets"
     ensure_programs
     ensure_debian_libraries
-    ensure_venv producers "$state/producers" "$PWD/python/requirements.txt"
+    cat python/requirements.txt check-requirements.txt >"$state/producers-requirements.txt"
+    ensure_venv producers "$state/producers" "$state/producers-requirements.txt"
     ensure_node_modules
 }
 
 ensure_programs() {
     local packages=()
     command -v psql >/dev/null || packages+=(postgresql-client)
+    command -v curl >/dev/null || packages+=(curl)
     command -v javac >/dev/null || packages+=(default-jdk-headless)
     command -v go >/dev/null || packages+=(golang-go)
     ((${#packages[@]} > 0)) || return 0
@@ -93,6 +100,7 @@ build() {
     built_by tsc build_typescript
     built_by javac build_java
     built_by go build_go
+    built_by linters lint
 }
 
 # built_by COMPILER FUNCTION
@@ -102,9 +110,11 @@ built_by() {
     fail "the examples do not pass $1."
 }
 
-build_rust() {
-    cargo fmt --manifest-path rust/Cargo.toml --all --check &&
-        CARGO_TARGET_DIR=$target cargo build --manifest-path rust/Cargo.toml --locked
+lint() {
+    "$state/producers/bin/ruff" check --no-cache --line-length 140 --select E,F,I,B,UP,ANN0,ANN2 python/wake.py &&
+        "$state/producers/bin/ty" check --python "$state/producers" python/wake.py &&
+        typescript/node_modules/.bin/oxlint --deny-warnings typescript/wake.ts &&
+        "$debian/usr/bin/shellcheck" rust.sh wake.sh
 }
 
 # Prisma fetches an engine for migrations even to generate the client, which uses none, unless it is told where one is.
@@ -114,14 +124,22 @@ build_typescript() (
         npx tsc
 )
 
+# Debian has Spring 4, where TransactionSynchronization has an adapter instead of default methods.
 build_java() {
-    javac -Xlint:all,-path,-serial -Werror -encoding UTF-8 --release 17 -cp "$jars" -d "$built/java" java/src/main/java/shop/*.java
+    rm -rf "$built/java-source" && cp -r java/src/main/java/shop "$built/java-source" &&
+        sed -i 's/new TransactionSynchronization/new org.springframework.transaction.support.TransactionSynchronizationAdapter/' \
+            "$built/java-source/WithSpring.java" &&
+        javac -Xlint:all,-path,-serial -Werror -encoding UTF-8 --release 17 -cp "$jars$(aws_jars)" -d "$built/java" "$built"/java-source/*.java
 }
 
 # Debian has pgx 4, where the package's BeginFunc of pgx 5 is the connection's; the example uses nothing else that differs.
+# Debian's AWS SDK ignores AWS_ENDPOINT_URL. The grep fails the build rather than let it call AWS.
 build_go() {
+    local endpoint='sqs.WithEndpointResolver(sqs.EndpointResolverFromURL(os.Getenv("AWS_ENDPOINT_URL")))'
     mkdir -p "$built/go" &&
         sed -e 's#jackc/pgx/v5"#jackc/pgx/v4"#' -e 's/pgx\.BeginFunc(ctx, conn, /conn.BeginFunc(ctx, /' go/main.go >"$built/go/main.go" &&
+        sed "s/NewFromConfig(settings/&, $endpoint/" go/wake.go >"$built/go/wake.go" &&
+        grep -qF "$endpoint" "$built/go/wake.go" &&
         GO111MODULE=off GOFLAGS='' GOPATH=$debian/usr/share/gocode GOCACHE=$built/go-cache \
-            go build -o "$built/pgx" "$built/go/main.go"
+            go build -o "$built/pgx" "$built"/go/{main,wake}.go
 }

@@ -29,12 +29,14 @@ func (o Order) charge() error {
 	return nil
 }
 
+var waker Waker
+
 func placeOrder(ctx context.Context, conn *pgx.Conn, order Order) error {
 	event, err := json.Marshal(order)
 	if err != nil {
 		return err
 	}
-	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		_, err := tx.Exec(ctx,
 			`INSERT INTO shop_order (id, customer, cents) VALUES ($1, $2, $3) ON CONFLICT (id) DO NOTHING`,
 			order.ID, order.Customer, order.Cents)
@@ -53,6 +55,10 @@ func placeOrder(ctx context.Context, conn *pgx.Conn, order Order) error {
 		}
 		return order.charge() // An error rolls the transaction back.
 	})
+	if err == nil {
+		waker.Wake()
+	}
+	return err
 }
 
 // run places an order twice and has another one declined; it prints the ids of both. `check` verifies what became of it.
@@ -62,14 +68,17 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close(ctx)
+	defer waker.Flush()
 
 	order := Order{ID: uuid.New(), Customer: `Zoë "½" O'Neill`, Cents: 1250}
-	if err := placeOrder(ctx, conn, order); err != nil {
-		return err
-	}
-	// Again, as after a COMMIT whose answer was lost: nothing is there twice.
-	if err := placeOrder(ctx, conn, order); err != nil {
-		return err
+	if os.Getenv("SHOP_ONLY_DECLINED") == "" {
+		if err := placeOrder(ctx, conn, order); err != nil {
+			return err
+		}
+		// Again, as after a COMMIT whose answer was lost: nothing is there twice.
+		if err := placeOrder(ctx, conn, order); err != nil {
+			return err
+		}
 	}
 
 	dear := Order{ID: uuid.New(), Customer: order.Customer, Cents: 125_000}

@@ -33,8 +33,9 @@ def database_url() -> str:
 def run(place) -> None:
     """Places an order twice and has another one declined; prints the ids of both."""
     order = Order("Zoë \"½\" O'Neill", 1250)
-    place(order)
-    place(order)  # Again, as after a COMMIT whose answer was lost: nothing is there twice.
+    if "SHOP_ONLY_DECLINED" not in os.environ:
+        place(order)
+        place(order)  # Again, as after a COMMIT whose answer was lost: nothing is there twice.
 
     dear = replace(order, id=uuid.uuid4(), cents=125_000)
     try:

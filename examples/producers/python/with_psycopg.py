@@ -3,6 +3,7 @@
 import psycopg
 
 import shop
+from wake import wake
 
 
 def place_order(connection: psycopg.Connection, order: shop.Order) -> None:
@@ -22,6 +23,7 @@ def place_order(connection: psycopg.Connection, order: shop.Order) -> None:
             (order.event(), order.id, order.id, f"order-{order.id}"),
         )
         order.charge()  # An exception rolls the transaction back.
+    wake()
 
 
 # Without a threshold nothing is prepared under a name, so that it may go through a transaction pooler.

@@ -2,11 +2,12 @@
 
 import uuid
 
-from sqlalchemy import create_engine, make_url, text
+from sqlalchemy import create_engine, event, make_url, text
 from sqlalchemy.dialects.postgresql import insert
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, sessionmaker
 
 import shop
+from wake import wake
 
 
 class Base(DeclarativeBase):
@@ -41,6 +42,8 @@ def place_order(sessions: sessionmaker, order: shop.Order) -> None:
             "correlation_id": f"order-{order.id}",
         }
         session.execute(ENQUEUE, message)
+        # SQLAlchemy also calls this hook for a savepoint, which commits nothing yet.
+        event.listen(session, "after_commit", lambda s: s.in_nested_transaction() or wake())
         order.charge()  # An exception rolls the transaction back.
 
 

@@ -26,3 +26,4 @@ WHERE id = :'order_id';
 \endif
 
 COMMIT;
+\ir wake.sql

@@ -25,8 +25,10 @@ export function charge(order: Order): void {
 /** Places an order twice and has another one declined; prints the ids of both. */
 export async function run(place: (order: Order) => Promise<void>): Promise<void> {
   const order = { id: randomUUID(), customer: 'Zoë "½" O\'Neill', cents: 1250 };
-  await place(order);
-  await place(order); // Again, as after a COMMIT whose answer was lost: nothing is there twice.
+  if (!process.env.SHOP_ONLY_DECLINED) {
+    await place(order);
+    await place(order); // Again, as after a COMMIT whose answer was lost: nothing is there twice.
+  }
 
   const dear = { ...order, id: randomUUID(), cents: 125_000 };
   const outcome = await place(dear).catch((error: unknown) => error);

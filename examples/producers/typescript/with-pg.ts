@@ -2,6 +2,7 @@
 
 import { Pool, type PoolClient } from 'pg';
 import { charge, eventOf, run, type Order } from './shop.ts';
+import { wake } from './wake.ts';
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 
@@ -36,6 +37,7 @@ async function placeOrder(order: Order): Promise<void> {
     );
     charge(order); // An exception rolls the transaction back.
   });
+  wake();
 }
 
 try {

@@ -3,6 +3,7 @@
 import { PrismaPg } from '@prisma/adapter-pg';
 import { PrismaClient } from './generated/client.ts';
 import { charge, eventOf, run, type Order } from './shop.ts';
+import { wake } from './wake.ts';
 
 const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: process.env.DATABASE_URL }) });
 
@@ -18,6 +19,7 @@ async function placeOrder(order: Order): Promise<void> {
     )`;
     charge(order); // An exception rolls the transaction back.
   });
+  wake();
 }
 
 try {

@@ -29,6 +29,7 @@ static async Task PlaceOrderAsync(Order order)
 
     order.Charge();
     await transaction.CommitAsync();
+    Waker.Wake();
 }
 
 /// <summary>The table of ../../schema.sql. The outbox's own tables are no entities: outbox.enqueue alone writes them.</summary>

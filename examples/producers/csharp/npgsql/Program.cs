@@ -41,4 +41,5 @@ async Task PlaceOrderAsync(Order order)
 
     order.Charge();
     await transaction.CommitAsync();
+    Waker.Wake();
 }

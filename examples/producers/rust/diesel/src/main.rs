@@ -5,6 +5,7 @@ use diesel::prelude::*;
 use diesel::sql_types::{Text, Uuid};
 use diesel_async::{AsyncConnection, AsyncPgConnection, RunQueryDsl};
 use shop::Order;
+use shop::wake::wake;
 
 diesel::table! {
     shop_order (id) {
@@ -36,9 +37,11 @@ async fn place_order(connection: &mut AsyncPgConnection, order: &Order) -> anyho
             .execute(connection)
             .await?;
             order.charge()?; // An error rolls the transaction back.
-            Ok(())
+            anyhow::Ok(())
         })
-        .await
+        .await?;
+    wake();
+    Ok(())
 }
 
 #[tokio::main(flavor = "current_thread")]

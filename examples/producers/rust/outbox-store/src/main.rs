@@ -2,6 +2,7 @@
 
 use outbox::NewMessage;
 use shop::Order;
+use shop::wake::wake;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls};
 
@@ -24,6 +25,7 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
     outbox_store::enqueue(&transaction, &message).await?;
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
+    wake();
     Ok(())
 }
 

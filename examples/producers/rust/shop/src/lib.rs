@@ -1,5 +1,7 @@
 //! What an order is, for every Rust example, and what each of them is asked to do. `check` verifies what became of it.
 
+pub mod wake;
+
 use std::env;
 use std::error::Error;
 use std::fmt;
@@ -50,11 +52,22 @@ pub fn database_url() -> anyhow::Result<String> {
 }
 
 /// Places an order twice and has another one declined; prints the ids of both.
-pub async fn run(mut place: impl AsyncFnMut(&Order) -> anyhow::Result<()>) -> anyhow::Result<()> {
+pub async fn run(place: impl AsyncFnMut(&Order) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    wake::start().await;
+    let result = place_orders(place).await;
+    wake::flush().await;
+    result
+}
+
+async fn place_orders(
+    mut place: impl AsyncFnMut(&Order) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let order = Order { id: Uuid::new_v4(), customer: "Zoë \"½\" O'Neill".into(), cents: 1250 };
-    place(&order).await?;
-    // Again, as after a COMMIT whose answer was lost: nothing is there twice.
-    place(&order).await?;
+    if env::var_os("SHOP_ONLY_DECLINED").is_none() {
+        place(&order).await?;
+        // Again, as after a COMMIT whose answer was lost: nothing is there twice.
+        place(&order).await?;
+    }
 
     let dear = Order { id: Uuid::new_v4(), cents: 125_000, ..order.clone() };
     let error = place(&dear).await.err().context("an order that costs too much was placed")?;

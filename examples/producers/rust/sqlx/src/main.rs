@@ -1,6 +1,7 @@
 //! An order and its message in one transaction, by sqlx.
 
 use shop::Order;
+use shop::wake::wake;
 use sqlx::{Connection, PgConnection};
 
 async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Result<()> {
@@ -30,6 +31,7 @@ async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Re
     .await?;
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
+    wake();
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! An order and its message in one transaction, by tokio-postgres.
 
 use shop::Order;
+use shop::wake::wake;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls};
 
@@ -27,6 +28,7 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
         .await?;
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
+    wake();
     Ok(())
 }
 

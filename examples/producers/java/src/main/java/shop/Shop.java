@@ -14,8 +14,10 @@ final class Shop {
     /** Places an order twice and has another one declined; prints the ids of both. */
     static void run(Placing service) throws Exception {
         var order = new Order(UUID.randomUUID(), "Zoë \"½\" O'Neill", 1250);
-        service.place(order);
-        service.place(order); // Again, as after a COMMIT whose answer was lost: nothing is there twice.
+        if (System.getenv("SHOP_ONLY_DECLINED") == null) {
+            service.place(order);
+            service.place(order); // Again, as after a COMMIT whose answer was lost: nothing is there twice.
+        }
 
         var dear = new Order(UUID.randomUUID(), order.customer(), 125_000);
         try {

@@ -32,6 +32,7 @@ final class WithJdbc {
 
             order.charge();
             connection.commit();
+            Waker.wake();
         } catch (SQLException | RuntimeException e) {
             connection.rollback();
             throw e;

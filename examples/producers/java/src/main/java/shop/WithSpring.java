@@ -3,10 +3,19 @@ package shop;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** An order and its message in one transaction, by Spring's JdbcTemplate and TransactionTemplate. */
 final class WithSpring {
+    private static final TransactionSynchronization WAKE_AFTER_COMMIT = new TransactionSynchronization() {
+        @Override
+        public void afterCommit() {
+            Waker.wake();
+        }
+    };
+
     private final JdbcTemplate jdbc;
     private final TransactionTemplate transactions;
 
@@ -31,6 +40,7 @@ final class WithSpring {
                         message_group => ?, message_id => ?, correlation_id => ?
                     )""",
                     Long.class, order.event(), order.id(), order.id(), "order-" + order.id());
+            TransactionSynchronizationManager.registerSynchronization(WAKE_AFTER_COMMIT);
             order.charge(); // An exception rolls the transaction back.
             return null;
         });
