@@ -7,7 +7,7 @@
 //! ```
 //!
 //! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
-//! `faults.rs` the faults; `log.rs` writes the history.
+//! `faults.rs` the faults, `wakes.rs` the wake queue; `log.rs` writes the history.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 
@@ -21,6 +21,7 @@ mod operator;
 mod producer;
 mod relays;
 mod summary;
+mod wakes;
 mod world;
 
 use std::path::PathBuf;
@@ -41,6 +42,7 @@ use crate::destination::Destination;
 use crate::log::Log;
 use crate::relays::Slot;
 use crate::summary::Summary;
+use crate::wakes::WakeQueue;
 use crate::world::World;
 
 /// Every other one is the function, the others processes.
@@ -113,7 +115,8 @@ async fn main() -> anyhow::Result<ExitCode> {
     let n_transactions = world.n_transactions.load(Ordering::Relaxed);
     // A program of its own, which knows the files only.
     let findings = summary::judge(&world.log.directory)?;
-    let summary = Summary::new(seed, began.elapsed(), n_transactions, findings);
+    let mut summary = Summary::new(seed, began.elapsed(), n_transactions, findings);
+    summary.0.insert("wakes".to_owned(), serde_json::to_value(world.wakes.counts())?);
     let verdict = tell(&summary, &args)?;
     let crashes = world.crashes.lock().unwrap_or_else(PoisonError::into_inner);
     ensure!(crashes.is_empty(), "relays ended by themselves: {crashes:#?}");
@@ -155,6 +158,7 @@ async fn begin(seed: u64, args: &Args) -> anyhow::Result<Arc<World>> {
         log,
         cluster,
         broker,
+        wakes: Arc::new(WakeQueue::new(seed)),
         destinations,
         most_waiting,
         slots,
@@ -180,6 +184,7 @@ async fn run(world: &Arc<World>, args: &Args, began: Instant) -> anyhow::Result<
             parts.spawn(receive(Arc::clone(world), destination));
         }
     }
+    parts.spawn(wakes::wake_after_commits(Arc::clone(world)));
     parts.spawn(beat(Arc::clone(world)));
     parts.spawn(operator::watch(Arc::clone(world)));
     parts.spawn(operator::look_after_the_dead(Arc::clone(world)));

@@ -103,6 +103,7 @@ async fn carry_out(world: &World, client: &mut Client, number: u64, plan: &Plan)
     is_lost |= ended == "unknown";
     if ended == "committed" {
         world.n_committed.fetch_add(plan.messages.len(), Ordering::Relaxed);
+        world.wakes.committed.notify_one();
     }
     write_down(world, number, plan, enqueued_at, sequence, ended);
     is_lost

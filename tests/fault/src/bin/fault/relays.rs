@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::destination::setting;
 use crate::log::now;
+use crate::wakes;
 use crate::world::World;
 
 /// The shortest that the settings allow.
@@ -84,6 +85,11 @@ impl Slot {
 
 /// Keeps a relay running there until all is over.
 pub(crate) async fn keep_running(world: Arc<World>, slot: Arc<Slot>) {
+    let aws_port = if slot.is_function {
+        wakes::api::start(Arc::clone(&world.wakes), slot.endpoint.port).await
+    } else {
+        slot.endpoint.port
+    };
     while !world.over.is_cancelled() {
         let number = slot.n_started.fetch_add(1, Ordering::Relaxed);
         let login = format!("relay_{}_{number}", slot.number);
@@ -91,7 +97,7 @@ pub(crate) async fn keep_running(world: Arc<World>, slot: Arc<Slot>) {
         if world.cluster.run(&role).await.is_err() {
             continue;
         }
-        let command = command(&world, &slot, &login);
+        let command = command(&world, &slot, &login, aws_port);
         if slot.is_function {
             function(&world, &slot, &login, command).await;
         } else {
@@ -131,7 +137,14 @@ async fn function(world: &World, slot: &Slot, login: &str, command: Command) {
         let invoked_at = now();
         let time_us = i64::try_from(time.as_micros()).expect("seconds");
         world.log.deadline(login, invoked_at + time_us);
-        if function.try_invoke(&json!({}), time).await.is_none() {
+        // The timer has one turn in three, and every turn without a visible wake.
+        let records = if rng.u32(..3) == 0 { Vec::new() } else { world.wakes.receive() };
+        let event = if records.is_empty() { json!({}) } else { json!({ "Records": records }) };
+        let answer = function.try_invoke(&event, time).await;
+        if !records.is_empty() {
+            world.wakes.finish(records, matches!(answer, Some(Ok(_))));
+        }
+        if answer.is_none() {
             if function.process.has_ended() {
                 world.note_end(login, &function.process.ended().await);
             } else {
@@ -143,7 +156,7 @@ async fn function(world: &World, slot: &Slot, login: &str, command: Command) {
     }
 }
 
-fn command(world: &World, slot: &Slot, login: &str) -> Command {
+fn command(world: &World, slot: &Slot, login: &str, aws_port: u16) -> Command {
     let mut command = program(if slot.is_function { "relay" } else { "outbox" });
     let url = world.cluster.url(login, slot.database.port);
     // One lets failed messages wait for so long that whatever could overtake them has the time to.
@@ -151,7 +164,7 @@ fn command(world: &World, slot: &Slot, login: &str) -> Command {
     command.envs([
         ("OUTBOX_DATABASE_URL", url),
         ("OUTBOX_DESTINATIONS", setting(world.destinations, |d| world.broker.target(d))),
-        ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{}", slot.endpoint.port)),
+        ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{aws_port}")),
         ("AWS_ACCESS_KEY_ID", login.to_owned()),
         ("OUTBOX_BATCH_SIZE", "200".to_owned()),
         ("OUTBOX_LEASE_SECONDS", LEASE.as_secs().to_string()),
@@ -163,6 +176,10 @@ fn command(world: &World, slot: &Slot, login: &str) -> Command {
         // Claims that killed relays lose count as attempts. Of 56,000 messages three were claimed seven times, none more often.
         ("OUTBOX_MAX_ATTEMPTS", "15".to_owned()),
     ]);
+    if slot.is_function {
+        let queue = format!("http://127.0.0.1:{aws_port}/000000000000/wake");
+        command.env("OUTBOX_WAKE_QUEUE_URL", queue);
+    }
     let seconds = slot.clock.swap(0, Ordering::Relaxed);
     if seconds != 0 {
         world.clock.shift(&mut command, seconds);

@@ -87,6 +87,12 @@ impl Summary {
                 "no relay was {kind}: are steps known?"
             );
         }
+        // `--again` may read a summary from before wakes existed.
+        if let Some(wakes) = self.0.get("wakes") {
+            for name in ["invocations_succeeded", "producer_lost", "relay_delayed_lost"] {
+                ensure!(!wakes[name].is_null(), "too few wakes: {name} is 0");
+            }
+        }
         Ok(())
     }
 
@@ -110,11 +116,13 @@ impl Summary {
         for name in facts {
             println!("{name:>20}  {}", self.number(name));
         }
-        for (title, name) in
-            [("faults by kind", "faults_by_kind"), ("copies by window", "copies_by_window")]
-        {
+        for (title, name) in [
+            ("faults by kind", "faults_by_kind"),
+            ("wakes", "wakes"),
+            ("copies by window", "copies_by_window"),
+        ] {
             println!("{title}");
-            for (kind, n) in self.0[name].as_object().into_iter().flatten() {
+            for (kind, n) in self.0.get(name).and_then(Value::as_object).into_iter().flatten() {
                 println!("{n:>10}  {kind}");
             }
         }

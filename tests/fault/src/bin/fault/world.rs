@@ -12,6 +12,7 @@ use crate::cluster::Cluster;
 use crate::destination::Destination;
 use crate::log::Log;
 use crate::relays::Slot;
+use crate::wakes::WakeQueue;
 
 /// A campaign.
 pub(crate) struct World {
@@ -19,6 +20,7 @@ pub(crate) struct World {
     pub(crate) log: Arc<Log>,
     pub(crate) cluster: Cluster,
     pub(crate) broker: Broker,
+    pub(crate) wakes: Arc<WakeQueue>,
     pub(crate) destinations: &'static [Destination],
     /// Producers wait while this many messages do.
     pub(crate) most_waiting: usize,
