@@ -18,6 +18,8 @@ from emulator import Emulator
 from messages import Destinations, all_dispatched, enqueue
 from postgres import HOST, NAME, Postgres, secret_string
 from steps import Failure, eventually, expect, step
+from wake_checks import check_wake_ups
+from wake_stack import Build
 
 ALARMS = ["backlog-age", "dead-messages", "failure-queue", "purge-failures", "relay-failures"]
 
@@ -35,13 +37,13 @@ def main(zip_folder, architecture, outbox):
         step(f"MiniStack answers on 127.0.0.1:{emulator.port}; it judges each call by the caller's policies")
 
         with shown_if_it_fails(emulator, database):
-            deployed(emulator, database, zips, architecture, secrets.token_hex(3))
+            deployed(emulator, database, zips, architecture, outbox, secrets.token_hex(3))
         localstack.deployed(secrets.token_hex(3))
         # While what has been started is stopped, a second Ctrl-C would leave the rest behind.
         ignore_signals()
 
 
-def deployed(emulator, database, zips, architecture, run):
+def deployed(emulator, database, zips, architecture, outbox, run):
     """The whole life of a stack."""
     destinations = Destinations(emulator.client)
     client = emulator.client
@@ -58,6 +60,8 @@ def deployed(emulator, database, zips, architecture, run):
 
     messages = enqueue(database)
     step(f"{len(messages)} messages are enqueued, and one in a transaction that is rolled back")
+    # The timer takes a minute to fire, which is enough for these.
+    check_wake_ups(emulator, Build(zips, architecture, outbox))
     received = destinations.receive_all(messages)
     step("The timer has started the relay: each message arrived, through SNS or directly, as it was enqueued")
     destinations.check(messages, received)

@@ -44,6 +44,7 @@ def parameters():
         "Destinations": '{"events": "arn:aws:sns:us-east-1:000000000000:events"}',
         "QueueArns": "arn:aws:sqs:us-east-1:000000000000:orders",
         "TopicArns": "arn:aws:sns:us-east-1:000000000000:events",
+        "EventBusArns": "arn:aws:events:us-east-1:000000000000:event-bus/shop",
         "DestinationKmsKeyArns": "arn:aws:kms:us-east-1:000000000000:key/0123",
     }
 
@@ -56,6 +57,10 @@ def without_functions(stack):
     names = {name: f"{stack}-{name.removesuffix('Function').lower()}" for name in functions}
     for name in names:
         del resources[name]
+    # Wake-ups are off here, but LocalStack 4.13 resolves the properties of their resources when it deletes the stack.
+    for resource in resources.values():
+        if resource.get("Condition") == "WakesUp":
+            resource["Properties"] = {}
     del template["Transform"], template["Globals"]
     # A rule is about the user's values; these are ours.
     template.pop("Rules", None)

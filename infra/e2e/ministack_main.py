@@ -23,6 +23,7 @@ worker_environment = lambda_svc._provided_worker_env
 runtime_api = ProvidedWorker._build_handler_class
 evaluate_conditions = engine._evaluate_conditions
 alarm_record = provisioners._cw_metric_alarm_record
+wait_for_messages = lambda_svc._esm_wake.wait
 
 
 def as_by_tls(source_ip, _secure_transport):
@@ -72,6 +73,9 @@ def with_extensions(worker, *args):
     """The Extensions API, without which Lambda tells no function that it is about to end; the functions ask for that."""
 
     class WithExtensions(runtime_api(worker, *args)):
+        # Otherwise each event waits 40 ms for a delayed ACK.
+        disable_nagle_algorithm = True
+
         def do_POST(self):
             if not self.path.endswith("/extension/register"):
                 return super().do_POST()
@@ -94,6 +98,12 @@ def with_extensions(worker, *args):
     return WithExtensions
 
 
+def wait_briefly(_seconds: float) -> bool:
+    """A long poll returns when a message's delay ends. The emulator's event source would only check once a second."""
+    return wait_for_messages(0.1)
+
+
+lambda_svc._esm_wake.wait = wait_briefly
 app.pin_request_origin = as_by_tls
 iam_actions.extract_iam_action = action_as_iam_knows_it
 ProvidedWorker._build_handler_class = with_extensions

@@ -28,7 +28,7 @@ class Postgres:
         self.password = secrets.token_hex(16)
 
     @contextmanager
-    def running(self):
+    def running(self, *more_settings: str):
         self.prepare()
         settings = [
             "listen_addresses=127.0.0.1",
@@ -36,6 +36,7 @@ class Postgres:
             "ssl=on",
             f"ssl_cert_file={self.folder}/server.pem",
             f"ssl_key_file={self.folder}/server.key",
+            *more_settings,
         ]
         args = [program("postgres"), "-D", self.data, "-p", str(self.port), "-k", ""]
         args += [word for setting in settings for word in ("-c", setting)]
@@ -96,14 +97,16 @@ class Postgres:
         finally:
             connection.close()
 
-    def migrate(self, outbox):
-        """As its user does, with the program."""
-        env = {
+    def environment(self) -> dict[str, str]:
+        return {
             "OUTBOX_DATABASE_URL": f"postgres://postgres:{self.password}@{HOST}:{self.port}/{NAME}",
             "OUTBOX_DATABASE_SSLMODE": "verify-full",
             "OUTBOX_DATABASE_CA_FILE": str(self.ca_file),
         }
-        done = subprocess.run([outbox, "migrate"], env=env, capture_output=True, text=True)
+
+    def migrate(self, outbox):
+        """As its user does, with the program."""
+        done = subprocess.run([outbox, "migrate"], env=self.environment(), capture_output=True, text=True)
         if done.returncode != 0:
             raise Failure(f"outbox migrate failed: {done.stdout}{done.stderr}")
 
