@@ -2,7 +2,7 @@
 //! that most would write. All of it in one run on one machine, for only ratios mean something there.
 //!
 //! ```text
-//! make bench            everything, some 40 minutes          QUICK=1   the same with less data
+//! make bench            everything, some 45 minutes          QUICK=1   the same with less data
 //! ```
 //!
 //! Each part that is measured is a process of its own (`worker`), as is the endpoint (`null`), so that CPU and memory are
@@ -25,6 +25,7 @@ mod parts;
 mod pgbench;
 mod plot;
 mod process;
+mod producer;
 mod report;
 mod worker;
 
@@ -62,6 +63,16 @@ enum Command {
     /// The endpoint: it prints its address and takes whatever it is sent.
     #[command(hide = true)]
     Null,
+    /// Installs the schema for the part `wake`.
+    #[command(hide = true)]
+    Migrate,
+    /// Commits 1,000 messages a second for the part `wake`.
+    #[command(hide = true)]
+    Produce {
+        seconds: u64,
+        #[arg(long)]
+        wake_queue: Option<String>,
+    },
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -70,6 +81,10 @@ async fn main() -> anyhow::Result<()> {
     match command {
         Some(Command::Worker(args)) => worker::run(args).await,
         Some(Command::Null) => null::serve().await,
+        Some(Command::Migrate) => producer::migrate().await,
+        Some(Command::Produce { seconds, wake_queue }) => {
+            producer::produce(seconds, wake_queue).await
+        }
         None => parts::run(quick, &only, &to, page.as_deref(), baseline.as_deref()).await,
     }
 }

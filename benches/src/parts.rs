@@ -11,6 +11,7 @@ mod relays;
 mod start;
 mod storage;
 mod throughput;
+mod wake;
 
 use std::path::Path;
 
@@ -43,6 +44,8 @@ pub(crate) enum Part {
     Purge,
     /// How soon a message is out.
     Linger,
+    /// How soon a message is out after a wake, with the template on an emulator.
+    Wake,
     /// Cold start, size and memory of the function.
     Start,
 }
@@ -111,6 +114,7 @@ pub(crate) async fn run(
             Part::Blocked => blocked::run(&bench).await?,
             Part::Purge => purge::run(&bench).await?,
             Part::Linger => linger::run(&bench).await?,
+            Part::Wake => wake::run(&bench).await?,
             Part::Start => start::run(&bench).await?,
         };
         (results.commit, results.quick) = (report::commit(), quick);
