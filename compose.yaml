@@ -24,7 +24,7 @@ services:
     # The last release that needs no account.
     image: localstack/localstack:4.14.0
     environment:
-      SERVICES: sqs,sns,s3,secretsmanager,ssm,cloudwatch,cloudformation,iam,sts
+      SERVICES: sqs,sns,events,s3,secretsmanager,ssm,cloudwatch,cloudformation,iam,sts
       LOCALSTACK_HOST: 127.0.0.1:${LOCALSTACK_PORT:-4566}
       # Queue URLs with the plain address, which needs no name server.
       SQS_ENDPOINT_STRATEGY: "off"

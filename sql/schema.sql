@@ -1,7 +1,7 @@
--- The schema at version 12, as `outbox migrate` creates it in an empty database, without its table migration_history.
+-- The schema at version 13, as `outbox migrate` creates it in an empty database, without its table migration_history.
 -- `make schema` writes this file for reading. To change the schema, add a migration. To install it, run `outbox migrate`.
 --
---   1. Tables and indexes                    message, payload, destination, inbox, audit, run
+--   1. Tables and indexes                    message, payload, destination, inbox, audit, run, wake
 --   2. Functions for applications            enqueue, receive
 --   3. Views                                 message_with_payload, message_status, dead_letter, backlog
 --   4. Triggers                              serves_since, store_message, after_change, delete_payloads, demand_audit
@@ -141,8 +141,8 @@ CREATE TABLE outbox.audit (
 -- Serves demand_audit: the rows of this transaction.
 CREATE INDEX audit_acted_idx ON outbox.audit (acted_at);
 
--- The runs of relays and purges of the last seven days, empty and failed ones too; of each function the latest stays. A run that was
--- killed, or could not reach the database, has no row.
+-- The runs of the last seven days, but at most 50,000 of relays. Each function's latest run stays. A run that was killed, or could
+-- not reach the database, has no row.
 CREATE TABLE outbox.run (
     id         bigint GENERATED ALWAYS AS IDENTITY,  -- Order in which they were written down.
     function   text COLLATE "C" NOT NULL,            -- What ran: relay or purge, as a function or from the command line.
@@ -163,6 +163,12 @@ CREATE TABLE outbox.run (
 
 -- Serves last_runs and record_run: the latest run of a function, and those that are old.
 CREATE INDEX run_latest_idx ON outbox.run (function, ended_at);
+
+-- The delayed wake messages that relays have sent, so that they send no more than needed. Deleting rows is safe.
+CREATE TABLE outbox.wake (
+    due_at timestamptz NOT NULL,                     -- When the wake message arrives.
+    PRIMARY KEY (due_at)
+);
 
 -- ---------------------------------------------------------------------------------------------------------
 -- 2. Functions for applications
@@ -522,7 +528,7 @@ CREATE CONSTRAINT TRIGGER message_audited
 -- Number of the latest migration; every program checks it at its start.
 CREATE FUNCTION outbox.schema_version() RETURNS integer
 LANGUAGE sql IMMUTABLE
-RETURN 12;
+RETURN 13;
 
 -- The ids of the rows with this message id: one for each destination that it was enqueued to.
 CREATE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
@@ -713,7 +719,7 @@ $function$;
 
 -- Writes down a run of the relay or the purge that has just ended, and forgets old ones. False where the database takes no writes.
 CREATE FUNCTION outbox.record_run(function text, run_by text, duration_ms bigint, error_code text, report jsonb) RETURNS boolean
-LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET lock_timeout TO '500ms'
+LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET lock_timeout TO '500ms' SET enable_seqscan TO 'off'
 AS $function$
 #variable_conflict use_column
 BEGIN
@@ -721,22 +727,14 @@ BEGIN
         RETURN false;
     END IF;
     INSERT INTO outbox.run (function, run_by, started_at, ended_at, error_code, report)
-    VALUES (
-        record_run.function, left(record_run.run_by, 256),
-        clock_timestamp() - least(greatest(record_run.duration_ms, 0), 31536000000) * interval '1 millisecond', clock_timestamp(),
-        left(record_run.error_code, 256), record_run.report
-    );
-    -- More than come in, so that it stays small, and so few that it costs nothing. The new row is the latest.
-    DELETE FROM outbox.run
-    WHERE id = ANY (ARRAY(
-        SELECT old.id
-        FROM outbox.run AS old
-        WHERE old.function = record_run.function
-          AND old.ended_at < now() - interval '7 days'
-        ORDER BY old.ended_at
-        LIMIT 100
-        FOR UPDATE SKIP LOCKED
-    ));
+    VALUES (function, left(run_by, 256), clock_timestamp() - least(greatest(duration_ms, 0), 31536000000) * interval '1 millisecond',
+            clock_timestamp(), left(error_code, 256), report);
+    -- Each call deletes up to a hundred rows, which keeps the table small at little cost. The new row always stays.
+    DELETE FROM outbox.run WHERE id = ANY (ARRAY(
+        SELECT id FROM outbox.run
+        WHERE id = ANY (ARRAY(SELECT id FROM outbox.run WHERE function = record_run.function ORDER BY ended_at LIMIT 100))
+          AND (ended_at < now() - interval '7 days' OR function = 'relay' AND id <= currval('outbox.run_id_seq') - 50000)
+        FOR UPDATE SKIP LOCKED));
     RETURN true;
 END
 $function$;
@@ -952,6 +950,7 @@ GRANT EXECUTE ON FUNCTION outbox.next_ids, outbox.receive TO outbox_consumer;
 
 DO $$ BEGIN IF to_regrole('outbox_relay') IS NULL THEN CREATE ROLE outbox_relay NOLOGIN; END IF; END $$;
 GRANT USAGE ON SCHEMA outbox TO outbox_relay;
+GRANT DELETE, INSERT, SELECT ON outbox.wake TO outbox_relay;
 GRANT SELECT ON outbox.backlog, outbox.destination, outbox.message, outbox.message_with_payload, outbox.payload TO outbox_relay;
 GRANT INSERT (name, failed_requests, last_error_code, breaker_opened_at, probe_at), UPDATE (failed_requests, last_error_code,
     breaker_opened_at, probe_at, failed_probes, probe_token) ON outbox.destination TO outbox_relay;

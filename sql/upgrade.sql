@@ -29,6 +29,8 @@ $start$;
 \ir upgrade/apply.sql
 \set migration V12__payloads_apart
 \ir upgrade/apply.sql
+\set migration V13__wake_ups
+\ir upgrade/apply.sql
 
 SELECT to_regprocedure('outbox.finish_upgrade(boolean)') IS NOT NULL AS is_unfinished \gset
 \if :is_unfinished

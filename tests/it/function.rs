@@ -17,7 +17,9 @@ mod logs;
 mod memory;
 mod metrics;
 mod panic;
+mod pausing;
 mod purge;
+mod wake;
 
 /// A deadline that no test comes near.
 pub(crate) const MINUTE: Duration = Duration::from_mins(1);

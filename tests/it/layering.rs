@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// A crate that only these packages may name. The tests and examples may name everything.
-const ONLY_IN: [(&str, &[&str]); 18] = [
+const ONLY_IN: [(&str, &[&str]); 19] = [
     // outbox-consumer hands its user the transaction of the effect: that is the driver's.
     ("tokio-postgres", &["outbox-store", "outbox-lambda", "outbox-consumer"]),
     ("deadpool-postgres", &["outbox-store", "outbox-lambda", "outbox-consumer"]),
     ("refinery", &["outbox-store"]),
-    ("aws-sdk-sqs", &["outbox-publish"]),
+    ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
+    ("aws-sdk-eventbridge", &["outbox-publish"]),
     ("aws-sdk-sns", &["outbox-publish"]),
     ("aws-sdk-secretsmanager", &["outbox-lambda"]),
     ("aws-sigv4", &["outbox-lambda"]),
@@ -46,7 +47,7 @@ fn manifests() -> BTreeMap<String, Vec<String>> {
 #[test]
 fn each_crate_names_only_what_its_layer_may_know() {
     let manifests = manifests();
-    assert_eq!(manifests.len(), 12, "nine shared crates and three functions: {manifests:?}");
+    assert_eq!(manifests.len(), 13, "ten shared crates and three functions: {manifests:?}");
     for (package, dependencies) in &manifests {
         for (dependency, allowed) in ONLY_IN {
             let names_it = dependencies.iter().any(|d| d == dependency);
@@ -85,7 +86,9 @@ fn tree_of(args: &[&str]) -> String {
 #[test]
 fn the_purge_has_no_publisher_in_its_whole_tree() {
     let tree = tree("purge");
-    for forbidden in ["aws-sdk-sqs", "aws-sdk-sns", "outbox-publish", "outbox-relay"] {
+    for forbidden in
+        ["aws-sdk-sqs", "aws-sdk-sns", "aws-sdk-eventbridge", "outbox-publish", "outbox-relay"]
+    {
         assert!(!tree.contains(forbidden), "purge depends on {forbidden}");
     }
 }

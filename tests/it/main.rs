@@ -4,6 +4,7 @@
 
 mod archive;
 mod breaker;
+mod bus;
 mod chaos;
 mod claim;
 mod claim_check;
@@ -59,3 +60,4 @@ mod statement;
 mod status;
 mod template;
 mod upgrade;
+mod wake;

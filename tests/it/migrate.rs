@@ -157,6 +157,6 @@ async fn a_new_migration_gives_up_a_lock_by_itself() {
         fails_with(11, &[], "55P03"),
         fails_with(11, &["-1"], "55P03"),
         fails_with(12, &[], "25P01"), // It refuses to run outside a transaction.
-        fails_with(files.len(), &["-1"], "55P03"),
+        fails_with(12, &["-1"], "55P03"),
     );
 }

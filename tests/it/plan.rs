@@ -118,6 +118,7 @@ fn guarded() -> Vec<(&'static str, Vec<String>)> {
         ("claimable", vec!["ARRAY['orders'], 100, 50".to_owned()]),
         ("unfinished", vec![String::new()]),
         ("not_sent", vec!["ARRAY['orders'], 10000, 1000".to_owned()]),
+        ("next_wake", vec!["ARRAY['orders'], 0, 0".to_owned()]),
         ("due", vec![String::new()]),
         ("purge", vec!["1000, 0, 10".to_owned()]),
         ("purge_window", vec!["1000, 0, 10".to_owned()]),

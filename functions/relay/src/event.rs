@@ -2,13 +2,43 @@
 //!
 //! A file without a name of this crate in it: the fuzz target in `tests/fuzz` compiles it too.
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 /// What starts a run: any event at all. One whose `outbox` has a `helper` starts the run of a helper.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) is_helper: bool,
+    /// The messages of an event from SQS. Any other event has none.
+    pub(crate) wakes: Vec<Wake>,
+}
+
+/// A message of the wake queue. Times are in milliseconds since 1970.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wake {
+    /// From a producer, with any body. An unknown time counts as the latest.
+    Commit {
+        sent_ms: u64,
+    },
+    Own(OwnWake),
+}
+
+/// The body of a wake that the relay sends to itself.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum OwnWake {
+    /// Only tests the queue.
+    Probe {},
+    /// Asks for a run at a time. `Store::next_wake` explains the other fields.
+    Delayed { due_ms: u64, key: i64, n_futile: u8 },
+}
+
+impl Wake {
+    fn of(record: &Value) -> Self {
+        let sent_ms = record["attributes"]["SentTimestamp"].as_str().and_then(|ms| ms.parse().ok());
+        let own = serde_json::from_str(record["body"].as_str().unwrap_or_default());
+        own.map_or(Self::Commit { sent_ms: sent_ms.unwrap_or(u64::MAX) }, Self::Own)
+    }
 }
 
 impl<'de> Deserialize<'de> for Event {
@@ -16,7 +46,10 @@ impl<'de> Deserialize<'de> for Event {
         let event = Value::deserialize(event).unwrap_or_default();
         // Whatever is said of a helper, to invoke nobody is the safe side.
         let helper = event.get("outbox").and_then(|outbox| outbox.get("helper"));
-        Ok(Self { is_helper: helper.is_some_and(|helper| *helper != Value::Bool(false)) })
+        let is_helper = helper.is_some_and(|helper| *helper != Value::Bool(false));
+        let records = event["Records"].as_array().into_iter().flatten();
+        let wakes = records.filter(|record| record["eventSource"] == "aws:sqs").map(Wake::of);
+        Ok(Self { is_helper, wakes: wakes.collect() })
     }
 }
 

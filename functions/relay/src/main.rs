@@ -1,4 +1,4 @@
-//! The relay function: a timer invokes it, and each invocation is one run of the engine.
+//! The relay function: a timer or the wake queue invokes it, and an invocation is one run of the engine.
 //!
 //! Settings are read, and pool, publisher and engine built, once at cold start and without a connection
 //! to anything: a database that is down fails the invocation, never the start. A panic fails its own
@@ -8,15 +8,18 @@ mod event;
 mod failure;
 mod fan_out;
 mod metrics;
+mod wake_ups;
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
+use outbox_lambda::settings::{run_interval, wake_queue};
 use outbox_lambda::{Database, Invocation, Metrics, Program, Settings, Traces, claimed_by, logs};
 use outbox_publish::AwsPublisher;
-use outbox_relay::{Relay, RunReport};
+use outbox_relay::{Error, Relay, RunReport};
 use outbox_store::{Schema, Store};
+use outbox_wake::WakeQueue;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -24,6 +27,7 @@ use crate::event::Event;
 use crate::failure::{failure, own_fault};
 use crate::fan_out::FanOut;
 use crate::metrics::measured;
+use crate::wake_ups::{WakeUps, now_ms};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
@@ -44,6 +48,7 @@ struct Function {
     relay: Relay<AwsPublisher>,
     store: Store,
     fan_out: Option<FanOut>,
+    wake_ups: Option<WakeUps>,
     enabled: bool,
     /// The names of those that the settings know.
     destinations: Vec<String>,
@@ -58,7 +63,8 @@ impl Function {
     async fn new(settings: Settings, traces: Traces) -> anyhow::Result<Self> {
         let metrics = Metrics::new(&settings, Program::Relay);
         let pool = outbox_lambda::pool(&settings.database)?;
-        let store = Store::new(pool, Schema::new(settings.schema)?);
+        let store =
+            Store::new(pool, Schema::new(settings.schema)?).with_run_interval(run_interval());
         let aws = outbox_lambda::aws_config().await;
         let publisher = AwsPublisher::new(&aws);
         let outbox_lambda::settings::Relay { destinations, policy, enabled, fan_out } =
@@ -66,6 +72,9 @@ impl Function {
         let names: Vec<_> =
             destinations.iter().map(|destination| destination.name.clone()).collect();
         let fan_out = fan_out.and_then(|fan_out| FanOut::new(&aws, fan_out, names.clone()));
+        let wake_ups = wake_queue().map(|url| {
+            WakeUps::new(WakeQueue::new(&aws, url), store.clone(), names.clone(), metrics.clone())
+        });
         let relay =
             Relay::new(store.clone(), publisher, destinations, policy, claimed_by(Program::Relay));
         let (stop, running) = (CancellationToken::new(), Mutex::new(()));
@@ -75,6 +84,7 @@ impl Function {
             relay,
             store,
             fan_out,
+            wake_ups,
             enabled,
             destinations,
             database,
@@ -88,26 +98,22 @@ impl Function {
     async fn invoke(&self, event: Event, context: Context) -> Result<RunReport, Diagnostic> {
         let deadline = outbox_lambda::deadline(context.deadline);
         let _invocation = Invocation::begin(&context.request_id);
-        let answer = self.run(event, deadline).await;
+        let answer = Box::pin(self.run(event, deadline)).await;
         self.traces.flush(deadline).await;
         answer
     }
 
-    async fn run(&self, event: Event, deadline: Instant) -> Result<RunReport, Diagnostic> {
-        let run = self.metrics.start();
+    async fn run(&self, mut event: Event, deadline: Instant) -> Result<RunReport, Diagnostic> {
+        if let (Some(wake_ups), false) = (&self.wake_ups, event.wakes.is_empty()) {
+            event.wakes = wake_ups.sort_out(&event.wakes).await;
+            if event.wakes.is_empty() {
+                return Ok(RunReport::default());
+            }
+        }
+        let (run, started_ms) = (self.metrics.start(), now_ms());
         let report = if self.enabled {
             let _running = self.running.lock().await;
-            let (until, deadline) = (deadline, Some(deadline));
-            let ended = match &self.fan_out {
-                _ if event.is_helper => self.relay.run_until_drained(deadline, &self.stop).await,
-                None => self.relay.run(deadline, &self.stop).await,
-                Some(fan_out) => {
-                    let helpers = fan_out.wanted(&self.store, until).await;
-                    // A request of the SDK is large, and most runs make none.
-                    let help = Box::pin(fan_out.invoke_helpers(helpers, until, &self.stop));
-                    tokio::join!(self.relay.run(deadline, &self.stop), help).0
-                }
-            };
+            let ended = self.relay_messages(&event, deadline).await;
             ended.map_err(|error| failure(&self.database, &error))?
         } else {
             tracing::info!("run skipped, because OUTBOX_ENABLED is false");
@@ -118,8 +124,37 @@ impl Function {
             run.relay_failed(&measured);
             return Err(own_fault(&fault.code, &fault.detail));
         }
+        if let (Some(wake_ups), true) = (&self.wake_ups, self.enabled)
+            && let Err(error) =
+                wake_ups.after_run(&report, started_ms, &event.wakes, deadline).await
+        {
+            // The wake comes back, and its run plans again.
+            run.relay_failed(&measured);
+            return Err(failure(&self.database, &Error::Claim(error)));
+        }
         run.relayed(&measured);
         Ok(report)
+    }
+
+    /// Only a timer's run lingers and starts helpers.
+    async fn relay_messages(&self, event: &Event, deadline: Instant) -> Result<RunReport, Error> {
+        if event.is_helper || (self.wake_ups.is_some() && !event.wakes.is_empty()) {
+            return self.relay.run_until_drained(Some(deadline), &self.stop).await;
+        }
+        let helpers = match &self.fan_out {
+            Some(fan_out) => fan_out.wanted(&self.store, deadline).await,
+            None => 0,
+        };
+        // A request of the SDK is large, and most runs make none.
+        let beside = Box::pin(async {
+            if let Some(fan_out) = &self.fan_out {
+                fan_out.invoke_helpers(helpers, deadline, &self.stop).await;
+            }
+            if let Some(wake_ups) = &self.wake_ups {
+                wake_ups.beside_timer(deadline).await;
+            }
+        });
+        tokio::join!(self.relay.run(Some(deadline), &self.stop), beside).0
     }
 
     /// Lets a run in flight mark what it has sent and hand back the rest.

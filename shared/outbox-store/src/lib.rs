@@ -59,6 +59,7 @@ mod status;
 mod store;
 mod tail;
 mod time_limits;
+mod wake;
 
 pub use archived::{ArchivedRow, PurgeableMessage};
 pub use backlog::Backlog;
@@ -80,6 +81,8 @@ pub use migrate::{
 };
 pub use not_sent::{NotSent, NotSentReason};
 pub use operation::{Done, Interrupted, Reach};
+#[cfg(feature = "wake")]
+pub use outbox_wake::{WakeError, Waker};
 pub use pause::ALL_DESTINATIONS;
 pub use pending::PendingCount;
 pub use plans::Plan;
@@ -99,3 +102,4 @@ pub use status::{
 pub use store::Store;
 pub use tail::{Followed, Seen};
 pub use time_limits::TimeLimits;
+pub use wake::NextWake;

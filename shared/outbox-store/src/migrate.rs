@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = &[
     migration!("V10__payloads_as_json"),
     migration!("V11__rights_of_consumers"),
     migration!("V12__payloads_apart"),
+    migration!("V13__wake_ups"),
 ];
 
 const LOCK_TABLES: &str = include_str!("../../../sql/upgrade/lock.sql");

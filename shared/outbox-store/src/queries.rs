@@ -162,6 +162,8 @@ queries! {
         table_bytes, index_bytes, vacuumed_seconds_ago
     ];
     knows_destination(TEXT) -> [known];
+    next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];
+    wake_sent(INT8) -> [];
     record_run(TEXT, TEXT, INT8, TEXT, JSONB) -> [recorded];
     last_runs() -> [function, run_by, ended_at, ended_seconds_ago, duration_seconds, error_code, report];
     schema_version() -> [version];

@@ -48,6 +48,9 @@ const RELAY: &[Right] = &[
      "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token"),
     ("SELECT", "message_with_payload", ""),
     ("SELECT", "backlog", ""),
+    ("SELECT", "wake", ""),
+    ("INSERT", "wake", ""),
+    ("DELETE", "wake", ""),
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "next_ids", ""),
 ];

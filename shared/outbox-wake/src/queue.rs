@@ -1,0 +1,84 @@
+//! One message to the wake queue.
+
+use std::time::Duration;
+
+use aws_sdk_sqs::Client;
+use aws_sdk_sqs::config::retry::RetryConfig;
+use aws_sdk_sqs::config::{Builder, Region};
+use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
+use aws_types::SdkConfig;
+use tokio::time::error::Elapsed;
+
+const TIME_LIMIT: Duration = Duration::from_secs(3);
+
+/// The longest delay that SQS allows.
+const MAX_DELAY_SECONDS: i32 = 900;
+
+/// The wake queue, as the relay itself uses it. Producers use a [`Waker`](crate::Waker).
+#[derive(Clone, Debug)]
+pub struct WakeQueue {
+    client: Client,
+    url: String,
+}
+
+/// The wake queue did not take a message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("could not send to the wake queue: {0}")]
+pub struct WakeError(String);
+
+impl WakeError {
+    /// SQS's error code, or `timeout`, `connection` or `unknown`.
+    pub fn code(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<Elapsed> for WakeError {
+    fn from(_: Elapsed) -> Self {
+        Self("timeout".to_owned())
+    }
+}
+
+impl WakeQueue {
+    /// Builds a client for the region that the URL names, or else for the configured one. Nothing is sent yet.
+    pub fn new(aws: &SdkConfig, url: impl Into<String>) -> Self {
+        let url = url.into();
+        // One quick retry, because a thawed function may find its connection closed.
+        let retry = RetryConfig::standard()
+            .with_max_attempts(2)
+            .with_initial_backoff(Duration::from_millis(20));
+        let mut config = Builder::from(aws).retry_config(retry);
+        if let Some((region, _)) =
+            url.strip_prefix("https://sqs.").and_then(|rest| rest.split_once('.'))
+        {
+            config = config.region(Region::new(region.to_owned()));
+        }
+        Self { client: Client::from_conf(config.build()), url }
+    }
+
+    /// Sends a message that arrives after `delay`, which is rounded up to seconds and cut to 15 minutes.
+    ///
+    /// # Errors
+    /// [`WakeError`], after three seconds at most.
+    pub async fn send(&self, body: &str, delay: Duration) -> Result<(), WakeError> {
+        let seconds = i32::try_from(delay.as_millis().div_ceil(1000))
+            .unwrap_or(i32::MAX)
+            .min(MAX_DELAY_SECONDS);
+        let request = self
+            .client
+            .send_message()
+            .queue_url(&self.url)
+            .message_body(body)
+            .delay_seconds(seconds);
+        // Lambda follows this header to detect loops, and would stop a relay that wakes itself 16 times in a row.
+        let request = request.customize().mutate_request(|request| {
+            request.headers_mut().remove("x-amzn-trace-id");
+        });
+        match tokio::time::timeout(TIME_LIMIT, Box::pin(request.send())).await? {
+            Ok(_) => Ok(()),
+            Err(SdkError::DispatchFailure(_)) => Err(WakeError("connection".to_owned())),
+            Err(SdkError::TimeoutError(_)) => Err(WakeError("timeout".to_owned())),
+            Err(error) => Err(WakeError(error.code().unwrap_or("unknown").to_owned())),
+        }
+    }
+}

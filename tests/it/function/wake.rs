@@ -1,0 +1,135 @@
+//! The relay function with a wake queue.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use outbox_tests::endpoint::{Answer, Endpoint};
+use outbox_tests::{Database, Function, Queue, eventually};
+use serde_json::{Value, json};
+
+use super::{MINUTE, SESSIONS, relay};
+
+/// A relay whose wake queue is on `LocalStack`, and whose destination is a scripted topic.
+async fn woken_relay(
+    db: &Database,
+    endpoint: &Endpoint,
+    queue_url: &str,
+    linger: &str,
+) -> Function {
+    let destinations = json!({ "orders": endpoint.topic_arn("orders") }).to_string();
+    let sqs = Queue::endpoint_url();
+    let settings = [
+        ("OUTBOX_WAKE_QUEUE_URL", queue_url),
+        ("OUTBOX_DESTINATIONS", &destinations),
+        ("OUTBOX_LINGER_SECONDS", linger),
+        ("AWS_ENDPOINT_URL_SQS", &sqs),
+    ];
+    relay(&db.url_as("outbox_relay").await, endpoint, &settings).await
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap()
+}
+
+fn wake(body: &str, sent_ms: u64) -> Value {
+    let attributes = json!({ "SentTimestamp": sent_ms.to_string() });
+    json!({ "Records": [{ "eventSource": "aws:sqs", "body": body, "attributes": attributes }] })
+}
+
+/// Waits for the next messages of the queue. None may carry a trace header, by which Lambda would see a loop.
+async fn next_bodies(queue: &Queue) -> Vec<String> {
+    let client = aws_sdk_sqs::Client::new(&Queue::sdk_config());
+    let receive = client.receive_message().queue_url(queue.url()).wait_time_seconds(20);
+    let receive = receive.message_system_attribute_names("AWSTraceHeader".into());
+    let messages = receive.visibility_timeout(600).send().await.unwrap().messages.expect("a wake");
+    assert!(messages.iter().all(|message| message.attributes.iter().flatten().count() == 0));
+    messages.into_iter().map(|message| message.body.unwrap()).collect()
+}
+
+#[tokio::test]
+async fn a_wake_starts_a_run_without_lingering_unless_an_earlier_run_has_served_it() {
+    let (db, queue, endpoint) =
+        (Database::fresh().await, Queue::standard().await, Endpoint::start());
+    let relay = woken_relay(&db, &endpoint, queue.url(), "800").await;
+    let (old, new) = (now_ms() - 60_000, now_ms() + 60_000);
+    // A backlog of old wakes still starts a run now and then.
+    for (sent_ms, n_sent) in [(old, 1), (old, 0), (new, 2), (old, 0), (old, 0), (old, 0), (old, 4)]
+    {
+        db.pending(1).await;
+        let report = relay.invoke(&wake("wake", sent_ms), Duration::from_mins(15)).await.unwrap();
+        assert_eq!(report["dispatched"], n_sent);
+    }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.wake").await, 0);
+}
+
+#[tokio::test]
+async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_timer() {
+    let (db, queue, endpoint) =
+        (Database::fresh().await, Queue::standard().await, Endpoint::start());
+    let relay = woken_relay(&db, &endpoint, queue.url(), "0").await;
+    db.pending(3).await;
+    db.run(
+        "UPDATE outbox.message SET available_at = now() + interval '1 second' WHERE id = 2;
+         UPDATE outbox.message SET locked_until = now() + interval '3 seconds' WHERE id = 3",
+    )
+    .await;
+    endpoint.answer_next([Answer::fail(["1"], "InternalError")]);
+    relay.invoke(&wake("wake", now_ms()), MINUTE).await.unwrap();
+    while db.count("dispatched").await < 3 {
+        for body in next_bodies(&queue).await {
+            relay.invoke(&wake(&body, 0), MINUTE).await.unwrap();
+        }
+    }
+    assert_eq!(endpoint.accepted().len(), 3);
+}
+
+#[tokio::test]
+async fn a_probe_and_a_wake_that_is_not_due_yet_open_no_connection() {
+    let (db, queue, endpoint) =
+        (Database::fresh().await, Queue::standard().await, Endpoint::start());
+    let relay = woken_relay(&db, &endpoint, queue.url(), "0").await;
+    let later = json!({ "delayed": { "due_ms": now_ms() + 3_600_000, "key": 7, "n_futile": 0 } });
+    for body in [json!({ "probe": {} }), later] {
+        relay.invoke(&wake(&body.to_string(), 0), MINUTE).await.unwrap();
+    }
+    assert_eq!(db.value::<i64>(&format!("SELECT count(*) {SESSIONS}")).await, 0);
+    let delayed = aws_sdk_sqs::types::QueueAttributeName::ApproximateNumberOfMessagesDelayed;
+    let get = aws_sdk_sqs::Client::new(&Queue::sdk_config()).get_queue_attributes();
+    let got = get.queue_url(queue.url()).attribute_names(delayed.clone()).send().await.unwrap();
+    assert_eq!(got.attributes.unwrap()[&delayed], "1", "the wake is passed on");
+}
+
+#[tokio::test]
+async fn a_failed_run_fails_its_invocation_and_its_wake_counts_again() {
+    let (db, queue, endpoint) =
+        (Database::fresh().await, Queue::standard().await, Endpoint::start());
+    let relay = woken_relay(&db, &endpoint, queue.url(), "0").await;
+    db.pending(1).await;
+    let event = wake("wake", now_ms() - 60_000);
+    db.refuse("true", "P0001").await;
+    relay.invoke(&event, MINUTE).await.unwrap_err();
+    db.refuse_nothing().await;
+    assert_eq!(relay.invoke(&event, MINUTE).await.unwrap()["dispatched"], 1);
+}
+
+#[tokio::test]
+async fn the_timer_sends_and_names_the_cause_if_the_queue_is_deleted_forbidden_or_full() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    for code in ["QueueDoesNotExist", "AccessDenied", "OverLimit"] {
+        let sqs = crate::wake::Sqs::answering(Some(code)).await;
+        let destinations = json!({ "orders": endpoint.topic_arn("orders") }).to_string();
+        let settings = [
+            ("OUTBOX_WAKE_QUEUE_URL", &*format!("{}/000000000000/wake", sqs.url)),
+            ("OUTBOX_DESTINATIONS", &destinations),
+            ("AWS_ENDPOINT_URL_SQS", &sqs.url),
+        ];
+        let relay = relay(&db.url(), &endpoint, &settings).await;
+        db.pending(1).await;
+        assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 1);
+        let metric = async || relay.process.output().contains("outbox.wake.failed").then_some(());
+        eventually("the alarm's metric", metric).await;
+        assert_eq!(
+            relay.process.logged("could not send to the wake queue").unwrap()["error.type"],
+            code
+        );
+    }
+}
