@@ -1,4 +1,4 @@
--- The schema at version 13, as `outbox migrate` creates it in an empty database, without its table migration_history.
+-- The schema at version 14, as `outbox migrate` creates it in an empty database, without its table migration_history.
 -- `make schema` writes this file for reading. To change the schema, add a migration. To install it, run `outbox migrate`.
 --
 --   1. Tables and indexes                    message, payload, destination, inbox, audit, run, wake
@@ -410,8 +410,14 @@ BEGIN
             RETURN NEW; -- The index will reject this row, so its payload need not be stored.
         END IF;
     END IF;
-    IF NEW.payload IS NOT NULL AND outbox.serves_since() >= 12 THEN -- Older programs look for the payload in the row.
-        INSERT INTO outbox.payload (id, payload) VALUES (NEW.id, NEW.payload);
+    IF NEW.payload IS NULL OR outbox.serves_since() < 12 THEN -- Older programs look for the payload in the row.
+        RETURN NEW;
+    ELSIF current_setting('transaction_isolation') = 'serializable' THEN
+        INSERT INTO outbox.payload VALUES (NEW.id, NEW.payload) ON CONFLICT DO NOTHING;
+    ELSE -- The same, with one WAL record less.
+        INSERT INTO outbox.payload SELECT NEW.id, NEW.payload WHERE NOT EXISTS (SELECT FROM outbox.payload AS p WHERE p.id = NEW.id);
+    END IF;
+    IF FOUND THEN -- Otherwise the statement repeats a row id, and its own ON CONFLICT decides.
         NEW.payload_bytes := octet_length(NEW.payload);
         NEW.payload := NULL;
     END IF;
@@ -528,7 +534,7 @@ CREATE CONSTRAINT TRIGGER message_audited
 -- Number of the latest migration; every program checks it at its start.
 CREATE FUNCTION outbox.schema_version() RETURNS integer
 LANGUAGE sql IMMUTABLE
-RETURN 13;
+RETURN 14;
 
 -- The ids of the rows with this message id: one for each destination that it was enqueued to.
 CREATE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint

@@ -31,6 +31,8 @@ $start$;
 \ir upgrade/apply.sql
 \set migration V13__wake_ups
 \ir upgrade/apply.sql
+\set migration V14__repeated_row_id
+\ir upgrade/apply.sql
 
 SELECT to_regprocedure('outbox.finish_upgrade(boolean)') IS NOT NULL AS is_unfinished \gset
 \if :is_unfinished

@@ -63,6 +63,27 @@ async fn a_payload_from_insert_copy_or_enqueue_is_read_back_byte_for_byte() {
 }
 
 #[tokio::test]
+async fn an_insert_that_repeats_a_row_id_obeys_its_on_conflict_clause() {
+    for isolation in ["read committed", "serializable"] {
+        let db = Database::fresh().await;
+        db.run(&format!("SET default_transaction_isolation = '{isolation}'")).await;
+        for (payload, action, stored) in [
+            ("first", "NOTHING", "first"),
+            ("second", "NOTHING", "first"),
+            ("third", "UPDATE SET payload = excluded.payload", "third"),
+        ] {
+            db.run(&format!(
+                "{INSERT}, id) OVERRIDING SYSTEM VALUE VALUES ('orders', 't', '{payload}', 7)
+                 ON CONFLICT (id) DO {action}"
+            ))
+            .await;
+            let read: String = db.value("SELECT payload FROM outbox.message_with_payload").await;
+            assert_eq!(read, stored, "{isolation}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_null_payload_is_a_not_null_violation() {
     let db = Database::fresh().await;
     let producer = connect_as(&db, "outbox_producer").await;

@@ -33,6 +33,7 @@ const FILES: &[(&str, &str)] = &[
     migration!("V11__rights_of_consumers"),
     migration!("V12__payloads_apart"),
     migration!("V13__wake_ups"),
+    migration!("V14__repeated_row_id"),
 ];
 
 const LOCK_TABLES: &str = include_str!("../../../sql/upgrade/lock.sql");

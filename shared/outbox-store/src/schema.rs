@@ -3,7 +3,7 @@
 use thiserror::Error;
 
 /// The number of the latest migration.
-pub const SCHEMA_VERSION: i32 = 13;
+pub const SCHEMA_VERSION: i32 = 14;
 
 /// The schema that holds the outbox; `outbox` unless configured.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -95,6 +95,21 @@ async fn an_upgraded_schema_is_the_same_as_a_fresh_one() {
 }
 
 #[tokio::test]
+async fn the_upgrade_shows_no_payload_to_a_login_that_could_not_read_it() {
+    for rights in [
+        "ALTER DEFAULT PRIVILEGES IN SCHEMA outbox GRANT SELECT ON TABLES TO PUBLIC",
+        "GRANT SELECT ON outbox.message TO PUBLIC; ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY",
+    ] {
+        let db = in_use().await;
+        db.run(&format!("GRANT USAGE ON SCHEMA outbox TO PUBLIC; {rights}")).await;
+        Tool::Program.upgrade(&db).await.unwrap();
+        let reader = connect_as(&db, "pg_read_all_stats").await;
+        refused(&reader, "SELECT FROM outbox.message_with_payload").await;
+        refused(&reader, "SELECT FROM outbox.payload").await;
+    }
+}
+
+#[tokio::test]
 async fn logins_with_direct_grants_can_do_what_they_could_before() {
     let db = in_use().await;
     let login_with = async |rights: &str| {
