@@ -354,7 +354,7 @@ fn each_function_signs_in_as_its_own_user_and_as_no_other() {
 /// Lambda acts as the role too: it writes the logs, attaches to the subnets and reports failed runs.
 #[test]
 fn each_role_lets_lambda_write_its_own_logs_and_report_failed_runs() {
-    let stack = Stack::with(&json!({ "QueueArns": [QUEUE] }));
+    let stack = Stack::with(&json!({ "QueueArns": [QUEUE], "SubnetIds": ["subnet-1"] }));
     let logs = |name: &str| {
         format!(
             "arn:aws:logs:us-east-1:000000000000:log-group:/aws/lambda/outbox-{name}:log-stream:x"
