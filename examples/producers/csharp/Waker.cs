@@ -39,8 +39,8 @@ public static class Waker
         lock (Gate) waiting = false;
         try
         {
-            sqs ??= new AmazonSQSClient(new AmazonSQSConfig { MaxErrorRetry = 0 });
-            using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(1));
+            sqs ??= new AmazonSQSClient(new AmazonSQSConfig { MaxErrorRetry = 1 });
+            using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(2));
             await sqs.SendMessageAsync(QueueUrl, "wake", limit.Token);
         }
         catch (Exception error) // The relay's timer sends the message instead.

@@ -58,10 +58,10 @@ func (w *Waker) Flush() {
 }
 
 func (w *Waker) send(queueURL string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if w.client == nil {
-		settings, err := config.LoadDefaultConfig(ctx, config.WithRetryMaxAttempts(1))
+		settings, err := config.LoadDefaultConfig(ctx, config.WithRetryMaxAttempts(2))
 		if err != nil {
 			return err
 		}

@@ -61,5 +61,5 @@ def _send_while_wanted() -> None:
 @functools.cache
 def _sqs() -> Any:
     # boto3 has no limit for a whole call, so connecting and reading get half a second each.
-    config = Config(connect_timeout=0.5, read_timeout=0.5, retries={"total_max_attempts": 1})
+    config = Config(connect_timeout=0.5, read_timeout=0.5, retries={"total_max_attempts": 2})
     return boto3.Session().client("sqs", config=config)

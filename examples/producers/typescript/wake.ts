@@ -26,7 +26,7 @@ async function send(): Promise<void> {
   await sleep(Math.max(0, nextSend - performance.now()));
   nextSend = performance.now() + 50; // At most twenty wakes a second.
   waiting = false;
-  sqs ??= new SQSClient({ maxAttempts: 1 });
+  sqs ??= new SQSClient({ maxAttempts: 2 });
   const command = new SendMessageCommand({ QueueUrl: queueUrl, MessageBody: 'wake' });
-  await sqs.send(command, { abortSignal: AbortSignal.timeout(1000) });
+  await sqs.send(command, { abortSignal: AbortSignal.timeout(2000) });
 }

@@ -51,7 +51,7 @@ final class Waker {
         last.join();
     }
 
-    /** Needs only the SDK's signer. If you have an SqsClient, call its sendMessage here, with a time limit and no retries. */
+    /** Needs only the SDK's signer. If you have an SqsClient, call its sendMessage here, with a short time limit. */
     private static void send() throws IOException {
         if (credentials == null) {
             region = new DefaultAwsRegionProviderChain().getRegion().id();
@@ -70,7 +70,6 @@ final class Waker {
         http.setConnectTimeout(500);
         http.setReadTimeout(500);
         http.setDoOutput(true);
-        http.setFixedLengthStreamingMode(body.length); // Also turns off the JDK's own retry.
         http.getOutputStream().write(body);
         http.getInputStream().close(); // Throws if SQS refused.
     }
