@@ -11,7 +11,7 @@ BEGIN
             TRUNCATE outbox.payload;
         END IF;
     ELSIF TG_OP = 'UPDATE' THEN
-        RAISE WARNING USING MESSAGE = 'setting payload to NULL changes nothing, and its old value reads as NULL in this table',
+        RAISE WARNING USING MESSAGE = 'payload reads as NULL in this table: a new value is stored, but one that results in NULL is ignored',
             HINT = 'To compute a payload from the old one, read that from outbox.message_with_payload.';
     ELSIF NEW.payload IS NULL AND NEW.payload_bytes IS NULL THEN
         RAISE not_null_violation USING MESSAGE = 'payload must not be NULL', TABLE = TG_TABLE_NAME, COLUMN = 'payload';
@@ -29,8 +29,8 @@ BEGIN
         RETURN NEW;
     ELSIF current_setting('transaction_isolation') = 'serializable' THEN
         INSERT INTO outbox.payload VALUES (NEW.id, NEW.payload) ON CONFLICT DO NOTHING;
-    ELSE -- The same, with one WAL record less.
-        INSERT INTO outbox.payload SELECT NEW.id, NEW.payload WHERE NOT EXISTS (SELECT FROM outbox.payload AS p WHERE p.id = NEW.id);
+    ELSE -- ON CONFLICT would cost a WAL record, and miss a payload that is in its row.
+        INSERT INTO outbox.payload SELECT NEW.id, NEW.payload WHERE NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id);
     END IF;
     IF FOUND THEN -- Otherwise the statement repeats a row id, and its own ON CONFLICT decides.
         NEW.payload_bytes := octet_length(NEW.payload);

@@ -64,14 +64,19 @@ async fn a_payload_from_insert_copy_or_enqueue_is_read_back_byte_for_byte() {
 
 #[tokio::test]
 async fn an_insert_that_repeats_a_row_id_obeys_its_on_conflict_clause() {
-    for isolation in ["read committed", "serializable"] {
+    let upsert = "UPDATE SET payload = excluded.payload";
+    let steps = [
+        ("first", "NOTHING", "first"),
+        ("second", "NOTHING", "first"),
+        ("third", upsert, "third"),
+        ("fourth", upsert, "fourth"),
+        ("fifth", "NOTHING", "fourth"),
+    ];
+    // Under serializable the trigger can't read the table, so it misses a payload that is in its row.
+    for (isolation, steps) in [("read committed", &steps[..]), ("serializable", &steps[..3])] {
         let db = Database::fresh().await;
         db.run(&format!("SET default_transaction_isolation = '{isolation}'")).await;
-        for (payload, action, stored) in [
-            ("first", "NOTHING", "first"),
-            ("second", "NOTHING", "first"),
-            ("third", "UPDATE SET payload = excluded.payload", "third"),
-        ] {
+        for &(payload, action, stored) in steps {
             db.run(&format!(
                 "{INSERT}, id) OVERRIDING SYSTEM VALUE VALUES ('orders', 't', '{payload}', 7)
                  ON CONFLICT (id) DO {action}"
@@ -80,6 +85,7 @@ async fn an_insert_that_repeats_a_row_id_obeys_its_on_conflict_clause() {
             let read: String = db.value("SELECT payload FROM outbox.message_with_payload").await;
             assert_eq!(read, stored, "{isolation}");
         }
+        assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.payload").await, 0);
     }
 }
 
