@@ -194,9 +194,9 @@ BEGIN
             USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
                   HINT = format('For example %s => %s', refusal[1], refusal[4]);
     ELSIF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, headers, available_at,
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
                                          correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, coalesce(headers, '{}'), available_at,
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
                 correlation_id, traceparent, tracestate, media_type)
         RETURNING m.id INTO STRICT enqueued_id;
         RETURN enqueued_id;
@@ -390,6 +390,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path TO 'pg_catalog', 'pg_temp' SET
 AS $function$
 DECLARE
     micros bigint := date_part('epoch', clock_timestamp()) * 1000000;
+    is_new boolean := NEW.message_id IS NULL; -- As outbox.enqueue inserts it, which never repeats a row id.
 BEGIN
     IF TG_OP = 'TRUNCATE' THEN
         IF pg_relation_size('outbox.payload') > 0 THEN -- The same statement may have truncated it.
@@ -412,6 +413,8 @@ BEGIN
     END IF;
     IF NEW.payload IS NULL OR outbox.serves_since() < 12 THEN -- Older programs look for the payload in the row.
         RETURN NEW;
+    ELSIF is_new THEN
+        INSERT INTO outbox.payload VALUES (NEW.id, NEW.payload);
     ELSIF current_setting('transaction_isolation') = 'serializable' THEN
         INSERT INTO outbox.payload VALUES (NEW.id, NEW.payload) ON CONFLICT DO NOTHING;
     ELSE -- ON CONFLICT would cost a WAL record, and miss a payload that is in its row.
