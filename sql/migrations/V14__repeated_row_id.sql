@@ -1,5 +1,7 @@
 -- An INSERT that repeats a row id failed on outbox.payload before its ON CONFLICT clause could act. Fixtures and restores do that.
 
+SET lock_timeout = '3s';
+
 CREATE OR REPLACE FUNCTION outbox.store_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
 AS $function$
@@ -101,3 +103,5 @@ $function$;
 CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer
 LANGUAGE sql IMMUTABLE
 RETURN 14;
+
+RESET lock_timeout;
