@@ -1,0 +1,97 @@
+"""Tests of the package outbox_relay itself. You don't need to copy them."""
+
+import os
+import socket
+import uuid
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+from outbox_relay import Relay, RelayError, find_program
+
+DATABASE_URL = os.environ["TEST_DATABASE_URL"]
+
+
+def relay_to(target: object, **changes: Any) -> Relay:
+    usual: dict[str, Any] = {"database_url": DATABASE_URL, "endpoint_url": os.environ["AWS_ENDPOINT_URL"]}
+    return Relay(destinations={"orders": target}, **(usual | changes))
+
+
+def enqueue(destination: str = "orders", payload: str = "{}") -> None:
+    with psycopg.connect(DATABASE_URL) as db:
+        db.execute("SELECT outbox.enqueue(%s, 'order.placed', %s::text)", [destination, payload])
+
+
+def test_the_relay_publishes_in_the_background_and_can_be_restarted(outbox_relay: Relay, sqs: Any, queue_url: str) -> None:
+    with pytest.raises(RelayError, match="already running"):
+        outbox_relay.start()
+    outbox_relay.stop()
+    enqueue()
+    outbox_relay.start()
+    assert sqs.receive_message(QueueUrl=queue_url, WaitTimeSeconds=20)["Messages"]
+
+
+def test_neither_a_variable_nor_a_queue_url_overrides_the_endpoint(sqs: Any, queue_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        elsewhere = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        monkeypatch.setenv("AWS_ENDPOINT_URL_SQS", elsewhere)
+        monkeypatch.setenv("OUTBOX_ENABLED", "false")
+        relay = relay_to("/".join([elsewhere, *queue_url.split("/")[-2:]]))
+        relay.migrate()
+        enqueue()
+        relay.drain()
+    assert sqs.receive_message(QueueUrl=queue_url)["Messages"]
+
+
+@pytest.mark.parametrize("url", ["", "localhost:4566", "https://sqs.eu-west-1.AmazonAWS.invalid"])
+def test_an_endpoint_that_is_not_an_emulator_is_refused(url: str) -> None:
+    with pytest.raises(ValueError, match="emulator"):
+        relay_to("unused", endpoint_url=url)
+
+
+def test_aws_settings_are_refused() -> None:
+    with pytest.raises(ValueError, match="AWS_PROFILE"):
+        relay_to("unused", settings={"AWS_PROFILE": "other"})
+
+
+def test_drain_reports_a_dead_message_once(queue_url: str) -> None:
+    with relay_to({"target": queue_url, "max_bytes": 1024}) as relay:
+        enqueue(payload="1" * 2000)
+        with pytest.raises(RelayError, match="dead messages"):
+            relay.drain()
+        relay.drain()
+
+
+def test_drain_names_an_unknown_destination(outbox_relay: Relay) -> None:
+    enqueue("invoices")
+    with pytest.raises(RelayError, match="1 message for invoices"):
+        outbox_relay.drain()
+    outbox_relay.run("discard", "--pending", "--destination", "invoices", "--reason", "test", "--yes")
+
+
+def test_a_failed_start_shows_the_cause() -> None:
+    with pytest.raises(RelayError, match="neither a URL nor an ARN"):
+        relay_to("orders").start()
+
+
+def test_stop_reports_a_relay_that_has_failed(queue_url: str) -> None:
+    relay = relay_to(queue_url, settings={"OUTBOX_SCHEMA": uuid.uuid4().hex, "OUTBOX_LOG_LEVEL": "error"})
+    relay.start()
+    with pytest.raises(RelayError, match="outbox migrate"):
+        relay.stop()
+
+
+def test_the_installed_program_is_preferred_to_the_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "outbox").touch(0o755)
+    info = tmp_path / "site" / "outbox_relay-1.dist-info"
+    info.mkdir(parents=True)
+    (info / "RECORD").write_text("../outbox,,\n")
+    monkeypatch.syspath_prepend(info.parent)
+    assert find_program() == str(tmp_path / "outbox")
+
+    (tmp_path / "outbox").unlink()
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(RelayError, match="install the outbox_relay wheel"):
+        find_program()
