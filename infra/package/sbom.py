@@ -8,11 +8,12 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-MANIFESTS = ["Cargo.toml", "Cargo.lock", "shared", "functions", "tests", "examples", "rust-toolchain.toml"]
+MANIFESTS = ["Cargo.toml", "Cargo.lock", "shared", "functions", "tests", "examples", "benches", "tools", "rust-toolchain.toml"]
 
 
 def sboms(functions, target):
@@ -21,7 +22,7 @@ def sboms(functions, target):
         # cargo-cyclonedx writes beside the manifests, so it gets a copy of them.
         for name in MANIFESTS:
             if (ROOT / name).is_dir():
-                shutil.copytree(ROOT / name, Path(folder, name))
+                shutil.copytree(ROOT / name, Path(folder, name), ignore=shutil.ignore_patterns("node_modules", "target"))
             elif (ROOT / name).exists():
                 shutil.copy(ROOT / name, folder)
         describe(folder, target)
@@ -37,7 +38,7 @@ def describe(folder, target):
 
 
 def pruned(folder, function, target):
-    path = Path(folder, "functions", function, f"{function}_bin.cdx.json")
+    [path] = Path(folder).glob(f"*/{function}/*_bin.cdx.json")
     text = path.read_text().replace(f"file://{folder}", "file:///outbox")
     document = json.loads(text)
     shipped = crates(function, target)
@@ -62,3 +63,7 @@ def crates(function, target):
     tree = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
     pairs = [line.split()[:2] for line in tree.splitlines() if line]
     return {(name, version.removeprefix("v")) for name, version in pairs}
+
+
+if __name__ == "__main__":
+    sys.stdout.write(sboms([sys.argv[1]], sys.argv[2])[sys.argv[1]])
