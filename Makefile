@@ -4,13 +4,13 @@ SHELL := bash
 
 .PHONY: help
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
 demo: ## See all of it work, on this machine (installs, builds and starts what it needs)
-	@infra/local/up
-	@infra/local/cargo-lambda
-	@cargo build --workspace --all-targets # As for the tests, so that nothing compiles twice.
+	@# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
+	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
+		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up; infra/local/cargo-lambda; wait $$build
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
 		exec "$${CARGO_TARGET_DIR:-target}/debug/demo"
 
@@ -55,6 +55,18 @@ check-infra: ## infra/template.yaml by cfn-lint, SAM, checkov and rules of our o
 check-cdk: ## The construct of infra/cdk: it makes what the template makes; offline once installed (UPDATE=1 after a change)
 	@infra/cdk/check
 
+.PHONY: check-terraform
+check-terraform: ## The module of infra/terraform: lints, tests, and that it makes what the template makes (after check-cdk)
+	@infra/terraform/check
+
+.PHONY: check-scripts
+check-scripts: ## shellcheck on the release scripts
+	@source infra/terraform/tests/tools.sh; ensure_tools; shellcheck --external-sources infra/release/{release,try} infra/check/semver
+
+.PHONY: check-semver
+check-semver: ## That the crates still offer everything that the last release offered
+	@infra/check/semver
+
 .PHONY: check-consumers
 check-consumers: ## The consumers in Python and TypeScript on a real Postgres, and the example's template
 	@infra/local/up
@@ -77,7 +89,8 @@ test: ## All tests, against a real Postgres and LocalStack (PG_VERSION=14..18)
 examples: ## Run the producers of examples/producers, one for each language and library, and see what they left in the database
 	@infra/local/up
 	@cargo build --workspace --all-targets # As for the tests. `outbox` migrates.
-	@set -a; source .local/env; examples/producers/check
+	@set -a; source .local/env; examples/producers/check; \
+		PATH=$$(realpath "$${CARGO_TARGET_DIR:-target}/debug"):$$PATH examples/testing/check
 
 .PHONY: check-deny
 check-deny: ## Licences, sources and versions of what the programs depend on, by deny.toml; no advisory database
@@ -138,6 +151,19 @@ bench-peers: ## Install the systems that make bench compares the relay with (nod
 package: ## Zips of the functions with checksums and SBOMs, in target/package (ARCH=arm64 or x86_64)
 	@infra/package/package
 
+.PHONY: release
+release: ## Every file of a release, in target/release-files (needs buildah and npm)
+	@infra/release/release
+
+# What it compiles shares one folder and is not optimised, which saves half an hour.
+.PHONY: check-release
+check-release: ## Install each of those files in an empty folder, and use it there (ONLY="wheel image")
+	@infra/local/up
+	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
+		built=$$(realpath "$${CARGO_TARGET_DIR:-target}"); CARGO_TARGET_DIR=$$built/installs; \
+		CARGO_PROFILE_RELEASE_OPT_LEVEL=0; CARGO_PROFILE_RELEASE_DEBUG=false; \
+		infra/release/try "$$built/release-files" "file://$(CURDIR)" $(ONLY)
+
 .PHONY: e2e
 e2e: ## Deploy the template to emulators, with the zips of make package, and see it work (PROFILE=dev: the debug build)
 	@infra/local/up
@@ -145,5 +171,5 @@ e2e: ## Deploy the template to emulators, with the zips of make package, and see
 	@set -a; source .local/env; infra/e2e/run
 
 .PHONY: deploy
-deploy: ## Build the functions and deploy infra/template.yaml, which asks for its parameters (needs the SAM CLI)
-	@cd infra && CARGO_PROFILE_RELEASE_STRIP=true sam build --beta-features && sam deploy --guided
+deploy: ## Build the functions and deploy them with infra/samconfig.toml (needs the SAM CLI; ARGS= goes to sam deploy)
+	@infra/deploy $(ARGS)
