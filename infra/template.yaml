@@ -32,6 +32,8 @@ Metadata:
           - DatabaseCaFile
           - DatabaseConnectTimeoutSeconds
           - DatabasePauses
+      - Label: { default: Migration }
+        Parameters: [MigrationSecretArn, MigrationDatabaseHost, ProducerDatabaseUsers]
       - Label: { default: Destinations }
         Parameters:
           - Destinations
@@ -183,6 +185,19 @@ Parameters:
     Default: "false"
     AllowedValues: ["true", "false"]
 
+  MigrationSecretArn:
+    Type: String
+    Description: Secret of the login that owns the schema. It enables the admin function's migrate command. The subnets must reach Secrets Manager.
+    Default: ""
+  MigrationDatabaseHost:
+    Type: String
+    Description: Host for migrate, if DatabaseHost is a proxy or pooler.
+    Default: ""
+  ProducerDatabaseUsers:
+    Type: CommaDelimitedList
+    Description: Existing logins of your applications. migrate grants them outbox_producer.
+    Default: ""
+
   Destinations:
     Type: String
     Description: 'The target of each destination, such as {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}. Lambda limits the whole environment to 4 KB.'
@@ -193,15 +208,15 @@ Parameters:
     Default: ""
   QueueArns:
     Type: CommaDelimitedList
-    Description: Queues that the relay may send to.
+    Description: Queues that the relay may send to. The deploy script adds those in Destinations.
     Default: ""
   TopicArns:
     Type: CommaDelimitedList
-    Description: Topics that the relay may publish to.
+    Description: Topics that the relay may publish to. The deploy script adds those in Destinations.
     Default: ""
   EventBusArns:
     Type: CommaDelimitedList
-    Description: Buses that the relay may send to.
+    Description: Buses that the relay may send to. The deploy script adds those in Destinations.
     Default: ""
   DestinationKmsKeyArns:
     Type: CommaDelimitedList
@@ -492,6 +507,10 @@ Conditions:
   HasRelaySecret: !And [!Condition UsesSecret, !Not [!Equals [!Ref RelaySecretArn, ""]]]
   HasAdminSecret: !And [!Condition UsesSecret, !Not [!Equals [!Ref AdminSecretArn, ""]]]
   HasSecretKey: !And [!Condition UsesSecret, !Not [!Equals [!Ref SecretKmsKeyArn, ""]]]
+  Migrates: !Not [!Equals [!Ref MigrationSecretArn, ""]]
+  MigratesWithIam: !And [!Condition Migrates, !Condition UsesIam]
+  # With DatabaseAuth secret, FunctionPolicy already grants the key.
+  NeedsMigrationKey: !And [!Condition MigratesWithIam, !Not [!Equals [!Ref SecretKmsKeyArn, ""]]]
   HasQueues: !Not [!Equals [!Join ["", !Ref QueueArns], ""]]
   HasTopics: !Not [!Equals [!Join ["", !Ref TopicArns], ""]]
   HasBuses: !Not [!Equals [!Join ["", !Ref EventBusArns], ""]]
@@ -927,7 +946,8 @@ Resources:
       Role: !GetAtt AdminRole.Arn
       CodeSigningConfigArn: !If [HasCodeSigning, !Ref CodeSigningConfigArn, !Ref AWS::NoValue]
       MemorySize: 128
-      Timeout: 60
+      # A migration may build an index.
+      Timeout: !If [Migrates, 900, 60]
       LoggingConfig:
         LogGroup: !Ref AdminLogGroup
       Environment:
@@ -935,6 +955,10 @@ Resources:
           OUTBOX_DATABASE_USER: !If [UsesIam, !Ref AdminDatabaseUser, ""]
           OUTBOX_DATABASE_SECRET_ARN: !If [UsesSecret, !Ref AdminSecretArn, ""]
           OUTBOX_WAKE_QUEUE_URL: !If [WakesUp, !Ref WakeQueue, !Ref AWS::NoValue]
+          OUTBOX_MIGRATION_SECRET_ARN: !If [Migrates, !Ref MigrationSecretArn, !Ref AWS::NoValue]
+          OUTBOX_MIGRATION_HOST: !If [Migrates, !Ref MigrationDatabaseHost, !Ref AWS::NoValue]
+          OUTBOX_MIGRATION_PRODUCERS: !If [Migrates, !Join [",", !Ref ProducerDatabaseUsers], !Ref AWS::NoValue]
+          OUTBOX_MIGRATION_RELAY_USER: !If [MigratesWithIam, !Ref RelayDatabaseUser, !Ref AWS::NoValue]
 
   AdminLogGroup:
     Type: AWS::Logs::LogGroup
@@ -986,6 +1010,23 @@ Resources:
                   Effect: Allow
                   Action: sqs:SendMessage
                   Resource: !GetAtt WakeQueue.Arn
+                - !Ref AWS::NoValue
+              - !If
+                - Migrates
+                - Sid: ReadMigrationSecret
+                  Effect: Allow
+                  Action: secretsmanager:GetSecretValue
+                  Resource: !Ref MigrationSecretArn
+                - !Ref AWS::NoValue
+              - !If
+                - NeedsMigrationKey
+                - Sid: DecryptMigrationSecret
+                  Effect: Allow
+                  Action: kms:Decrypt
+                  Resource: !Ref SecretKmsKeyArn
+                  Condition:
+                    StringLike:
+                      kms:ViaService: [secretsmanager.*.amazonaws.com, !Sub "secretsmanager.*.${AWS::URLSuffix}"]
                 - !Ref AWS::NoValue
 
   # --- What they share ------------------------------------------------------------------------------

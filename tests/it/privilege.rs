@@ -351,6 +351,24 @@ fn each_function_signs_in_as_its_own_user_and_as_no_other() {
     }
 }
 
+#[test]
+fn only_the_admin_function_may_read_the_migration_secret() {
+    let secret = "arn:aws:secretsmanager:us-east-1:000000000000:secret:rds!db-owner-AbCdEf";
+    for given in [secret, ""] {
+        let stack =
+            Stack::with(&json!({ "MigrationSecretArn": given, "SecretKmsKeyArn": SECRET_KEY }));
+        for function in ["RelayFunction", "PurgeFunction", "AdminFunction"] {
+            let role = stack.role_of(function);
+            let migrates = function == "AdminFunction" && given == secret;
+            let read = Call::new("secretsmanager:GetSecretValue", secret);
+            assert_eq!(role.allows(&read, &[]), migrates, "{function}");
+            assert_eq!(can(&role, "kms:Decrypt", SECRET_KEY, "secretsmanager"), migrates);
+            assert!(!can(&role, "kms:Decrypt", SECRET_KEY, "s3"), "{function}");
+            cannot(&role, &NEVER);
+        }
+    }
+}
+
 /// Lambda acts as the role too: it writes the logs, attaches to the subnets and reports failed runs.
 #[test]
 fn each_role_lets_lambda_write_its_own_logs_and_report_failed_runs() {

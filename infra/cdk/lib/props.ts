@@ -121,6 +121,13 @@ export interface OutboxRelayProps {
    */
   readonly databasePauses?: boolean;
 
+  /** Secret of the login that owns the schema. It enables the admin function's migrate command. */
+  readonly migrationSecretArn?: string;
+  /** Host for migrate, if databaseHost is a proxy or pooler. */
+  readonly migrationDatabaseHost?: string;
+  /** Existing logins of your applications. migrate grants them outbox_producer. */
+  readonly producerDatabaseUsers?: string[];
+
   /** Where each destination goes, by its name: a queue, topic or bus, its ARN, or an object with `target` and settings. The environment of a function holds 4 KB in all; for more there is destinationsFile. */
   readonly destinations?: Record<string, Target | DestinationSettings>;
   /** The same as JSON in a file, as /opt/destinations.json from one of the layers; then leave destinations out. */

@@ -8,7 +8,7 @@ export function refusal(prop: string, value: unknown, allowed: string, example: 
 }
 
 /** Parameters whose prop is no text, number or boolean. */
-const OF_ANOTHER_TYPE = ['Destinations', 'SubnetIds', 'SecurityGroupIds', 'QueueArns', 'TopicArns', 'EventBusArns', 'DestinationKmsKeyArns', 'Layers'];
+const OF_ANOTHER_TYPE = ['Destinations', 'SubnetIds', 'SecurityGroupIds', 'QueueArns', 'TopicArns', 'EventBusArns', 'DestinationKmsKeyArns', 'Layers', 'ProducerDatabaseUsers'];
 
 /**
  * What CloudFormation refuses of the template's parameters and by its rules, refused at synthesis. Tokens are left to

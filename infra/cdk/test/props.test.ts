@@ -58,7 +58,7 @@ for (const [prop, value, named = prop] of REFUSED) {
 }
 
 test('an example of an error is one that is allowed', () => {
-  const ofAnotherType = ['destinations', 'subnetIds', 'securityGroupIds', 'queueArns', 'topicArns', 'eventBusArns', 'destinationKmsKeyArns', 'layers'];
+  const ofAnotherType = ['destinations', 'subnetIds', 'securityGroupIds', 'queueArns', 'topicArns', 'eventBusArns', 'destinationKmsKeyArns', 'layers', 'producerDatabaseUsers'];
   for (const [name, parameter] of Object.entries(PARAMETERS)) {
     const prop = name.charAt(0).toLowerCase() + name.slice(1);
     if (ofAnotherType.includes(prop) || prop === 'destinationsFile') continue;

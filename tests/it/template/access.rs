@@ -104,7 +104,7 @@ fn each_function_has_a_role_of_its_own_that_grants_what_it_needs_on_named_resour
             expected.extend(sending.into_iter().chain(storing).chain(waking));
         }
         if id == "AdminFunction" {
-            expected.push("sqs:SendMessage");
+            expected.extend(["sqs:SendMessage", "secretsmanager:GetSecretValue", "kms:Decrypt"]);
         }
         if id == "PurgeFunction" {
             expected.extend(storing);

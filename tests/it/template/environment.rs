@@ -43,6 +43,7 @@ fn understood(function: &str) -> Vec<String> {
         "Database" | "Logs" | "Metrics" => true,
         "Destinations" | "Relay" => function == "RelayFunction",
         "Purge" => function == "PurgeFunction",
+        "Admin function" => function == "AdminFunction",
         other => panic!("which functions understand {other}?"),
     };
     let sections = sections().into_iter().filter(|(section, _)| is_for(section));
