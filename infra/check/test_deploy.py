@@ -1,0 +1,167 @@
+"""Runs infra/deploy with a `sam` that records its calls, and reads the parameters with the real SAM CLI's parser."""
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+from samcli.cli.types import CfnParameterOverridesType
+
+INFRA = Path(__file__).resolve().parent.parent
+TEMPLATE = (INFRA / "template.yaml").read_text()
+EXAMPLE = (INFRA / "samconfig.example.toml").read_text()
+QUEUE = "arn:aws:sqs:eu-west-1:123456789012:orders"
+TOPIC = "arn:aws:sns:eu-west-1:123456789012:events.fifo"
+BUS = "arn:aws:events:eu-west-1:123456789012:event-bus/shop"
+SAM = r"""#!/bin/sh
+printf '%s\0' "$@" >"$1.call"
+for argument; do case $argument in /*) cp "$argument" "seen.${argument##*.}";; esac; done
+test ! -e "$1.fails"
+"""
+
+
+def filled(destinations: object, extra: str = "") -> str:
+    config = re.sub(r"'''.*'''", lambda _: f"'''{json.dumps(destinations, indent=1)}'''", EXAMPLE, flags=re.DOTALL)
+    return config.replace('region = "CHANGE-ME"', 'region = "eu-west-1"').replace("CHANGE-ME", "given") + extra
+
+
+def as_sam_reads(overrides: object) -> dict[str, str]:
+    return CfnParameterOverridesType().convert(overrides, None, None)
+
+
+class Deploy(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="outbox deploy "))).resolve()
+        self.config = self.folder / "samconfig.toml"
+        for name in ("deploy", "template.yaml", "samconfig.example.toml"):
+            shutil.copy(INFRA / name, self.folder)
+        (self.folder / "sam").write_text(SAM)
+        (self.folder / "sam").chmod(0o755)
+
+    def test_the_first_run_creates_a_config_with_eight_parameters_to_fill_in(self) -> None:
+        self.assert_refused("created")
+        self.assertEqual(len(tomllib.loads(self.config.read_text())["default"]["deploy"]["parameters"]["parameter_overrides"]), 8)
+        self.assert_refused("region, SubnetIds, SecurityGroupIds, DatabaseHost, DatabaseName, DatabaseResourceId, Destinations")
+
+    def test_a_yaml_config_is_not_hidden_by_a_new_file(self) -> None:
+        (self.folder / "samconfig.yaml").touch()
+        self.assert_refused("only TOML")
+        self.assertFalse(self.config.exists())
+
+    def test_each_target_is_granted_once_and_the_json_survives(self) -> None:
+        destinations = {"a": QUEUE, "b": f" {QUEUE} ", "c": {"target": TOPIC}, "é": {"target": BUS, "detail_type": 'it\'s "A=b" \\ \\'}}
+        self.config.write_text(filled(destinations))
+        parameters = self.deployed()
+        self.assertEqual(json.loads(parameters["Destinations"]), destinations)
+        self.assertEqual([parameters[name] for name in ("QueueArns", "TopicArns", "EventBusArns")], [QUEUE, TOPIC, BUS])
+
+    def test_queue_urls_become_arns(self) -> None:
+        hosts = {
+            "sqs.eu-north-1.amazonaws.com": "aws:sqs:eu-north-1",
+            "SQS.cn-north-1.amazonaws.com.cn:443": "aws-cn:sqs:cn-north-1",
+            "sqs-fips.us-gov-west-1.amazonaws.com": "aws-us-gov:sqs:us-gov-west-1",
+            "sqs.us-isob-east-1.sc2s.sgov.gov": "aws-iso-b:sqs:us-isob-east-1",
+            "vpce-1-a.sqs.us-west-2.vpce.amazonaws.com": "aws:sqs:us-west-2",
+            "ap-south-1.queue.amazonaws.com": "aws:sqs:ap-south-1",
+            "queue.amazonaws.com": "aws:sqs:us-east-1",
+            "localhost:4566/queue": "aws:sqs:eu-west-1",
+        }
+        self.config.write_text(filled({host: f"https://{host}/123456789012/q.fifo/" for host in hosts}))
+        self.assertEqual(self.deployed()["QueueArns"].split(","), [f"arn:{place}:123456789012:q.fifo" for place in hosts.values()])
+
+    def test_explicit_arns_stay_and_an_unused_list_is_cleared(self) -> None:
+        self.config.write_text(filled({"a": QUEUE, "b": TOPIC}, f'QueueArns = ["{QUEUE}2"]\nTopicArns = "{TOPIC}*"'))
+        expected = {"QueueArns": f"{QUEUE}2,{QUEUE}", "TopicArns": f"{TOPIC}*", "EventBusArns": ""}
+        self.assertLessEqual(expected.items(), self.deployed().items())
+
+    def test_a_destinations_file_leaves_the_lists_alone(self) -> None:
+        self.config.write_text(filled({}, 'DestinationsFile = "/opt/destinations.json"'))
+        self.assertNotIn("QueueArns", self.deployed("--parameter-overrides", 'Destinations=""'))
+
+    def test_an_older_config_keeps_its_values(self) -> None:
+        guided = rf'Destinations="{{\"orders\": \"{QUEUE}\"}}" QueueArns="{QUEUE}" VpcId="" Schedule="rate(1 minute)"'
+        by_hand = [f"""Destinations='{{"orders": "{QUEUE}"}}'""", r"Schedule=rate(1\ hour)", "ParameterKey=PollMs,ParameterValue=50"]
+        for overrides in (guided, by_hand):
+            self.config.write_text(f"[prod.deploy.parameters]\nparameter_overrides = {json.dumps(overrides)}")
+            self.assertLessEqual(as_sam_reads(overrides).items(), self.deployed("--config-env", "prod").items())
+
+    def test_every_parameter_of_the_template_is_accepted(self) -> None:
+        given = dict.fromkeys(json.loads((INFRA / "cdk/template.json").read_text())["Parameters"], "")
+        self.config.write_text(filled({}))
+        self.assertEqual(self.deployed("--parameter-overrides", *(f"{name}=" for name in given)), given)
+
+    def test_files_saved_on_windows_work(self) -> None:
+        config = filled({"a": QUEUE})
+        for encoding in ("utf-8-sig", "utf-16"):
+            self.config.write_text(config, encoding=encoding, newline="\r\n")
+            (self.folder / "template.yaml").write_text(TEMPLATE, encoding=encoding, newline="\r\n")
+            self.assertEqual(self.deployed()["QueueArns"], QUEUE)
+            self.assertEqual((self.folder / "seen.toml").read_bytes(), config.encode())
+
+    def test_mistakes_are_reported_before_the_build(self) -> None:
+        for config, message in [
+            (filled({"a": f"{QUEUE}*"}), "destination 'a'"),
+            (filled({"a": f"{QUEUE},*"}), "destination 'a'"),
+            (filled({"a": "https://queue.amazonaws.com/123456789012/*"}), "destination 'a'"),
+            (filled({"a": {"fair": True}}), "destination 'a'"),
+            (filled([QUEUE]), "at least one name"),
+            (filled({"a": QUEUE}).replace('"a"', "a"), "not valid JSON"),
+            (filled({"a": QUEUE}, "Wakeup = true"), "Did you mean WakeUp?"),
+            (filled({"a": QUEUE}, "Linger = on"), "not valid TOML"),
+            ('[default.deploy.parameters]\nparameter_overrides = "Schedule=rate(1 hour)"', "single quotes"),
+            ("", "no [default.deploy.parameters]"),
+        ]:
+            self.config.write_text(config)
+            self.assert_refused(message)
+
+    def test_a_checkout_builds_with_the_parameters_that_it_deploys(self) -> None:
+        self.config.write_text(filled({"a": QUEUE}, 'Architecture = "x86_64"\nWakeUp = true'))
+        parameters = self.deployed("--tags", "team=shop")
+        self.assertLessEqual({"Architecture": "x86_64", "WakeUp": "true", "SubnetIds": "given,given"}.items(), parameters.items())
+        self.assertEqual(self.parameters_of("build"), parameters)
+        self.assertIn("--tags\0team=shop", (self.folder / "deploy.call").read_text())
+
+    def test_a_failed_build_is_not_deployed(self) -> None:
+        self.config.write_text(filled({"a": QUEUE}))
+        (self.folder / "build.fails").touch()
+        self.assertEqual(self.run_script().returncode, 1)
+        self.assertEqual([path.name for path in self.folder.glob("*.call")], ["build.call"])
+
+    def test_a_release_deploys_the_zips_of_its_architecture_without_a_build(self) -> None:
+        (self.folder / "template.yaml").write_text(re.sub(r"\.\./functions/(\w+)", r"\1-arm64.zip", TEMPLATE))
+        zips = [self.folder / f"{name}-x86_64.zip" for name in ("relay", "purge", "admin")]
+        for path in zips:
+            path.touch()
+        self.config.write_text(filled({"a": QUEUE}))
+        self.assert_refused("relay-arm64.zip is missing")
+        self.assertEqual(self.deployed("--parameter-overrides", "Architecture=x86_64")["Architecture"], "x86_64")
+        self.assertEqual(re.findall('CodeUri: "(.*)"', (self.folder / "seen.yaml").read_text()), [str(path) for path in zips])
+        self.assertFalse((self.folder / "build.call").exists())
+
+    def run_script(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [sys.executable, "-S", str(self.folder / "deploy"), *arguments]
+        return subprocess.run(command, env={"PATH": f"{self.folder}:/usr/bin:/bin"}, capture_output=True, text=True)
+
+    def deployed(self, *arguments: str) -> dict[str, str]:
+        result = self.run_script(*arguments)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        return self.parameters_of("deploy")
+
+    def parameters_of(self, command: str) -> dict[str, str]:
+        arguments = (self.folder / f"{command}.call").read_text().split("\0")
+        return as_sam_reads(arguments[arguments.index("--parameter-overrides") + 1 : -1])
+
+    def assert_refused(self, message: str) -> None:
+        result = self.run_script()
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(result.stderr, f"^deploy: .*{re.escape(message)}")
+        self.assertEqual(list(self.folder.glob("*.call")), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
