@@ -1,0 +1,43 @@
+locals {
+  migrates = var.migration_secret_arn != null
+}
+
+# Anyone who may invoke this function can run every operator command.
+module "admin" {
+  source = "./modules/function"
+
+  name            = "admin"
+  description     = "Runs operator commands, such as status, redrive and pause."
+  zip             = var.zips.admin
+  memory_size     = 128
+  timeout_seconds = local.migrates ? 900 : 60 # A migration may build an index.
+  settings        = local.function_settings
+
+  environment = merge(local.environment, local.login_environment.admin, {
+    OUTBOX_WAKE_QUEUE_URL       = one(aws_sqs_queue.wake[*].url)
+    OUTBOX_MIGRATION_SECRET_ARN = var.migration_secret_arn
+    OUTBOX_MIGRATION_HOST       = local.migrates ? var.migration_database_host : null
+    OUTBOX_MIGRATION_PRODUCERS  = local.migrates && length(var.producer_database_users) > 0 ? join(",", var.producer_database_users) : null
+    OUTBOX_MIGRATION_RELAY_USER = local.migrates && local.uses_iam ? var.relay_database_user : null
+  })
+
+  allow = concat(local.login_statements.admin, [
+    {
+      Sid      = "WakeRelay"
+      Action   = "sqs:SendMessage"
+      Resource = aws_sqs_queue.wake[*].arn
+    },
+    {
+      Sid      = "ReadMigrationSecret"
+      Action   = "secretsmanager:GetSecretValue"
+      Resource = compact([var.migration_secret_arn])
+    },
+    {
+      # With database_auth "secret", the shared policy already grants the key.
+      Sid       = "DecryptMigrationSecret"
+      Action    = "kms:Decrypt"
+      Resource  = local.migrates && local.uses_iam ? compact([var.secret_kms_key_arn]) : []
+      Condition = local.only_through_secrets_manager
+    },
+  ])
+}

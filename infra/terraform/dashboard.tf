@@ -1,0 +1,19 @@
+resource "aws_cloudwatch_dashboard" "this" {
+  count = var.dashboard ? 1 : 0
+
+  dashboard_name = "${var.name_prefix}-outbox"
+
+  dashboard_body = templatefile("${path.module}/dashboard.json.tftpl", {
+    relay                    = module.relay
+    purge                    = module.purge
+    admin                    = module.admin
+    alarm_arns               = local.alarm_arns
+    wake_up                  = var.wake_up
+    region                   = local.region
+    namespace                = var.metrics_namespace
+    oldest_due_limit_seconds = var.oldest_due_limit_seconds
+    failure_queue            = aws_sqs_queue.failures.name
+    failure_metric           = local.failure_queue_metric
+    failure_statistic        = var.wake_up ? "Maximum" : "Sum"
+  })
+}

@@ -1,0 +1,18 @@
+# The four inputs of a first plan. The plan warns that signing in also needs database_resource_id.
+
+module "outbox" {
+  source = "../.."
+
+  subnet_ids    = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
+  database_host = "shop.cluster-abc.eu-west-1.rds.amazonaws.com"
+
+  destinations = {
+    orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" }
+  }
+
+  zips = {
+    relay = { path = "relay-arm64.zip" }
+    purge = { path = "purge-arm64.zip" }
+    admin = { path = "admin-arm64.zip" }
+  }
+}

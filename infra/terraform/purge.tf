@@ -1,0 +1,30 @@
+module "purge" {
+  source = "./modules/function"
+
+  name            = "purge"
+  description     = "Deletes dispatched messages past their retention."
+  zip             = var.zips.purge
+  memory_size     = var.purge_memory_size
+  timeout_seconds = 300
+  settings        = local.function_settings
+
+  environment = merge(local.environment, local.login_environment.admin, {
+    OUTBOX_RETENTION_HOURS  = var.retention_hours
+    OUTBOX_PURGE_BATCH_SIZE = var.purge_batch_size
+    OUTBOX_ARCHIVE          = var.archive_location
+  })
+
+  allow = concat(local.login_statements.admin, [
+    {
+      Sid      = "WriteArchive"
+      Action   = "s3:PutObject"
+      Resource = var.archive_location == null ? [] : ["arn:${local.partition}:s3:::${trimprefix(var.archive_location, "s3://")}/*"]
+    },
+    {
+      Sid       = "EncryptForArchive"
+      Action    = "kms:GenerateDataKey"
+      Resource  = var.archive_location == null ? [] : compact([var.archive_kms_key_arn])
+      Condition = local.only_through_s3
+    },
+  ])
+}

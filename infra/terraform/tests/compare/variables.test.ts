@@ -1,0 +1,123 @@
+// Checks that the variables accept and refuse what the template's parameters do.
+
+import assert from 'node:assert/strict';
+import * as fs from 'node:fs';
+import { test } from 'node:test';
+import type { Value } from '../../../cdk/dist/test/support/resolve';
+import { translate } from '../../../cdk/dist/test/support/sam';
+import { type Attributes, MODULE, snakeCase, Workspace } from './terraform';
+
+/** Variables, and those that must be refused. */
+type Trial = [variables: Attributes, ...refused: string[]];
+
+const QUEUE = 'arn:aws:sqs:eu-west-1:123456789012:orders';
+const SECRET = 'arn:aws:secretsmanager:eu-west-1:123456789012:secret:login';
+const ZIPS = { relay: { path: 'r.zip' }, purge: { path: 'p.zip' }, admin: { path: 'a.zip' } };
+const orders = (options: Attributes) => ({ destinations: { orders: { target: QUEUE, ...options } } });
+const LEAST = { subnet_ids: ['subnet-1'], database_host: 'db', zips: ZIPS, ...orders({}) };
+
+const RULES: Record<string, Trial[]> = {
+  FunctionsNeedASecurityGroup: [[{}]], // The module looks the VPC up.
+  IamNeedsTheResourceId: [[{}]], // The module only warns.
+  AVpcNeedsSubnets: [
+    [{ subnet_ids: [], vpc_id: 'vpc-1' }, 'vpc_id'],
+    [{ subnet_ids: [], security_group_ids: ['sg-1'] }, 'security_group_ids'],
+  ],
+  DestinationsComeFromOnePlace: [
+    [{ destinations: {} }, 'destinations_file'],
+    [{ destinations_file: '/opt/destinations.json' }, 'destinations_file'],
+  ],
+  SecretNeedsTheSecrets: [
+    [{ database_auth: 'secret', admin_secret_arn: SECRET }, 'relay_secret_arn'],
+    [{ database_auth: 'secret', relay_secret_arn: SECRET }, 'admin_secret_arn'],
+  ],
+  WakesLeaveRoomForTheTimer: [[{ wake_up: true, reserved_concurrency: 2 }, 'reserved_concurrency']],
+  AlarmsKnowTheSchedule: [[{ wake_up: true, schedule: 'rate(15 minutes)' }, 'alarm_period_seconds']],
+  APauseNeedsAnIdleRelay: [
+    [{ database_pauses: true, wake_up: true }, 'database_pauses'],
+    [{ database_pauses: true, schedule: 'rate(1 hour)' }, 'database_pauses'],
+  ],
+};
+
+const { template } = translate([]);
+const parameters = Object.entries(template.Parameters ?? {});
+
+test('the module is valid, and a first plan needs only subnets or none, a host, destinations and zips', () => {
+  const workspace = new Workspace();
+  workspace.copy('.');
+  workspace.run('init');
+  workspace.run('validate');
+  assert.match(workspace.run('test'), /Success! [1-9]/);
+});
+
+test('there is one variable for each parameter', () => {
+  const declared = fs.readFileSync(`${MODULE}/variables.tf`, 'utf8').match(/(?<=^variable ")\w+/gm) ?? [];
+  assert.deepEqual(declared.sort(), [...parameters.map(([name]) => snakeCase(name)), 'tags', 'zips'].sort());
+});
+
+test("each variable has its parameter's limits", () => {
+  // To save time, trial N tries the Nth sample of every variable.
+  const trials: Trial[] = [];
+  for (const [parameter, limits] of parameters) {
+    for (const [index, [value, isValid]] of samples(parameter, limits).entries()) {
+      const trial = (trials[index] ??= [{ relay_secret_arn: SECRET, admin_secret_arn: SECRET }]);
+      trial[0][snakeCase(parameter)] = value;
+      if (!isValid) trial.push(snakeCase(parameter));
+    }
+  }
+  plan(trials);
+});
+
+test("the module covers the template's rules", () => {
+  assert.deepEqual(Object.keys(RULES).sort(), Object.keys(template.Rules ?? {}).sort());
+  plan(Object.values(RULES).flat());
+});
+
+test('mistakes in zips, destinations and the host are refused', () => {
+  plan([
+    [{ zips: { relay: ZIPS.relay } }, 'zips'],
+    [{ zips: { ...ZIPS, admin: { s3_bucket: 'code' } } }, 'zips'],
+    [{ zips: { ...ZIPS, admin: { path: 'a.zip', s3_bucket: 'code', s3_key: 'a.zip' } } }, 'zips'],
+    [orders({ target: 'orders' }), 'destinations'],
+    [orders({ target: `${QUEUE}*` }), 'destinations'],
+    [orders({ on_dead: 'stop' }), 'destinations'],
+    [orders({ envelope: 'xml' }), 'destinations'],
+    [orders({ claim_check: 's3://bodies' }), 'claim_check_location'],
+    [{ ...orders({ claim_check: 's3://bodies-2' }), claim_check_location: 's3://bodies' }, 'claim_check_location'],
+    [{ database_host: 'db:5432' }, 'database_host'],
+  ]);
+});
+
+/** Values on both sides of each limit, and whether the template accepts them. */
+function samples(parameter: string, limits: Attributes): [Value, boolean][] {
+  const { MinValue, MaxValue, MinLength, MaxLength, AllowedValues, AllowedPattern } = limits;
+  const found: [Value, boolean][] = [];
+  if (typeof MinValue === 'number') found.push([MinValue, true], [MinValue - 1, false]);
+  if (typeof MaxValue === 'number') found.push([MaxValue, true], [MaxValue + 1, false]);
+  if (typeof MinLength === 'number') found.push(['a'.repeat(MinLength), true], ['a'.repeat(MinLength - 1), false]);
+  if (typeof MaxLength === 'number') found.push(['a'.repeat(MaxLength), true], ['a'.repeat(MaxLength + 1), false]);
+  if (Array.isArray(AllowedValues) && !AllowedValues.every((value) => /^(on|off|true|false)$/.test(String(value)))) {
+    for (const value of [...AllowedValues, 999]) found.push([value, value !== 999]);
+  }
+  if (typeof AllowedPattern === 'string') {
+    const values = parameter === 'ReservedConcurrency' ? ['0', '1', '1.5'] : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
+    for (const value of values) found.push([value, new RegExp(AllowedPattern).test(value)]);
+  }
+  return found;
+}
+
+/** Plans variables.tf alone, which is much faster than starting the provider. */
+function plan(trials: Trial[]): void {
+  const runs = trials.map(([variables, ...refused], index) => {
+    const lines = Object.entries({ ...LEAST, ...variables }).map(([name, value]) => `${name} = ${JSON.stringify(value)}`);
+    return `run "trial_${index}" {
+      command = plan
+      expect_failures = [${refused.map((name) => `var.${name}`).join(', ')}]
+      variables {\n${lines.join('\n')}\n}
+    }\n`;
+  });
+  const workspace = new Workspace();
+  workspace.copy('variables.tf');
+  workspace.write('trials.tftest.hcl', runs.join(''));
+  assert.match(workspace.run('test'), new RegExp(`Success! ${trials.length} passed`));
+}

@@ -1,0 +1,867 @@
+# A first plan needs zips, database_host, destinations and, for a VPC, subnet_ids.
+# Apart from zips and tags, these are the SAM template's parameters in snake case.
+
+variable "zips" {
+  description = "The code of relay, purge and admin, each as a local path or an S3 object. To deploy new code from S3, change the key or version."
+  type = map(object({
+    path              = optional(string)
+    s3_bucket         = optional(string)
+    s3_key            = optional(string)
+    s3_object_version = optional(string)
+  }))
+  nullable = false
+
+  validation {
+    condition     = toset(keys(var.zips)) == toset(["relay", "purge", "admin"])
+    error_message = "zips must have the keys relay, purge and admin."
+  }
+
+  validation {
+    condition = alltrue([
+      for zip in var.zips : zip.path == null
+      ? zip.s3_bucket != null && zip.s3_key != null
+      : zip.s3_bucket == null && zip.s3_key == null && zip.s3_object_version == null
+    ])
+    error_message = "Give each zip either a path, or s3_bucket and s3_key."
+  }
+}
+
+# --- Network --------------------------------------------------------------------------------------
+
+variable "subnet_ids" {
+  description = "Subnets that reach the database and the AWS services you use. If empty, no VPC."
+  type        = list(string)
+  default     = []
+  nullable    = false
+}
+
+variable "security_group_ids" {
+  description = "Security groups for the functions. The database must admit them. If empty, the module creates one that allows only outbound HTTPS and the database port."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = length(var.security_group_ids) == 0 || length(var.subnet_ids) > 0
+    error_message = "security_group_ids needs subnet_ids."
+  }
+}
+
+variable "vpc_id" {
+  description = "VPC for the new security group. Defaults to the first subnet's. Set it if this module has depends_on, which delays that lookup and would replace the group."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.vpc_id == null || can(regex("^vpc-[0-9a-z]+$", var.vpc_id))
+    error_message = "vpc_id must be a VPC id (vpc-...)."
+  }
+
+  validation {
+    condition     = var.vpc_id == null || length(var.subnet_ids) > 0
+    error_message = "vpc_id needs subnet_ids."
+  }
+}
+
+variable "ipv6_dual_stack" {
+  description = "Use IPv6 and dual-stack AWS endpoints, so an egress-only internet gateway can replace NAT. Needs dual-stack subnets."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
+# --- Database -------------------------------------------------------------------------------------
+
+variable "database_host" {
+  description = "Host of the database or its proxy."
+  type        = string
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^[^/@ ]+$", var.database_host)) && !can(regex("^[^:]+:[0-9]+$", var.database_host))
+    error_message = "database_host must be a host without a port. For an aws_db_instance, use address instead of endpoint."
+  }
+}
+
+variable "database_port" {
+  description = "Port of the database or its proxy."
+  type        = number
+  default     = 5432
+  nullable    = false
+
+  validation {
+    condition     = var.database_port >= 1 && var.database_port <= 65535 && var.database_port % 1 == 0
+    error_message = "database_port must be a whole number from 1 to 65535."
+  }
+}
+
+variable "database_name" {
+  description = "Database that holds the outbox."
+  type        = string
+  default     = "postgres"
+  nullable    = false
+
+  validation {
+    condition     = var.database_name != ""
+    error_message = "database_name must be at least one character long."
+  }
+}
+
+variable "schema" {
+  description = "Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA."
+  type        = string
+  default     = "outbox"
+  nullable    = false
+
+  validation {
+    condition     = length(var.schema) >= 1 && length(var.schema) <= 63
+    error_message = "schema must be 1 to 63 characters long."
+  }
+}
+
+variable "database_auth" {
+  description = "Sign in with an IAM token or a Secrets Manager secret."
+  type        = string
+  default     = "iam"
+  nullable    = false
+
+  validation {
+    condition     = contains(["iam", "secret"], var.database_auth)
+    error_message = "database_auth must be iam or secret."
+  }
+}
+
+variable "database_resource_id" {
+  description = "For iam, the resource id (db-..., cluster-... or prx-...), not the name. The functions cannot sign in without it."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.database_resource_id == null || can(regex("^(db|cluster|prx)-[A-Za-z0-9]+$", var.database_resource_id))
+    error_message = "database_resource_id must be an id that starts with db-, cluster- or prx-."
+  }
+}
+
+variable "relay_database_user" {
+  description = "For iam, the relay's login. It needs the roles outbox_relay and rds_iam."
+  type        = string
+  default     = "outbox_relay_login"
+  nullable    = false
+}
+
+variable "admin_database_user" {
+  description = "For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam."
+  type        = string
+  default     = "outbox_admin_login"
+  nullable    = false
+}
+
+variable "relay_secret_arn" {
+  description = "For secret, the relay's secret. Its login needs the role outbox_relay."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.relay_secret_arn == null || can(regex("^arn:[a-z-]+:secretsmanager:", var.relay_secret_arn))
+    error_message = "relay_secret_arn must be an ARN (arn:aws:secretsmanager:...)."
+  }
+
+  validation {
+    condition     = var.database_auth != "secret" || var.relay_secret_arn != null
+    error_message = "database_auth \"secret\" needs relay_secret_arn."
+  }
+}
+
+variable "admin_secret_arn" {
+  description = "For secret, the purge and admin secret. Its login needs the role outbox_admin."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.admin_secret_arn == null || can(regex("^arn:[a-z-]+:secretsmanager:", var.admin_secret_arn))
+    error_message = "admin_secret_arn must be an ARN (arn:aws:secretsmanager:...)."
+  }
+
+  validation {
+    condition     = var.database_auth != "secret" || var.admin_secret_arn != null
+    error_message = "database_auth \"secret\" needs admin_secret_arn."
+  }
+}
+
+variable "secret_kms_key_arn" {
+  description = "Customer managed key of the secrets, if any."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.secret_kms_key_arn == null || can(regex("^arn:[a-z-]+:kms:", var.secret_kms_key_arn))
+    error_message = "secret_kms_key_arn must be an ARN (arn:aws:kms:...)."
+  }
+}
+
+variable "database_ssl_mode" {
+  description = "TLS mode. Use disable only with a local emulator."
+  type        = string
+  default     = "verify-full"
+  nullable    = false
+
+  validation {
+    condition     = contains(["verify-full", "disable"], var.database_ssl_mode)
+    error_message = "database_ssl_mode must be verify-full or disable."
+  }
+}
+
+variable "database_trust" {
+  description = "Certificate authorities to trust."
+  type        = string
+  default     = "rds"
+  nullable    = false
+
+  validation {
+    condition     = contains(["rds", "public"], var.database_trust)
+    error_message = "database_trust must be rds or public."
+  }
+}
+
+variable "database_ca_file" {
+  description = "PEM file in a layer, such as /opt/ca.pem. It replaces the built-in certificate authorities."
+  type        = string
+  default     = null
+}
+
+variable "database_connect_timeout_seconds" {
+  description = "Time limit for connecting. Defaults to 5, or 40 with database_pauses."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = var.database_connect_timeout_seconds == null ? true : var.database_connect_timeout_seconds >= 1 && var.database_connect_timeout_seconds <= 50 && var.database_connect_timeout_seconds % 1 == 0
+    error_message = "database_connect_timeout_seconds must be a whole number from 1 to 50."
+  }
+}
+
+variable "database_pauses" {
+  description = "Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting."
+  type        = bool
+  default     = false
+  nullable    = false
+
+  validation {
+    condition     = !var.database_pauses || (var.wake_up && var.schedule != "rate(1 minute)")
+    error_message = "database_pauses needs wake_up and a slow schedule, such as rate(1 hour)."
+  }
+}
+
+# --- Migration ------------------------------------------------------------------------------------
+
+variable "migration_secret_arn" {
+  description = "Secret of the login that owns the schema. It enables the admin function's migrate command. The subnets must reach Secrets Manager."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.migration_secret_arn == null || can(regex("^arn:[a-z-]+:secretsmanager:", var.migration_secret_arn))
+    error_message = "migration_secret_arn must be an ARN (arn:aws:secretsmanager:...)."
+  }
+}
+
+variable "migration_database_host" {
+  description = "Host for migrate, if database_host is a proxy or pooler."
+  type        = string
+  default     = null
+}
+
+variable "producer_database_users" {
+  description = "Existing logins of your applications. migrate grants them outbox_producer."
+  type        = list(string)
+  default     = []
+  nullable    = false
+}
+
+# --- Destinations ---------------------------------------------------------------------------------
+
+variable "destinations" {
+  description = "The target of each destination, and its options (docs/destinations.md). The relay gets permission to send to every target."
+  type = map(object({
+    target            = string
+    max_bytes         = optional(number)
+    fair              = optional(bool)
+    on_dead           = optional(string)
+    envelope          = optional(string)
+    source            = optional(string)
+    detail_type       = optional(string)
+    claim_check       = optional(string)
+    claim_check_above = optional(number)
+  }))
+  default  = {}
+  nullable = false
+
+  validation {
+    condition = alltrue([
+      for arn in values(var.destinations)[*].target :
+      can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus/)[A-Za-z0-9_.-]+$", arn))
+    ])
+    error_message = "Each target must be the ARN of one queue, topic or event bus, such as aws_sqs_queue.orders.arn."
+  }
+
+  validation {
+    condition     = alltrue([for value in compact(values(var.destinations)[*].on_dead) : contains(["continue", "hold"], value)])
+    error_message = "on_dead must be continue or hold."
+  }
+
+  validation {
+    condition     = alltrue([for value in compact(values(var.destinations)[*].envelope) : contains(["raw", "cloudevents"], value)])
+    error_message = "envelope must be raw or cloudevents."
+  }
+}
+
+variable "destinations_file" {
+  description = "JSON file in a layer, such as /opt/destinations.json. Use it instead of destinations for long lists."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = (var.destinations_file == null) != (length(var.destinations) == 0)
+    error_message = "Set exactly one of destinations and destinations_file."
+  }
+}
+
+variable "queue_arns" {
+  description = "Queues that the relay may send to besides those in destinations. Use it with destinations_file."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for arn in var.queue_arns : can(regex("^arn:[a-z-]+:sqs:", arn))])
+    error_message = "queue_arns must be a list of ARNs (arn:aws:sqs:...)."
+  }
+}
+
+variable "topic_arns" {
+  description = "Topics that the relay may publish to besides those in destinations."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for arn in var.topic_arns : can(regex("^arn:[a-z-]+:sns:", arn))])
+    error_message = "topic_arns must be a list of ARNs (arn:aws:sns:...)."
+  }
+}
+
+variable "event_bus_arns" {
+  description = "Buses that the relay may send to besides those in destinations."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for arn in var.event_bus_arns : can(regex("^arn:[a-z-]+:events:", arn))])
+    error_message = "event_bus_arns must be a list of ARNs (arn:aws:events:...)."
+  }
+}
+
+variable "destination_kms_key_arns" {
+  description = "Customer managed keys of the destinations' queues and topics."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for arn in var.destination_kms_key_arns : can(regex("^arn:[a-z-]+:kms:", arn))])
+    error_message = "destination_kms_key_arns must be a list of ARNs (arn:aws:kms:...)."
+  }
+}
+
+variable "claim_check_location" {
+  description = "Where the relay may upload large bodies, as s3://BUCKET[/PREFIX] without a trailing slash. Every claim_check must be inside it."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.claim_check_location == null || can(regex("^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9_.-]+)*$", var.claim_check_location))
+    error_message = "claim_check_location must be s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash."
+  }
+
+  validation {
+    condition = alltrue([
+      for place in compact(values(var.destinations)[*].claim_check) :
+      var.claim_check_location == null ? false : startswith("${place}/", "${var.claim_check_location}/")
+    ])
+    error_message = "Set claim_check_location to a location that contains every destination's claim_check."
+  }
+}
+
+variable "claim_check_kms_key_arn" {
+  description = "Customer managed key of the claim check bucket, if any."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.claim_check_kms_key_arn == null || can(regex("^arn:[a-z-]+:kms:", var.claim_check_kms_key_arn))
+    error_message = "claim_check_kms_key_arn must be an ARN (arn:aws:kms:...)."
+  }
+}
+
+# --- Runs -----------------------------------------------------------------------------------------
+
+variable "wake_up" {
+  description = "Create a queue that wakes the relay."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
+variable "schedule" {
+  description = "When the relay runs."
+  type        = string
+  default     = "rate(1 minute)"
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^(rate|cron|at)[(].+[)]$", var.schedule))
+    error_message = "schedule must be a schedule expression, such as rate(1 hour)."
+  }
+}
+
+variable "schedule_state" {
+  description = "DISABLED stops the relay and purge schedules."
+  type        = string
+  default     = "ENABLED"
+  nullable    = false
+
+  validation {
+    condition     = contains(["ENABLED", "DISABLED"], var.schedule_state)
+    error_message = "schedule_state must be ENABLED or DISABLED."
+  }
+}
+
+variable "linger" {
+  description = "Keep polling until the next run, for latency below a second. You pay for that time. Needs schedule rate(1 minute)."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
+variable "poll_ms" {
+  description = "Pause between polls while lingering."
+  type        = number
+  default     = 200
+  nullable    = false
+
+  validation {
+    condition     = var.poll_ms >= 10 && var.poll_ms <= 60000 && var.poll_ms % 1 == 0
+    error_message = "poll_ms must be a whole number from 10 to 60000."
+  }
+}
+
+variable "fanout_threshold" {
+  description = "Start one extra relay per this many due messages. 0 disables it. The subnets must reach the Lambda API."
+  type        = number
+  default     = 0
+  nullable    = false
+
+  validation {
+    condition     = var.fanout_threshold >= 0 && var.fanout_threshold <= 50000 && var.fanout_threshold % 1 == 0
+    error_message = "fanout_threshold must be a whole number from 0 to 50000."
+  }
+}
+
+variable "max_helpers" {
+  description = "Maximum extra relays per run. Each uses two connections."
+  type        = number
+  default     = 4
+  nullable    = false
+
+  validation {
+    condition     = var.max_helpers >= 1 && var.max_helpers <= 10 && var.max_helpers % 1 == 0
+    error_message = "max_helpers must be a whole number from 1 to 10."
+  }
+}
+
+variable "relay_enabled" {
+  description = "If false, every relay run ends at once. Producers, purge and admin still work."
+  type        = bool
+  default     = true
+  nullable    = false
+}
+
+variable "batch_size" {
+  description = "Maximum messages per claim."
+  type        = number
+  default     = 500
+  nullable    = false
+
+  validation {
+    condition     = var.batch_size >= 1 && var.batch_size <= 10000 && var.batch_size % 1 == 0
+    error_message = "batch_size must be a whole number from 1 to 10000."
+  }
+}
+
+variable "concurrency" {
+  description = "Maximum parallel requests to SQS and SNS."
+  type        = number
+  default     = 16
+  nullable    = false
+
+  validation {
+    condition     = var.concurrency >= 1 && var.concurrency <= 256 && var.concurrency % 1 == 0
+    error_message = "concurrency must be a whole number from 1 to 256."
+  }
+}
+
+variable "max_attempts" {
+  description = "A message is dead after this many failed attempts."
+  type        = number
+  default     = 10
+  nullable    = false
+
+  validation {
+    condition     = var.max_attempts >= 1 && var.max_attempts <= 1000 && var.max_attempts % 1 == 0
+    error_message = "max_attempts must be a whole number from 1 to 1000."
+  }
+}
+
+variable "backoff_base_ms" {
+  description = "Maximum wait before the first retry. It doubles with each failure."
+  type        = number
+  default     = 1000
+  nullable    = false
+
+  validation {
+    condition     = var.backoff_base_ms >= 1 && var.backoff_base_ms <= 3600000 && var.backoff_base_ms % 1 == 0
+    error_message = "backoff_base_ms must be a whole number from 1 to 3600000."
+  }
+}
+
+variable "backoff_max_ms" {
+  description = "Maximum wait before any retry. At least backoff_base_ms."
+  type        = number
+  default     = 300000
+  nullable    = false
+
+  validation {
+    condition     = var.backoff_max_ms >= 1 && var.backoff_max_ms <= 86400000 && var.backoff_max_ms % 1 == 0
+    error_message = "backoff_max_ms must be a whole number from 1 to 86400000."
+  }
+}
+
+variable "purge_schedule" {
+  description = "When the purge runs. Defaults to rate(1 hour), or rate(1 day) with database_pauses."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.purge_schedule == null || can(regex("^(rate|cron|at)[(].+[)]$", var.purge_schedule))
+    error_message = "purge_schedule must be a schedule expression, such as rate(1 hour)."
+  }
+}
+
+variable "retention_hours" {
+  description = "How long dispatched messages are kept."
+  type        = number
+  default     = 168
+  nullable    = false
+
+  validation {
+    condition     = var.retention_hours >= 0 && var.retention_hours <= 87600 && var.retention_hours % 1 == 0
+    error_message = "retention_hours must be a whole number from 0 to 87600."
+  }
+}
+
+variable "purge_batch_size" {
+  description = "Maximum messages deleted per statement."
+  type        = number
+  default     = 2000
+  nullable    = false
+
+  validation {
+    condition     = var.purge_batch_size >= 1 && var.purge_batch_size <= 100000 && var.purge_batch_size % 1 == 0
+    error_message = "purge_batch_size must be a whole number from 1 to 100000."
+  }
+}
+
+variable "archive_location" {
+  description = "Archive messages here before deleting them, as s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is archived."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.archive_location == null || can(regex("^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*$", var.archive_location))
+    error_message = "archive_location must be s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash."
+  }
+}
+
+variable "archive_kms_key_arn" {
+  description = "Customer managed key of the archive bucket, if any."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.archive_kms_key_arn == null || can(regex("^arn:[a-z-]+:kms:", var.archive_kms_key_arn))
+    error_message = "archive_kms_key_arn must be an ARN (arn:aws:kms:...)."
+  }
+}
+
+# --- Functions ------------------------------------------------------------------------------------
+
+variable "architecture" {
+  description = "Processor type, which must match the zips. Defaults to x86_64 if the relay zip's name contains that, otherwise arm64."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.architecture == null ? true : contains(["arm64", "x86_64"], var.architecture)
+    error_message = "architecture must be arm64 or x86_64."
+  }
+}
+
+variable "memory_size" {
+  description = "Relay memory in MB. Messages over 1 MiB need at least 256."
+  type        = number
+  default     = 256
+  nullable    = false
+
+  validation {
+    condition     = var.memory_size >= 128 && var.memory_size <= 10240 && var.memory_size % 1 == 0
+    error_message = "memory_size must be a whole number from 128 to 10240."
+  }
+}
+
+variable "purge_memory_size" {
+  description = "Purge memory in MB. Raise it to archive large messages."
+  type        = number
+  default     = 128
+  nullable    = false
+
+  validation {
+    condition     = var.purge_memory_size >= 128 && var.purge_memory_size <= 10240 && var.purge_memory_size % 1 == 0
+    error_message = "purge_memory_size must be a whole number from 128 to 10240."
+  }
+}
+
+variable "reserved_concurrency" {
+  description = "Maximum parallel relays, with two connections each. With linger, 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = var.reserved_concurrency == null ? true : var.reserved_concurrency >= 1 && var.reserved_concurrency % 1 == 0
+    error_message = "reserved_concurrency must be a whole number, at least 1."
+  }
+
+  validation {
+    condition     = !var.wake_up || coalesce(var.reserved_concurrency, 3) >= 3
+    error_message = "wake_up runs two relays besides the timer's. Set reserved_concurrency to 3 or more, or leave it unset."
+  }
+}
+
+variable "layers" {
+  description = "Up to five layer version ARNs for all functions."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = length(var.layers) <= 5
+    error_message = "Lambda allows at most five layers."
+  }
+}
+
+variable "tracing_mode" {
+  description = "Active sends traces of sampled runs to X-Ray."
+  type        = string
+  default     = "PassThrough"
+  nullable    = false
+
+  validation {
+    condition     = contains(["PassThrough", "Active"], var.tracing_mode)
+    error_message = "tracing_mode must be PassThrough or Active."
+  }
+}
+
+variable "log_level" {
+  description = "Lowest level logged. Metrics are unaffected."
+  type        = string
+  default     = "info"
+  nullable    = false
+
+  validation {
+    condition     = contains(["error", "warn", "info", "debug", "trace"], var.log_level)
+    error_message = "log_level must be error, warn, info, debug or trace."
+  }
+}
+
+variable "log_retention_days" {
+  description = "How long logs are kept."
+  type        = number
+  default     = 30
+  nullable    = false
+
+  validation {
+    condition     = contains([1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1827, 3653], var.log_retention_days)
+    error_message = "log_retention_days must be 1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1827 or 3653."
+  }
+}
+
+variable "log_kms_key_arn" {
+  description = "Customer managed key for the logs, if any. Its policy must allow logs.REGION.amazonaws.com."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.log_kms_key_arn == null || can(regex("^arn:[a-z-]+:kms:", var.log_kms_key_arn))
+    error_message = "log_kms_key_arn must be an ARN (arn:aws:kms:...)."
+  }
+}
+
+# --- Metrics and alarms ---------------------------------------------------------------------------
+
+variable "metrics_namespace" {
+  description = "CloudWatch namespace of the metrics."
+  type        = string
+  default     = "Outbox"
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^[A-Za-z0-9._/#-][A-Za-z0-9._/#:-]{0,254}$", var.metrics_namespace)) && !can(regex("^(off$|AWS/)", var.metrics_namespace))
+    error_message = "metrics_namespace must be a CloudWatch namespace other than off and AWS/..., such as Shop/Outbox."
+  }
+}
+
+variable "dashboard" {
+  description = "Create a CloudWatch dashboard. An account's first three are free."
+  type        = bool
+  default     = true
+  nullable    = false
+}
+
+variable "alarm_topic_arn" {
+  description = "SNS topic for alarms. If unset, they only show in the console."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.alarm_topic_arn == null || can(regex("^arn:[a-z-]+:sns:", var.alarm_topic_arn))
+    error_message = "alarm_topic_arn must be an ARN (arn:aws:sns:...)."
+  }
+}
+
+variable "oldest_due_limit_seconds" {
+  description = "Alarm when a due message has waited longer than this."
+  type        = number
+  default     = 300
+  nullable    = false
+
+  validation {
+    condition     = var.oldest_due_limit_seconds >= 1 && var.oldest_due_limit_seconds % 1 == 0
+    error_message = "oldest_due_limit_seconds must be a whole number, at least 1."
+  }
+}
+
+variable "alarm_period_seconds" {
+  description = "Alarm after this long without a relay run, or three times as long with a custom schedule. At least two schedule intervals. Defaults to 180, or 3600 with wake_up and rate(1 hour)."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = var.alarm_period_seconds == null ? true : contains([60, 120, 180, 300, 600, 900, 1800, 3600, 7200, 21600, 86400], var.alarm_period_seconds)
+    error_message = "alarm_period_seconds must be 60, 120, 180, 300, 600, 900, 1800, 3600, 7200, 21600 or 86400."
+  }
+
+  validation {
+    condition     = !var.wake_up || var.alarm_period_seconds != null || contains(["rate(1 minute)", "rate(1 hour)"], var.schedule)
+    error_message = "With wake_up and this schedule, set alarm_period_seconds to at least two of its intervals."
+  }
+}
+
+variable "dead_messages_limit" {
+  description = "Alarm when more messages than this die within five minutes."
+  type        = number
+  default     = 0
+  nullable    = false
+
+  validation {
+    condition     = var.dead_messages_limit >= 0 && var.dead_messages_limit % 1 == 0
+    error_message = "dead_messages_limit must be a whole number, at least 0."
+  }
+}
+
+variable "held_groups_limit" {
+  description = "Alarm when dead messages hold more groups than this."
+  type        = number
+  default     = 0
+  nullable    = false
+
+  validation {
+    condition     = var.held_groups_limit >= 0 && var.held_groups_limit % 1 == 0
+    error_message = "held_groups_limit must be a whole number, at least 0."
+  }
+}
+
+variable "purge_alarm_hours" {
+  description = "Alarm after this long without a purge. At least two purge_schedule intervals. Defaults to 6, or 48 for rate(1 day)."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = var.purge_alarm_hours == null ? true : var.purge_alarm_hours >= 2 && var.purge_alarm_hours <= 168 && var.purge_alarm_hours % 1 == 0
+    error_message = "purge_alarm_hours must be a whole number from 2 to 168."
+  }
+}
+
+# --- Governance -----------------------------------------------------------------------------------
+
+variable "name_prefix" {
+  description = "Prefix of resource names, unique in the account and region. Changing it replaces the resources."
+  type        = string
+  default     = "outbox"
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^[A-Za-z0-9][A-Za-z0-9_-]{0,49}$", var.name_prefix))
+    error_message = "name_prefix must be 1 to 50 letters, digits, hyphens or underscores, starting with a letter or digit."
+  }
+}
+
+variable "role_path" {
+  description = "IAM path of the roles and their policy."
+  type        = string
+  default     = "/"
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^/([A-Za-z0-9+=,.@_-]+/)*$", var.role_path))
+    error_message = "role_path must be a path that starts and ends with a slash, such as /apps/."
+  }
+}
+
+variable "permissions_boundary_arn" {
+  description = "Permissions boundary for all roles."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.permissions_boundary_arn == null || can(regex("^arn:[a-z-]+:iam:", var.permissions_boundary_arn))
+    error_message = "permissions_boundary_arn must be an ARN (arn:aws:iam:...)."
+  }
+}
+
+variable "code_signing_config_arn" {
+  description = "Code signing configuration. The zips must be signed S3 objects."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.code_signing_config_arn == null || can(regex("^arn:[a-z-]+:lambda:", var.code_signing_config_arn))
+    error_message = "code_signing_config_arn must be an ARN (arn:aws:lambda:...)."
+  }
+}
+
+variable "tags" {
+  description = "Tags for every resource that supports them."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+}
