@@ -11,6 +11,7 @@ mod archive;
 mod bench;
 mod doctor;
 mod enqueue;
+mod health;
 mod list;
 mod manual;
 mod operate;

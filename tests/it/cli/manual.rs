@@ -55,3 +55,12 @@ async fn the_manual_has_a_page_for_the_program_and_for_each_verb() {
     assert_eq!(ended.code, Some(2), "{}", ended.output);
     assert!(ended.output.contains("/dev/null/man"), "{}", ended.output);
 }
+
+#[tokio::test]
+async fn the_version_names_the_commit_and_the_manual_does_not() {
+    let version = outbox(&["--version"]).await.stdout;
+    let commit = version.trim().strip_prefix(concat!("outbox ", env!("CARGO_PKG_VERSION"), " "));
+    let commit = commit.unwrap_or_else(|| panic!("{version}"));
+    assert!(commit.starts_with('(') && commit.ends_with(')') && commit.len() > 2, "{version}");
+    assert!(!outbox(&["man"]).await.stdout.contains(commit));
+}

@@ -76,6 +76,14 @@ pub(crate) enum Verb {
     /// messages, an open circuit breaker, a failed run, no relay run for ten minutes, a read-only
     /// database and a transaction open for an hour.
     Status(Status),
+    /// Check that a relay process on this host or container is alive
+    ///
+    /// A liveness probe for `outbox relay --health-port`. Needs no settings. Exits 1 if the relay
+    /// doesn't answer, or if no run has ended for OUTBOX_LEASE_SECONDS plus five minutes.
+    ///
+    /// A database outage, a backlog, dead messages and OUTBOX_ENABLED=false don't fail it, because
+    /// a restart would not help. Use `outbox status` for alerts.
+    Health(Health),
     /// Check the database, the login, and each queue and topic
     ///
     /// Changes nothing. Exits 1 if it finds a problem; notes don't count.
@@ -181,6 +189,19 @@ pub(crate) struct Relay {
     /// is left and why, and exits 1.
     #[arg(long)]
     pub(crate) until_drained: bool,
+    /// Answer `outbox health` on this port of 127.0.0.1; 0 picks and logs a free one
+    #[arg(long, value_name = "PORT", conflicts_with = "until_drained")]
+    pub(crate) health_port: Option<u16>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Health {
+    /// The relay's --health-port
+    #[arg(long)]
+    pub(crate) port: u16,
+    /// Also exit 1 until the relay has reached its database once, to stop a bad rollout
+    #[arg(long)]
+    pub(crate) ready: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -83,3 +83,15 @@ pub(crate) fn stop_at_signal() -> Result<CancellationToken, Failure> {
     });
     Ok(stop)
 }
+
+/// Ends the process at SIGTERM or SIGINT. Linux drops signals that a container's first process doesn't
+/// handle.
+pub(crate) fn exit_at_signal() -> Result<(), Failure> {
+    let stop = stop_at_signal()?;
+    tokio::spawn(async move {
+        stop.cancelled().await;
+        Failure::problem("stopped by a signal").tell();
+        process::exit(Exit::Problem as i32);
+    });
+    Ok(())
+}

@@ -17,6 +17,7 @@ mod drain;
 mod engine;
 mod enqueue;
 mod exit;
+mod health;
 mod list;
 mod manual;
 mod migrate;
@@ -34,7 +35,7 @@ mod wake;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 
 use crate::args::{Args, Verb};
 use crate::exit::{Exit, Failure};
@@ -42,7 +43,10 @@ use crate::output::Output;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let Args { output, verb } = Args::parse();
+    // The commit is added here, so that pages generated from `Args` don't change with it.
+    let matches = Args::command().version(env!("OUTBOX_VERSION")).get_matches();
+    let Args { output, verb } =
+        Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match carry_out(verb, Output(output)).await {
         Ok(exit) => exit.into(),
         Err(failure) => {
@@ -53,6 +57,10 @@ async fn main() -> ExitCode {
 }
 
 async fn carry_out(verb: Verb, output: Output) -> Result<Exit, Failure> {
+    // These two stop gracefully, with their own handlers.
+    if !matches!(verb, Verb::Relay(_) | Verb::Bench(_)) && std::process::id() == 1 {
+        engine::exit_at_signal()?;
+    }
     match verb {
         Verb::Migrate(args) => migrate::run(&args, output).await,
         Verb::Enqueue(args) => enqueue::run(args, output).await,
@@ -60,6 +68,7 @@ async fn carry_out(verb: Verb, output: Output) -> Result<Exit, Failure> {
         Verb::Purge(args) => purge::run(&args, output).await,
         Verb::Doctor(args) => doctor::run(args, output).await,
         Verb::Status(args) => status::run(&args, output).await,
+        Verb::Health(args) => health::run(&args, output),
         Verb::List(args) => list::run(args, output).await,
         Verb::Show(args) => show::run(&args, output).await,
         Verb::Tail(args) => tail::run(&args, output).await,

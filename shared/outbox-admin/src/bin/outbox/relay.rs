@@ -1,10 +1,10 @@
 //! `outbox relay`: the engine of the relay function as a process of its own.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use outbox_lambda::{Program, describe};
-use outbox_relay::{Error, RunReport};
+use outbox_relay::{Error, FullReport};
 use tokio_util::sync::CancellationToken;
 use tracing::level_filters::LevelFilter;
 
@@ -15,6 +15,7 @@ use crate::doctor::address;
 use crate::drain::drain;
 use crate::engine::{Engine, engine, run_failure, stop_at_signal, wait};
 use crate::exit::{Exit, Failure};
+use crate::health::{self, Heartbeat};
 use crate::output::Output;
 
 /// A run is stopped after this, so that there is a report a minute.
@@ -34,9 +35,12 @@ pub(crate) async fn run(args: &Relay, output: Output) -> Result<Exit, Failure> {
     match (args.until_drained, context.settings.relay.enabled) {
         (true, true) => drain(&context, &stop, output).await,
         (true, false) => Err(Failure::problem("nothing is sent, because OUTBOX_ENABLED is false")),
-        (false, true) => serve(&context, &stop).await,
+        (false, true) => serve(&context, args.health_port, &stop).await,
         (false, false) => {
             tracing::warn!("nothing is sent, because OUTBOX_ENABLED is false");
+            if let Some(port) = args.health_port {
+                health::listen(port, || "disabled")?;
+            }
             stop.cancelled().await;
             Ok(Exit::Ok)
         }
@@ -44,17 +48,35 @@ pub(crate) async fn run(args: &Relay, output: Output) -> Result<Exit, Failure> {
 }
 
 /// Runs again and again until stopped, whether the database is there or not.
-async fn serve(context: &Context, stop: &CancellationToken) -> Result<Exit, Failure> {
-    let engine = engine(context, context.store()?, RUN, ProgressBar::hidden()).await?;
+async fn serve(
+    context: &Context,
+    health_port: Option<u16>,
+    stop: &CancellationToken,
+) -> Result<Exit, Failure> {
+    let store = context.store()?;
+    let heartbeat = Heartbeat::new(context.settings.relay.policy.lease);
+    if let Some(port) = health_port {
+        let heartbeat = heartbeat.clone();
+        health::listen(port, move || heartbeat.state(Instant::now()))?;
+    }
+    // Fetching AWS credentials can hang.
+    let engine = tokio::select! {
+        engine = engine(context, store.clone(), RUN, ProgressBar::hidden()) => engine?,
+        () = stop.cancelled() => return Ok(Exit::Ok),
+    };
     log_start(context);
+    if health_port.is_some() {
+        tokio::spawn(heartbeat.clone().wait_for_database(store));
+    }
     let mut pause = FIRST_PAUSE;
     while !stop.is_cancelled() {
+        heartbeat.beat(Instant::now());
         let (failure, may_pass) = match run_for_a_minute(&engine, stop).await {
-            Ok(RunReport { own_fault: None, .. }) => {
+            Ok(FullReport { own_fault: None, .. }) => {
                 pause = FIRST_PAUSE;
                 continue;
             }
-            Ok(RunReport { own_fault: Some(fault), .. }) => {
+            Ok(FullReport { own_fault: Some(fault), .. }) => {
                 (own_fault(&fault).await, may_pass(&fault))
             }
             Err(error) => (run_failure(context, &error), is_away(context, &error)),
@@ -94,9 +116,9 @@ fn log_start(context: &Context) {
 ///
 /// It is stopped and not given a deadline: that would cut off a claim about to be answered, whose messages
 /// would then wait for their lease. What is in hand at a stop is marked or handed back.
-async fn run_for_a_minute(engine: &Engine, stop: &CancellationToken) -> Result<RunReport, Error> {
+async fn run_for_a_minute(engine: &Engine, stop: &CancellationToken) -> Result<FullReport, Error> {
     let stop = stop.child_token();
-    let run = engine.run(None, &stop);
+    let run = engine.run_for(RUN, None, &stop);
     tokio::pin!(run);
     tokio::select! {
         ended = &mut run => ended,

@@ -7,7 +7,7 @@ use crate::exit::{Exit, Failure};
 use crate::output::Output;
 
 /// For whoever has only the program. A test of `outbox-lambda` holds the file to the table of settings.
-const ENV_EXAMPLE: &str = include_str!("../../../../../.env.example");
+const ENV_EXAMPLE: &str = include_str!("../../../env.example");
 
 pub(crate) fn run(output: Output) -> Result<Exit, Failure> {
     let settings: Vec<Value> = all()
