@@ -11,11 +11,13 @@ use url::Url;
 
 mod admin;
 mod connections;
+mod doctor;
 mod door;
 mod helpers;
 mod logs;
 mod memory;
 mod metrics;
+mod migrate;
 mod panic;
 mod pausing;
 mod purge;

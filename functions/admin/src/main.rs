@@ -3,14 +3,19 @@
 //! The event is one of the commands of `outbox_admin`, the same verbs and names as on the command line:
 //! `{"command": "status"}`. Whoever may invoke the function may do all of them.
 
+mod migrate;
+
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_admin::{Error, FullReply, FullRequest, TimeLimits, how_to_grant, so_far};
-use outbox_lambda::settings::wake_queue;
+use outbox_admin::{
+    Doctor, Error, FullCommand, FullReply, FullRequest, Reply, TimeLimits, how_to_grant, so_far,
+};
+use outbox_lambda::settings::{Migration, wake_queue};
 use outbox_lambda::{Database, Invocation, Metrics, Program, Settings, describe, logs};
 use outbox_store::{Schema, Store};
 use outbox_wake::WakeQueue;
+use serde::Serialize;
 
 /// Time left for the reply when a wake is given up.
 const REPLY_MARGIN: Duration = Duration::from_millis(200);
@@ -20,42 +25,85 @@ async fn main() -> anyhow::Result<()> {
     let settings = Settings::from_env(Program::Admin)?;
     logs::init(&settings.logs, logs::Stream::Stdout);
     let pool = outbox_lambda::pool(&settings.database)?;
-    let store = Store::new(pool, Schema::new(&settings.schema)?);
+    let schema = Schema::new(&settings.schema)?;
+    let store = Store::new(pool, schema.clone());
     let queue = match wake_queue() {
         Some(url) => Some(WakeQueue::new(&outbox_lambda::aws_config().await, url)),
         None => None,
     };
 
     let metrics = Metrics::new(&settings, Program::Admin);
-    let handler = service_fn(|event| invoke(&store, &settings, &metrics, queue.as_ref(), event));
+    let migration = Migration::from_env(&settings.database);
+    let function = Function { settings, migration, schema, store, queue, metrics };
+    let handler = service_fn(|event| function.invoke(event));
     lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed)
 }
 
-async fn invoke(
-    store: &Store,
-    settings: &Settings,
-    metrics: &Metrics,
-    queue: Option<&WakeQueue>,
-    event: LambdaEvent<FullRequest>,
-) -> Result<FullReply, Diagnostic> {
-    let _invocation = Invocation::begin(&event.context.request_id);
-    let run = metrics.start();
-    let FullRequest { command, operator, .. } = event.payload;
-    let actor = actor(&event.context, operator.as_deref());
-    let deadline = outbox_lambda::deadline(event.context.deadline);
-    let limits = TimeLimits::before(deadline, settings.relay.policy.deadline_margin);
-    let answered = match command {
-        Ok(command) => command.execute(store, &actor, limits).await,
-        Err(error) => Err(error),
-    };
-    if let Some(queue) = queue
-        && answered.as_ref().map_or_else(Error::needs_wake, |full| full.reply.needs_wake())
-    {
-        Box::pin(wake_relay(queue, metrics, deadline)).await;
+/// What invocations share.
+struct Function {
+    settings: Settings,
+    migration: Option<Migration>,
+    schema: Schema,
+    store: Store,
+    queue: Option<WakeQueue>,
+    metrics: Metrics,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Answer {
+    Command(FullReply),
+    Migrate(migrate::Report),
+}
+
+impl Function {
+    async fn invoke(&self, event: LambdaEvent<FullRequest>) -> Result<Answer, Diagnostic> {
+        let _invocation = Invocation::begin(&event.context.request_id);
+        let run = self.metrics.start();
+        let FullRequest { command, operator, migrate, .. } = event.payload;
+        let actor = actor(&event.context, operator.as_deref());
+        let deadline = outbox_lambda::deadline(event.context.deadline);
+        let limits = TimeLimits::before(deadline, self.settings.relay.policy.deadline_margin);
+        let answer = if let Some(migrate) = migrate {
+            Answer::Migrate(self.migrate(migrate, &actor, limits).await?)
+        } else {
+            let reply = self.execute(command, &actor, limits, deadline).await;
+            Answer::Command(reply.map_err(|error| self.failure_with_hint(&error))?)
+        };
+        run.answered();
+        Ok(answer)
     }
-    let reply = answered.map_err(|error| failure(&settings.database, &error))?;
-    run.answered();
-    Ok(reply)
+
+    async fn execute(
+        &self,
+        command: Result<FullCommand, Error>,
+        actor: &str,
+        limits: TimeLimits,
+        deadline: Instant,
+    ) -> Result<FullReply, Error> {
+        let mut answered = command?.execute(&self.store, actor, limits).await;
+        let Some(queue) = &self.queue else { return answered };
+        if answered.as_ref().map_or_else(Error::needs_wake, |full| full.reply.needs_wake()) {
+            Box::pin(wake_relay(queue, &self.metrics, deadline)).await;
+        }
+        if let Ok(FullReply { reply: Reply::Diagnosis(diagnosis), .. }) = &mut answered {
+            let mut findings = std::mem::take(&mut diagnosis.findings);
+            findings.push(Box::pin(Doctor::examine_wake_queue(queue)).await);
+            *diagnosis = findings.into();
+        }
+        answered
+    }
+
+    /// Points to `migrate` if the login or the schema may be missing.
+    fn failure_with_hint(&self, error: &Error) -> Diagnostic {
+        let mut failure = failure(&self.settings.database, error);
+        if self.migration.is_some()
+            && matches!(&*failure.error_type, "database_sign_in" | "schema_version")
+        {
+            failure.error_message += r#". After a deploy, first invoke {"command": "migrate"}"#;
+        }
+        failure
+    }
 }
 
 /// A failed wake does not fail the command, because the change is committed.
@@ -93,9 +141,12 @@ fn failure(database: &Database, error: &Error) -> Diagnostic {
 
 fn store_failure(database: &Database, error: &outbox_store::Error, so_far: &str) -> Diagnostic {
     let cause = describe(database, error);
-    let error_message = format!("{cause}{so_far}");
-    tracing::error!(error.r#type = cause.code(), error = error_message, "command failed");
-    Diagnostic { error_type: cause.code().to_owned(), error_message }
+    failed(cause.code(), format!("{cause}{so_far}"))
+}
+
+fn failed(code: &str, error_message: String) -> Diagnostic {
+    tracing::error!(error.r#type = code, error = error_message, "command failed");
+    Diagnostic { error_type: code.to_owned(), error_message }
 }
 
 /// Who asks, for the audit: the operator as the command says, the invoker where Lambda tells, and the request, which

@@ -9,6 +9,8 @@ use serde_json::Value;
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) is_helper: bool,
+    /// `{"command": "doctor"}` asks for checks instead of a run.
+    pub(crate) is_doctor: bool,
     /// The messages of an event from SQS. Any other event has none.
     pub(crate) wakes: Vec<Wake>,
 }
@@ -49,7 +51,8 @@ impl<'de> Deserialize<'de> for Event {
         let is_helper = helper.is_some_and(|helper| *helper != Value::Bool(false));
         let records = event["Records"].as_array().into_iter().flatten();
         let wakes = records.filter(|record| record["eventSource"] == "aws:sqs").map(Wake::of);
-        Ok(Self { is_helper, wakes: wakes.collect() })
+        let is_doctor = event["command"] == "doctor";
+        Ok(Self { is_helper, is_doctor, wakes: wakes.collect() })
     }
 }
 

@@ -4,6 +4,7 @@
 //! to anything: a database that is down fails the invocation, never the start. A panic fails its own
 //! invocation only, for the runtime catches it; what that run had claimed waits for its lease.
 
+mod doctor;
 mod event;
 mod failure;
 mod fan_out;
@@ -11,15 +12,17 @@ mod metrics;
 mod wake_ups;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
+use outbox_admin::Diagnosis;
 use outbox_lambda::settings::{run_interval, wake_queue};
-use outbox_lambda::{Database, Invocation, Metrics, Program, Settings, Traces, claimed_by, logs};
+use outbox_lambda::{Invocation, Metrics, Program, SdkConfig, Settings, Traces, claimed_by, logs};
 use outbox_publish::AwsPublisher;
-use outbox_relay::{Error, Relay, RunReport};
+use outbox_relay::{Error, FullReport, Relay};
 use outbox_store::{Schema, Store};
 use outbox_wake::WakeQueue;
+use serde::Serialize;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -46,17 +49,26 @@ async fn main() -> anyhow::Result<()> {
 /// What invocations share for as long as the container lives.
 struct Function {
     relay: Relay<AwsPublisher>,
+    linger: Duration,
     store: Store,
     fan_out: Option<FanOut>,
     wake_ups: Option<WakeUps>,
     enabled: bool,
     /// The names of those that the settings know.
     destinations: Vec<String>,
-    database: Database,
+    settings: Settings,
+    aws: SdkConfig,
     metrics: Metrics,
     traces: Traces,
     stop: CancellationToken,
     running: Mutex<()>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Answer {
+    Run(Box<FullReport>),
+    Doctor(Diagnosis),
 }
 
 impl Function {
@@ -64,30 +76,32 @@ impl Function {
         let metrics = Metrics::new(&settings, Program::Relay);
         let pool = outbox_lambda::pool(&settings.database)?;
         let store =
-            Store::new(pool, Schema::new(settings.schema)?).with_run_interval(run_interval());
+            Store::new(pool, Schema::new(&settings.schema)?).with_run_interval(run_interval());
         let aws = outbox_lambda::aws_config().await;
         let publisher = AwsPublisher::new(&aws);
         let outbox_lambda::settings::Relay { destinations, policy, enabled, fan_out } =
-            settings.relay;
+            settings.relay.clone();
         let names: Vec<_> =
             destinations.iter().map(|destination| destination.name.clone()).collect();
         let fan_out = fan_out.and_then(|fan_out| FanOut::new(&aws, fan_out, names.clone()));
         let wake_ups = wake_queue().map(|url| {
             WakeUps::new(WakeQueue::new(&aws, url), store.clone(), names.clone(), metrics.clone())
         });
+        let linger = policy.linger;
         let relay =
             Relay::new(store.clone(), publisher, destinations, policy, claimed_by(Program::Relay));
         let (stop, running) = (CancellationToken::new(), Mutex::new(()));
-        let database = settings.database;
         let destinations = names;
         Ok(Self {
             relay,
+            linger,
             store,
             fan_out,
             wake_ups,
             enabled,
             destinations,
-            database,
+            settings,
+            aws,
             metrics,
             traces,
             stop,
@@ -95,51 +109,56 @@ impl Function {
         })
     }
 
-    async fn invoke(&self, event: Event, context: Context) -> Result<RunReport, Diagnostic> {
+    async fn invoke(&self, event: Event, context: Context) -> Result<Answer, Diagnostic> {
         let deadline = outbox_lambda::deadline(context.deadline);
         let _invocation = Invocation::begin(&context.request_id);
-        let answer = Box::pin(self.run(event, deadline)).await;
+        let answer = if event.is_doctor {
+            let diagnosis = doctor::examine(&self.store, &self.settings, &self.aws, deadline);
+            Ok(Answer::Doctor(diagnosis.await))
+        } else {
+            Box::pin(self.run(event, deadline)).await.map(Box::new).map(Answer::Run)
+        };
         self.traces.flush(deadline).await;
         answer
     }
 
-    async fn run(&self, mut event: Event, deadline: Instant) -> Result<RunReport, Diagnostic> {
+    async fn run(&self, mut event: Event, deadline: Instant) -> Result<FullReport, Diagnostic> {
         if let (Some(wake_ups), false) = (&self.wake_ups, event.wakes.is_empty()) {
             event.wakes = wake_ups.sort_out(&event.wakes).await;
             if event.wakes.is_empty() {
-                return Ok(RunReport::default());
+                return Ok(FullReport::default());
             }
         }
         let (run, started_ms) = (self.metrics.start(), now_ms());
         let report = if self.enabled {
             let _running = self.running.lock().await;
             let ended = self.relay_messages(&event, deadline).await;
-            ended.map_err(|error| failure(&self.database, &error))?
+            ended.map_err(|error| failure(&self.settings.database, &error))?
         } else {
             tracing::info!("run skipped, because OUTBOX_ENABLED is false");
-            RunReport::default()
+            FullReport::default()
         };
-        let measured = measured(&report, &self.destinations);
+        let measured = measured(&report.counts, &self.destinations);
         if let Some(fault) = &report.own_fault {
             run.relay_failed(&measured);
             return Err(own_fault(&fault.code, &fault.detail));
         }
         if let (Some(wake_ups), true) = (&self.wake_ups, self.enabled)
             && let Err(error) =
-                wake_ups.after_run(&report, started_ms, &event.wakes, deadline).await
+                wake_ups.after_run(&report.counts, started_ms, &event.wakes, deadline).await
         {
             // The wake comes back, and its run plans again.
             run.relay_failed(&measured);
-            return Err(failure(&self.database, &Error::Claim(error)));
+            return Err(failure(&self.settings.database, &Error::Claim(error)));
         }
         run.relayed(&measured);
         Ok(report)
     }
 
     /// Only a timer's run lingers and starts helpers.
-    async fn relay_messages(&self, event: &Event, deadline: Instant) -> Result<RunReport, Error> {
+    async fn relay_messages(&self, event: &Event, deadline: Instant) -> Result<FullReport, Error> {
         if event.is_helper || (self.wake_ups.is_some() && !event.wakes.is_empty()) {
-            return self.relay.run_until_drained(Some(deadline), &self.stop).await;
+            return self.relay.run_for(Duration::ZERO, Some(deadline), &self.stop).await;
         }
         let helpers = match &self.fan_out {
             Some(fan_out) => fan_out.wanted(&self.store, deadline).await,
@@ -154,7 +173,7 @@ impl Function {
                 wake_ups.beside_timer(deadline).await;
             }
         });
-        tokio::join!(self.relay.run(Some(deadline), &self.stop), beside).0
+        tokio::join!(self.relay.run_for(self.linger, Some(deadline), &self.stop), beside).0
     }
 
     /// Lets a run in flight mark what it has sent and hand back the rest.

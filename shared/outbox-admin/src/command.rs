@@ -51,7 +51,7 @@ pub struct Request {
     pub operator: Option<String>,
 }
 
-/// Verbs of the command line that a function does not answer.
+/// Verbs of the command line that are no [`Command`]. The admin function reads `migrate` with [`FullRequest`].
 const ONLY_TYPED: [&str; 5] = ["tail", "migrate", "enqueue", "relay", "bench"];
 
 /// What came of it; in JSON the object of the verb.
@@ -92,6 +92,8 @@ const EXAMPLES: [&str; 11] = [
     r#"{"command": "resume", "destination": "orders", "reason": "consumer is back"}"#,
     r#"{"command": "resume", "destination": "orders", "message_group": "customer-7", "reason": "order 42 is void"}"#,
 ];
+
+const MIGRATE_EXAMPLE: &str = r#"{"command": "migrate", "check": true}"#;
 
 impl Command {
     /// Reads a command. [`FullCommand::from_json`] accepts more options.
@@ -165,7 +167,7 @@ fn wrong_operator(given: &str) -> String {
 
 fn not_a_command(problem: &dyn fmt::Display) -> Error {
     let allowed = EXAMPLES.join(" or ");
-    Error::Usage(format!("not a command: {problem}; allowed: {allowed}"))
+    Error::Usage(format!("not a command: {problem}; allowed: {allowed} or {MIGRATE_EXAMPLE}"))
 }
 
 /// Carries a command out. `actor` is who asks for it, for the audit. A redrive or a discard keeps to the limits; the others

@@ -1,13 +1,17 @@
 //! Doctor: whether the database and the login are as an outbox needs them.
 //!
-//! Facts are gathered here; what they mean is decided in the modules below, which touch nothing. The command line adds
-//! what it finds of the destinations, for which it takes the relay's settings and a publisher.
+//! Facts are gathered here; what they mean is decided in the modules below, which touch nothing. Only `destinations` and
+//! `wake` call AWS, each behind the feature of that name.
 
 mod checkup;
+#[cfg(feature = "destinations")]
+mod destinations;
 mod finding;
 mod login;
 mod plans;
 mod server;
+#[cfg(feature = "wake")]
+mod wake;
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,6 +20,8 @@ use outbox_store::{Backlog, Login, Role, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+#[cfg(feature = "destinations")]
+pub use destinations::address;
 pub use finding::{Finding, Severity};
 
 /// How an examination is asked for.

@@ -5,8 +5,8 @@
 //!
 //! With the feature `purge` there is [`Purge`] too, which deletes what is dispatched and old.
 //!
-//! The library sends nothing: without the feature `cli` it does not even know a publisher, and so
-//! neither do the functions that use it.
+//! The library sends no outbox message. Only the feature `destinations`, for the doctor, brings in a publisher. The purge and admin
+//! functions leave it off.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
@@ -17,6 +17,7 @@ mod doctor;
 mod error;
 mod list;
 pub mod meaning;
+mod migrate;
 mod moment;
 mod operation;
 mod pause;
@@ -32,9 +33,12 @@ pub use age::Age;
 pub use command::{
     Command, FullCommand, FullReply, FullRequest, Reply, Request, execute, operator_name,
 };
+#[cfg(feature = "destinations")]
+pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
 pub use error::{Error, how_to_grant, so_far};
 pub use list::{Item, List, Page};
+pub use migrate::{Migrate, Migrated};
 pub use moment::{Moment, read_time};
 pub use operation::{Discarded, Operation, Preview, Redriven};
 pub use outbox_store::{Login, Reach, Role, State, TimeLimits};

@@ -9,6 +9,7 @@ mod auth;
 pub(crate) mod aws;
 mod database;
 mod database_url;
+mod migration;
 mod reader;
 mod relay;
 mod security;
@@ -24,6 +25,7 @@ use outbox::S3Location;
 use tracing::level_filters::LevelFilter;
 
 pub use database::Database;
+pub use migration::Migration;
 pub use reader::SettingsError;
 pub use relay::{FanOut, Relay};
 pub use setting::{Allowed, Setting, WhenUnset};
@@ -146,6 +148,7 @@ impl Settings {
             metrics_namespace: metrics_namespace(&mut reader),
         };
         wake::check(&mut reader);
+        migration::check(&mut reader);
         let calls_aws = program == Program::Relay
             || (program == Program::Purge && settings.purge.archive.is_some())
             || !matches!(settings.database.auth, Auth::Password);

@@ -10,6 +10,7 @@ use super::{Command, Reply, not_a_command, read_event};
 use crate::action::Action;
 use crate::doctor::Doctor;
 use crate::error::Error;
+use crate::migrate::Migrate;
 use crate::status::status;
 
 /// A [`Command`] and the options that it has no field for.
@@ -32,6 +33,8 @@ pub struct FullRequest {
     pub command: Result<FullCommand, Error>,
     /// The person who asks, for the audit.
     pub operator: Option<String>,
+    /// Set for `migrate`. A store can't run that, so `command` is an error then.
+    pub migrate: Option<Migrate>,
 }
 
 /// A [`Reply`] and the results that it has no field for; one object in JSON.
@@ -57,8 +60,22 @@ fn is_zero(n: &u64) -> bool {
 impl<'de> Deserialize<'de> for FullRequest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (command, operator) = read_event(deserializer);
-        Ok(Self { command: command.and_then(FullCommand::from_json), operator })
+        let mut migrate = None;
+        let command = command.and_then(|value| {
+            migrate = read_migrate(&value)?;
+            FullCommand::from_json(value)
+        });
+        Ok(Self { command, operator, migrate })
     }
+}
+
+fn read_migrate(event: &Value) -> Result<Option<Migrate>, Error> {
+    if event["command"] != "migrate" {
+        return Ok(None);
+    }
+    let mut options = event.as_object().cloned().unwrap_or_default();
+    options.remove("command");
+    serde_json::from_value(options.into()).map_err(|problem| not_a_command(&problem))
 }
 
 impl FullCommand {

@@ -85,7 +85,7 @@ impl Auth {
 }
 
 /// `arn:PARTITION:secretsmanager:REGION:ACCOUNT:secret:NAME`
-fn is_arn(text: &str) -> bool {
+pub(super) fn is_arn(text: &str) -> bool {
     let parts: Vec<&str> = text.splitn(7, ':').collect();
     matches!(parts[..], ["arn", _, "secretsmanager", _, _, "secret", name] if !name.is_empty())
 }

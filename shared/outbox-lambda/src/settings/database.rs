@@ -62,6 +62,33 @@ impl Database {
     pub(super) fn read(reader: &mut Reader, program: Program) -> Self {
         let auth = Auth::read(reader);
         let source = source(reader, &auth);
+        Self::new(reader, program, auth, source)
+    }
+
+    /// The same database, signed in to with that secret, and at the migration host if one is set.
+    pub(super) fn for_migration(reader: &mut Reader, arn: String) -> Self {
+        let auth = Auth::read(reader);
+        let mut source = source(reader, &auth);
+        if let Some(host) = reader.text(&table::MIGRATION_HOST) {
+            // The driver can add a host, but not replace one.
+            let proxy = std::mem::take(&mut source.connection);
+            source.connection.host(host);
+            if let Some(&port) = proxy.get_ports().first() {
+                source.connection.port(port);
+            }
+            if let Some(name) = proxy.get_dbname() {
+                source.connection.dbname(name);
+            }
+        }
+        Self { auth: Auth::Secret { arn }, ..Self::new(reader, Program::Admin, auth, source) }
+    }
+
+    /// The login, if it signs in with IAM.
+    pub(super) fn iam_user(&self) -> Option<&str> {
+        self.connection.get_user().filter(|_| self.auth == Auth::Iam)
+    }
+
+    fn new(reader: &mut Reader, program: Program, auth: Auth, source: Source) -> Self {
         let idle_timeout = reader.seconds_if_given(&table::DATABASE_IDLE);
         let connect_timeout = match reader.text(&table::CONNECT_TIMEOUT) {
             None if idle_timeout.is_some() => RESUME_TIMEOUT,
@@ -178,7 +205,7 @@ fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
 }
 
 /// `host:port` and a whole URL are what people put here by mistake.
-fn is_host(host: &str) -> bool {
+pub(super) fn is_host(host: &str) -> bool {
     let is_name = !host.contains([':', '/', '@', ',', '?']) && !host.contains(char::is_whitespace);
     is_name || host.starts_with('/') || host.parse::<IpAddr>().is_ok()
 }

@@ -196,6 +196,26 @@ pub(super) const ARCHIVE: Setting =
         .about("Archive messages here before deleting them.")
         .example("s3://my-archive/outbox");
 
+pub(super) const MIGRATION_SECRET_ARN: Setting =
+    Setting::text("OUTBOX_MIGRATION_SECRET_ARN", "the ARN of a secret of Secrets Manager")
+        .about("Secret with the schema owner's username and password. Only migrate reads it.")
+        .example("arn:aws:secretsmanager:eu-west-1:123456789012:secret:shop-owner-AbCdEf");
+
+pub(super) const MIGRATION_HOST: Setting =
+    Setting::text("OUTBOX_MIGRATION_HOST", "a host name or an IP address")
+        .about("Host for migrate, if the function's database host is a proxy or pooler.")
+        .example("db.example.com");
+
+pub(super) const MIGRATION_RELAY_USER: Setting =
+    Setting::text("OUTBOX_MIGRATION_RELAY_USER", "1 to 63 bytes")
+        .about("For iam, the relay's login. migrate creates it and the function's own login.")
+        .example("outbox_relay_login");
+
+pub(super) const MIGRATION_PRODUCERS: Setting =
+    Setting::text("OUTBOX_MIGRATION_PRODUCERS", "names of 1 to 63 bytes, separated by commas")
+        .about("Existing logins of your applications. migrate grants them outbox_producer.")
+        .example("shop,billing");
+
 pub(super) const LOG_LEVEL: Setting =
     Setting::one_of("OUTBOX_LOG_LEVEL", &["error", "warn", "info", "debug", "trace"])
         .about("Lowest level logged. Libraries stay at warn, so they cannot log secrets.")
@@ -254,6 +274,10 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
         ],
     ),
     ("Purge", &[&RETENTION, &PURGE_BATCH_SIZE, &ARCHIVE]),
+    (
+        "Admin function",
+        &[&MIGRATION_SECRET_ARN, &MIGRATION_HOST, &MIGRATION_RELAY_USER, &MIGRATION_PRODUCERS],
+    ),
     ("Logs", &[&LOG_LEVEL, &LOG_FORMAT]),
     ("Metrics", &[&METRICS_NAMESPACE]),
 ];

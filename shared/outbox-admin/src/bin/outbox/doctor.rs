@@ -1,18 +1,12 @@
 //! `outbox doctor`: the database, and every destination against the real queue or topic.
-//!
-//! The library examines the database. What the publisher tells is gathered here; what it means is decided in the modules
-//! below, which touch nothing and are tested by tables.
-
-mod backlog;
-mod large;
-mod target;
 
 use std::collections::BTreeMap;
 
-use futures_util::{StreamExt, future, stream};
 use outbox_admin::{Diagnosis, Finding, Login, Role, Severity};
-use outbox_lambda::Program;
+use outbox_lambda::settings::wake_queue;
+use outbox_lambda::{Program, aws_config};
 use outbox_publish::AwsPublisher;
+use outbox_wake::WakeQueue;
 
 use crate::args::Doctor;
 use crate::aws::sign_in_for;
@@ -20,10 +14,7 @@ use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, hanging, plain, width};
 
-pub(crate) use target::address;
-
-/// Destinations that are asked at once.
-const CONCURRENCY: usize = 8;
+pub(crate) use outbox_admin::address;
 
 pub(crate) async fn run(args: Doctor, output: Output) -> Result<Exit, Failure> {
     let (context, lacks_destinations) = context(args.role)?;
@@ -36,8 +27,13 @@ pub(crate) async fn run(args: Doctor, output: Output) -> Result<Exit, Failure> {
     };
     let mut findings = examined.findings;
     if examined.role == Role::Relay {
-        findings.extend(backlog::judge(&examined.backlog, &context.settings.relay.destinations));
+        let known = &context.settings.relay.destinations;
+        findings.extend(outbox_admin::Doctor::unknown_destinations(&examined.backlog, known));
         findings.extend(inspect_destinations(&context, examined.allowed_bytes.as_ref()).await);
+    }
+    if let Some(url) = wake_queue() {
+        let queue = WakeQueue::new(&Box::pin(aws_config()).await, url);
+        findings.push(Box::pin(outbox_admin::Doctor::examine_wake_queue(&queue)).await);
     }
 
     let report = Diagnosis::from(findings);
@@ -73,34 +69,9 @@ async fn inspect_destinations(
     };
     let publisher = AwsPublisher::new(&aws);
     let schema = &context.settings.schema;
-    let destinations = context.settings.relay.destinations.iter();
-    let judged = destinations.map(|destination| async {
-        let told = publisher.examine(&destination.target);
-        let knocked = publisher.knock(&destination.target);
-        let of_bucket = async {
-            let Some(claim_check) = &destination.claim_check else { return Vec::new() };
-            let looked = publisher.look_at_bucket(claim_check).await;
-            let mut findings = vec![large::judge_bucket(destination, claim_check, &looked)];
-            if looked.is_ok() {
-                let days = publisher.days_until_deletion(claim_check).await;
-                findings.extend(large::judge_deletion(destination, claim_check, &days));
-            }
-            findings
-        };
-        let (told, knocked, of_bucket) = future::join3(told, knocked, of_bucket).await;
-        let mut findings = target::judge(destination, &told, &knocked);
-        findings.extend(of_bucket);
-        findings.extend(allowed_bytes.and_then(|allowed| {
-            let allowed = allowed.get(&destination.name).copied();
-            let told = told.as_ref().ok();
-            let real =
-                told.and_then(|it| target::real_max_bytes(&destination.target, &it.properties));
-            large::judge_producers(destination, real, allowed, schema)
-        }));
-        findings
-    });
-    let judged: Vec<_> = stream::iter(judged).buffered(CONCURRENCY).collect().await;
-    judged.into_iter().flatten().collect()
+    let destinations = &context.settings.relay.destinations;
+    outbox_admin::Doctor::examine_destinations(&publisher, destinations, allowed_bytes, schema)
+        .await
 }
 
 /// The findings in columns, or as wrapped paragraphs if the terminal is too narrow; then the counts.

@@ -1,7 +1,8 @@
 //! What is found of large messages: how large producers may make them, and the bucket for their bodies.
 
 use outbox::{ClaimCheck, Destination, Failure};
-use outbox_admin::Finding;
+
+use crate::Finding;
 
 /// Most bytes that `outbox.enqueue` takes where nobody has said anything else, and the most that a queue takes.
 const USUAL_BYTES: usize = 1_048_576;
@@ -130,8 +131,8 @@ pub(super) fn judge_deletion(
 
 #[cfg(test)]
 mod tests {
+    use crate::Severity::{Note, Ok as Fine, Problem};
     use outbox::{FailureClass, Scope, Target};
-    use outbox_admin::Severity::{Note, Ok as Fine, Problem};
 
     use super::*;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use outbox::{Destination, Envelope, MAX_ATTRIBUTES, Target};
-use outbox_admin::{Severity, age_in_words};
 use outbox_publish::{Inspection, Keeping, Properties};
 
 use super::{kind, real_max_bytes};
+use crate::{Severity, age_in_words};
 
 /// From this retention on a consumer has time for a repair.
 const SHORT_RETENTION: Duration = Duration::from_hours(24);

@@ -1,10 +1,9 @@
 //! What is found of the backlog: destinations of messages that the settings do not know.
 
 use outbox::Destinations;
-use outbox_admin::{Finding, messages_wait_in_words};
 use outbox_store::Backlog;
 
-use crate::output::messages;
+use crate::{Finding, messages_in_words, messages_wait_in_words};
 
 /// Destinations of messages that the settings do not know.
 pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
@@ -23,7 +22,7 @@ pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         } else if *dead > 0 {
             let advice = format!(
                 "it has {} dead and is not in OUTBOX_DESTINATIONS. Add it before you redrive",
-                messages(dead.unsigned_abs())
+                messages_in_words(dead.unsigned_abs())
             );
             Some(Finding::note(subject, advice))
         } else {
@@ -35,8 +34,8 @@ pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use crate::Severity::{Note, Problem};
     use outbox::{Destination, Target};
-    use outbox_admin::Severity::{Note, Problem};
 
     use super::*;
 

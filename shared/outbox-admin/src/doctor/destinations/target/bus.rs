@@ -1,11 +1,11 @@
 //! The findings for an event bus. Sending can't be tested: a request names its bus only inside an event.
 
 use outbox::{Destination, Failure};
-use outbox_admin::Finding;
 use outbox_publish::Inspection;
 
 use super::refusal::{is_denied, unanswered};
 use super::{address, subject};
+use crate::Finding;
 
 pub(super) fn judge(destination: &Destination, told: &Result<Inspection, Failure>) -> Vec<Finding> {
     let note = |advice: &str| Finding::note(subject(destination), advice.to_owned());

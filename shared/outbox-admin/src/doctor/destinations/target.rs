@@ -5,9 +5,9 @@ mod properties;
 mod refusal;
 
 use outbox::{Destination, Failure, Target};
-use outbox_admin::{Finding, Severity};
 use outbox_publish::{Inspection, Properties};
 
+use crate::{Finding, Severity};
 use properties::{compare, is_there};
 use refusal::{is_denied, not_told, refused, unanswered};
 
@@ -68,7 +68,7 @@ fn kind(target: &Target) -> &'static str {
 }
 
 /// The queue's URL, or the ARN of the topic or bus.
-pub(crate) fn address(target: &Target) -> &str {
+pub fn address(target: &Target) -> &str {
     match target {
         Target::Queue { url, .. } => url,
         Target::Topic { arn, .. } => target.bus().map_or(arn.as_str(), |bus| bus.arn),

@@ -1,9 +1,9 @@
 //! What a queue or topic refuses or does not answer, and what to do about it.
 
 use outbox::{Failure, FailureClass, Target};
-use outbox_admin::Severity;
 
 use super::{address, kind};
+use crate::Severity;
 
 pub(super) fn is_denied(failure: &Failure) -> bool {
     ["AccessDenied", "AuthorizationError", "AccessFailure", "NotAuthorized"]

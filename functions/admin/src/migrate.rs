@@ -1,0 +1,115 @@
+//! `{"command": "migrate"}`: migrates the schema and sets up the logins.
+//!
+//! Only this command reads the migration secret, and it never uses the function's own login, which may not exist yet. The host and
+//! all names come from the settings, so an invoker can't choose who gets access.
+
+use lambda_runtime::Diagnostic;
+use outbox_admin::{Error, Login, Migrate, Migrated, TimeLimits};
+use outbox_lambda::connect_directly;
+use outbox_lambda::settings::Migration;
+use outbox_store::{Client, LoginStep, Schema, end_session_when_idle, set_up_login};
+use serde::Serialize;
+
+use crate::{Function, failed, failure, store_failure};
+
+const NO_SECRET: &str = "migrate needs the login of the schema's owner: set MigrationSecretArn \
+    (OUTBOX_MIGRATION_SECRET_ARN) to a secret with its username and password, or run `outbox \
+    migrate` on the command line";
+const DIRECT_HOST: &str =
+    "set MigrationDatabaseHost (OUTBOX_MIGRATION_HOST) to the database's own host";
+const OWNER: &str = "; the login in MigrationSecretArn must own the schema, and needs CREATE on \
+    the database and the right to create and grant roles";
+const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished migrations are \
+    kept, and a running index build continues in the database. Run migrate again";
+
+#[derive(Serialize)]
+pub(crate) struct Report {
+    /// Whether the schema and the logins lack nothing.
+    ready: bool,
+    #[serde(flatten)]
+    schema: Migrated,
+    /// The SQL that was run for logins, or that a check would run.
+    logins: Vec<String>,
+    /// Logins that can't be set up.
+    problems: Vec<String>,
+}
+
+impl Function {
+    pub(crate) async fn migrate(
+        &self,
+        command: Migrate,
+        actor: &str,
+        limits: TimeLimits,
+    ) -> Result<Report, Diagnostic> {
+        let Some(migration) = &self.migration else {
+            return Err(failure(&self.settings.database, &Error::Usage(NO_SECRET.to_owned())));
+        };
+        tracing::info!(actor, check = command.check, "migrate started");
+        let work = async {
+            let client = connect_directly(&migration.database).await;
+            let mut client = client.map_err(|error| connection_failure(&error))?;
+            set_up(&mut client, &self.schema, migration, command).await.map_err(|error| {
+                let hint = if error.is_forbidden() { OWNER } else { "" };
+                store_failure(&migration.database, &error, hint)
+            })
+        };
+        let report = tokio::time::timeout(limits.time_left(), Box::pin(work)).await;
+        let report = report.map_err(|_| failed("out_of_time", OUT_OF_TIME.to_owned()))??;
+        // The invoker may have stopped waiting for the reply.
+        tracing::info!(
+            ready = report.ready,
+            result = %report.schema,
+            logins = report.logins.join("; "),
+            problems = report.problems.join("; "),
+            "migrate finished"
+        );
+        Ok(report)
+    }
+}
+
+async fn set_up(
+    client: &mut Client,
+    schema: &Schema,
+    migration: &Migration,
+    command: Migrate,
+) -> Result<Report, outbox_store::Error> {
+    end_session_when_idle(client).await?;
+    let schema = command.execute(client, schema).await?;
+
+    let functions = migration.iam_logins.iter().map(|(name, role)| (name, *role));
+    let producers = migration.producers.iter().map(|name| (name, Login::Producer));
+    let (mut logins, mut problems) = (Vec::new(), Vec::new());
+    for (name, role) in functions.chain(producers) {
+        let create_for_iam = role != Login::Producer;
+        match set_up_login(client, name, role, create_for_iam, command.check).await? {
+            LoginStep::Run(sql) => logins.push(sql),
+            LoginStep::Missing if create_for_iam => problems.push(format!(
+                "cannot create the login {name}, because the server has no role rds_iam. Turn on \
+                 IAM database authentication, or use DatabaseAuth=secret"
+            )),
+            LoginStep::Missing => problems.push(format!(
+                "the login {name} does not exist. Create it, or correct ProducerDatabaseUsers \
+                 (OUTBOX_MIGRATION_PRODUCERS)"
+            )),
+            _ => {}
+        }
+    }
+    let ready = schema.is_ready() && problems.is_empty() && (!command.check || logins.is_empty());
+    Ok(Report { ready, schema, logins, problems })
+}
+
+fn connection_failure(error: &outbox_lambda::Error) -> Diagnostic {
+    let message = match error {
+        outbox_lambda::Error::Pooled { database } => {
+            format!(
+                "the database {database} is behind a proxy or pooler; to migrate, {DIRECT_HOST}"
+            )
+        }
+        // A proxy may refuse the owner's login before we can tell that it is one.
+        outbox_lambda::Error::SignIn { .. } => {
+            format!("{error}. If that host is a proxy, {DIRECT_HOST}")
+        }
+        _ => error.to_string(),
+    };
+    failed(error.code(), message)
+}

@@ -1,0 +1,57 @@
+//! `{"command": "doctor"}`: the checks of `outbox doctor`, with the relay's own login, role and network.
+//!
+//! The admin function can't make them, because it may not send. A failure is a finding, so it doesn't trip the relay's alarms.
+
+use std::time::{Duration, Instant};
+
+use outbox_admin::{Diagnosis, Doctor, Error, Finding, Login};
+use outbox_lambda::settings::wake_queue;
+use outbox_lambda::{SdkConfig, Settings, describe};
+use outbox_publish::AwsPublisher;
+use outbox_store::Store;
+use outbox_wake::WakeQueue;
+
+const REPLY_MARGIN: Duration = Duration::from_millis(500);
+
+pub(crate) async fn examine(
+    store: &Store,
+    settings: &Settings,
+    aws: &SdkConfig,
+    deadline: Instant,
+) -> Diagnosis {
+    let mut findings = Vec::new();
+    let time = deadline.saturating_duration_since(Instant::now() + REPLY_MARGIN);
+    let checks = Box::pin(check(store, settings, aws, &mut findings));
+    if tokio::time::timeout(time, checks).await.is_err() {
+        let advice = "the function's time ran out before all checks were done. Check that its \
+                      subnets reach the database and each destination's service";
+        findings.push(Finding::problem("network", advice));
+    }
+    findings.into()
+}
+
+async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &mut Vec<Finding>) {
+    if !settings.relay.enabled {
+        findings.push(Finding::note("relay", "OUTBOX_ENABLED is false, so runs send nothing"));
+    }
+    let destinations = &settings.relay.destinations;
+    let mut allowed_bytes = None;
+    match Doctor::examine_as(store, Some(Login::Relay)).await {
+        Ok(examined) => {
+            findings.extend(examined.findings);
+            findings.extend(Doctor::unknown_destinations(&examined.backlog, destinations));
+            allowed_bytes = examined.allowed_bytes;
+        }
+        Err(Error::Store(error)) => {
+            let cause = describe(&settings.database, &error);
+            findings.push(Finding::problem("database", cause.to_string()));
+        }
+        Err(error) => findings.push(Finding::problem("database", error.to_string())),
+    }
+    let (publisher, allowed) = (AwsPublisher::new(aws), allowed_bytes.as_ref());
+    let schema = &settings.schema;
+    findings.extend(Doctor::examine_destinations(&publisher, destinations, allowed, schema).await);
+    if let Some(url) = wake_queue() {
+        findings.push(Doctor::examine_wake_queue(&WakeQueue::new(aws, url)).await);
+    }
+}

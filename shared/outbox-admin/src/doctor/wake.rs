@@ -1,0 +1,26 @@
+//! Checks the wake queue.
+
+use std::time::Duration;
+
+use outbox_wake::WakeQueue;
+
+use super::{Doctor, Finding};
+
+/// The relay function drops this wake without a run (`OwnWake::Probe`).
+const PROBE: &str = r#"{"probe":{}}"#;
+
+impl Doctor {
+    /// Sends a probe to the wake queue, which takes three seconds at most.
+    pub async fn examine_wake_queue(queue: &WakeQueue) -> Finding {
+        match queue.send(PROBE, Duration::ZERO).await {
+            Ok(()) => Finding::ok("wake queue", "it accepted a test wake"),
+            Err(error) => Finding::problem(
+                "wake queue",
+                format!(
+                    "{error}. Messages will wait for the relay's timer. Check OUTBOX_WAKE_QUEUE_URL, \
+                     the AWS credentials, sqs:SendMessage and the route to SQS"
+                ),
+            ),
+        }
+    }
+}

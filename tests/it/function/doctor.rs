@@ -1,0 +1,76 @@
+//! `doctor` in the relay function, and the check of the wake queue.
+
+use outbox_tests::{Database, Function, Process, Queue, program};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use super::{MINUTE, PASSWORD, with_password};
+
+fn command(name: &str, database_url: &str, destinations: &Value) -> Command {
+    let mut command = program(name);
+    command
+        .env("OUTBOX_DATABASE_URL", database_url)
+        .env("OUTBOX_DESTINATIONS", destinations.to_string())
+        .env("AWS_ENDPOINT_URL", Queue::endpoint_url())
+        .env("AWS_EC2_METADATA_DISABLED", "true");
+    command
+}
+
+async fn doctor(function: Command) -> Value {
+    Function::start(function).await.invoke(&json!({ "command": "doctor" }), MINUTE).await.unwrap()
+}
+
+fn subjects<'a>(report: &'a Value, severity: &str) -> Vec<&'a str> {
+    let findings = report["findings"].as_array().unwrap().iter();
+    let findings = findings.filter(|finding| finding["severity"] == severity);
+    findings.map(|finding| finding["subject"].as_str().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn the_relay_checks_its_login_and_destinations_without_a_run() {
+    let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
+    db.pending(1).await;
+    let url = db.url_as("outbox_relay").await;
+    let destinations = json!({ "orders": queue.url(), "gone": format!("{}-gone", queue.url()) });
+    for (url, subject, severity) in [
+        (with_password(&url, PASSWORD), "database", "problem"),
+        (db.url_as("outbox_producer").await, "role", "problem"),
+        (url, "role", "ok"),
+    ] {
+        let report = doctor(command("relay", &url, &destinations)).await;
+        assert!(subjects(&report, severity).contains(&subject), "{report}");
+        assert!(subjects(&report, "ok").contains(&"destination orders"), "{report}");
+        assert!(subjects(&report, "problem").contains(&"destination gone"), "{report}");
+        assert!(!report.to_string().contains(PASSWORD));
+    }
+    assert_eq!(db.count("pending").await, 1);
+}
+
+#[tokio::test]
+async fn every_doctor_reports_a_wake_queue_that_it_cannot_send_to() {
+    let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
+    let destinations = json!({ "orders": queue.url() });
+    for (suffix, severity) in [("", "ok"), ("-gone", "problem")] {
+        let [relay, admin, mut outbox] = ["relay", "admin", "outbox"].map(|name| {
+            let mut command = command(name, &db.url(), &destinations);
+            command.env("OUTBOX_WAKE_QUEUE_URL", format!("{}{suffix}", queue.url()));
+            command
+        });
+        outbox.args(["doctor", "--output", "json"]);
+        let printed = serde_json::from_str(&Process::start(outbox).ended().await.stdout).unwrap();
+        for report in [doctor(relay).await, doctor(admin).await, printed] {
+            assert!(subjects(&report, severity).contains(&"wake queue"), "{report}");
+            assert_eq!(report["healthy"], subjects(&report, "problem").is_empty());
+        }
+    }
+
+    // The test wake starts no run.
+    db.pending(1).await;
+    let receive = aws_sdk_sqs::Client::new(&Queue::sdk_config()).receive_message();
+    let wakes = receive.queue_url(queue.url()).send().await.unwrap();
+    let record = json!({ "eventSource": "aws:sqs", "body": wakes.messages()[0].body() });
+    let mut relay = command("relay", &db.url(), &destinations);
+    relay.env("OUTBOX_WAKE_QUEUE_URL", queue.url());
+    Function::start(relay).await.invoke(&json!({ "Records": [record] }), MINUTE).await.unwrap();
+    assert_eq!(db.count("pending").await, 1);
+}
