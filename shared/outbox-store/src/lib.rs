@@ -54,6 +54,7 @@ mod rights;
 mod role;
 mod run;
 mod schema;
+mod set_up;
 mod show;
 mod status;
 mod store;
@@ -94,6 +95,7 @@ pub use rights::{Lacking, Login, Right};
 pub use role::Role;
 pub use run::{EndedRun, Function, LastRun, LastRuns};
 pub use schema::{SCHEMA_VERSION, Schema, SchemaError};
+pub use set_up::{LoginStep, end_session_when_idle, set_up_login};
 pub use show::{AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent};
 pub use status::{
     ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
@@ -102,4 +104,5 @@ pub use status::{
 pub use store::Store;
 pub use tail::{Followed, Seen};
 pub use time_limits::TimeLimits;
+pub use tokio_postgres::Client;
 pub use wake::NextWake;
