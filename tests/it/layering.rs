@@ -6,7 +6,7 @@ use std::path::Path;
 /// A crate that only these packages may name. The tests and examples may name everything.
 const ONLY_IN: [(&str, &[&str]); 19] = [
     // outbox-consumer hands its user the transaction of the effect: that is the driver's.
-    ("tokio-postgres", &["outbox-store", "outbox-lambda", "outbox-consumer"]),
+    ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-lambda", "outbox-consumer"]),
     ("deadpool-postgres", &["outbox-store", "outbox-lambda", "outbox-consumer"]),
     ("refinery", &["outbox-store"]),
     ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
@@ -47,7 +47,7 @@ fn manifests() -> BTreeMap<String, Vec<String>> {
 #[test]
 fn each_crate_names_only_what_its_layer_may_know() {
     let manifests = manifests();
-    assert_eq!(manifests.len(), 13, "ten shared crates and three functions: {manifests:?}");
+    assert_eq!(manifests.len(), 14, "eleven shared crates and three functions: {manifests:?}");
     for (package, dependencies) in &manifests {
         for (dependency, allowed) in ONLY_IN {
             let names_it = dependencies.iter().any(|d| d == dependency);
@@ -78,8 +78,25 @@ fn tree_of(args: &[&str]) -> String {
         .output()
         .unwrap();
     let tree = String::from_utf8(tree.stdout).unwrap();
-    assert!(tree.contains("outbox-store"), "{tree}");
+    assert!(tree.contains("tokio-postgres"), "{tree}");
     tree
+}
+
+#[test]
+fn the_producer_has_no_pool_migrator_or_aws_in_its_whole_tree() {
+    let tree = tree("outbox-producer");
+    for forbidden in ["deadpool", "refinery", "aws-", "outbox-store"] {
+        assert!(!tree.contains(forbidden), "outbox-producer depends on {forbidden}");
+    }
+}
+
+#[test]
+fn the_crates_require_each_other_in_the_version_of_the_workspace() {
+    let version = concat!("version = \"", env!("CARGO_PKG_VERSION"), "\"");
+    let ours = include_str!("../../Cargo.toml").lines().filter(|line| line.starts_with("outbox"));
+    for line in ours {
+        assert!(line.contains(version), "{line} needs {version}");
+    }
 }
 
 /// Purge can't send a message even by mistake.

@@ -42,6 +42,7 @@ mod plan;
 mod poison;
 mod pooler;
 mod privilege;
+mod producer;
 mod protocol;
 mod public_types;
 mod publish;

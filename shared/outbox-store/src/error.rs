@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use outbox_producer::sql::describe;
 use thiserror::Error;
 use tokio_postgres::error::SqlState;
 
@@ -172,15 +173,4 @@ fn cause(error: &refinery::Error) -> String {
         std::iter::successors(std::error::Error::source(error), |&source| source.source());
     let of_driver = sources.filter_map(|source| source.downcast_ref::<tokio_postgres::Error>());
     of_driver.map(|error| format!(":{}", describe(error))).next().unwrap_or_default()
-}
-
-/// The server's SQLSTATE, message and hint. Its detail is left out, as it can quote a row's values.
-fn describe(error: &tokio_postgres::Error) -> String {
-    match error.as_db_error() {
-        Some(db) => {
-            let hint = db.hint().map(|hint| format!(" ({hint})")).unwrap_or_default();
-            format!(" {}: {}{hint}", db.code().code(), db.message())
-        }
-        None => format!(": {error}"),
-    }
 }

@@ -14,7 +14,7 @@ use crate::schema::Schema;
 
 macro_rules! migration {
     ($name:literal) => {
-        ($name, include_str!(concat!("../../../sql/migrations/", $name, ".sql")))
+        ($name, include_str!(concat!("../sql/migrations/", $name, ".sql")))
     };
 }
 
@@ -36,8 +36,8 @@ const FILES: &[(&str, &str)] = &[
     migration!("V14__repeated_row_id"),
 ];
 
-const LOCK_TABLES: &str = include_str!("../../../sql/upgrade/lock.sql");
-const INDEX_STATEMENTS: &str = include_str!("../../../sql/upgrade/index.sql");
+const LOCK_TABLES: &str = include_str!("../sql/upgrade/lock.sql");
+const INDEX_STATEMENTS: &str = include_str!("../sql/upgrade/index.sql");
 
 /// Two programs must not migrate at once: refinery takes no lock. The number is arbitrary, ours alone.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;

@@ -4,9 +4,10 @@ use std::fmt::Debug;
 use std::sync::LazyLock;
 
 use outbox::NewMessage;
+use outbox_producer::sql;
 use serde::Serialize;
 use tokio_postgres::GenericClient;
-use tokio_postgres::types::{Json, Type};
+use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
@@ -87,21 +88,7 @@ impl Producer {
         message: &NewMessage,
         headers: &(impl Serialize + Debug + Sync + ?Sized),
     ) -> Result<i64, Error> {
-        let params = [
-            (&message.destination as _, Type::TEXT),
-            (&message.message_type as _, Type::TEXT),
-            (&message.payload as _, Type::TEXT),
-            (&message.message_group as _, Type::TEXT),
-            (&message.message_id as _, Type::UUID),
-            (&Json(headers) as _, Type::JSONB),
-            (&message.available_at as _, Type::TEXT),
-            (&message.correlation_id as _, Type::TEXT),
-            (&message.traceparent as _, Type::TEXT),
-            (&message.tracestate as _, Type::TEXT),
-            (&message.content_type as _, Type::TEXT),
-        ];
-        let row = client.query_typed_one(&self.enqueue, &params).await?;
-        Ok(row.get("id"))
+        Ok(sql::enqueue(client, &self.enqueue, message, headers).await?)
     }
 
     /// The ids of those messages that are in the outbox already, so that enqueueing them inserts nothing. What somebody else
@@ -135,8 +122,6 @@ impl Producer {
         consumer: &str,
         message_id: Uuid,
     ) -> Result<bool, Error> {
-        let params = [(&consumer as _, Type::TEXT), (&message_id as _, Type::UUID)];
-        let row = client.query_typed_one(&self.receive, &params).await?;
-        Ok(row.get("is_first"))
+        Ok(sql::receive(client, &self.receive, consumer, message_id).await?)
     }
 }

@@ -20,6 +20,19 @@ pub struct Query {
     pub columns: &'static [&'static str],
 }
 
+/// The text of a statement's file. Two of the files are in `outbox-producer`.
+macro_rules! file_of {
+    (enqueue) => {
+        outbox_producer::sql::ENQUEUE
+    };
+    (receive) => {
+        outbox_producer::sql::RECEIVE
+    };
+    ($name:ident) => {
+        include_str!(concat!("sql/", stringify!($name), ".sql"))
+    };
+}
+
 /// Turns entries of the form `name(PARAMETER TYPES) -> [columns];` into `Queries`, `QUERIES` and `ALL`.
 macro_rules! queries {
     ($($name:ident($($param:ident),*) -> [$($column:ident),*];)*) => {
@@ -31,7 +44,7 @@ macro_rules! queries {
         pub(crate) const QUERIES: Queries<Query> = Queries {
             $($name: Query {
                 name: stringify!($name),
-                sql: include_str!(concat!("sql/", stringify!($name), ".sql")),
+                sql: file_of!($name),
                 params: &[$(Type::$param),*],
                 columns: &[$(stringify!($column)),*],
             },)*
@@ -198,13 +211,6 @@ impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the
     /// statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
-        let mut sql = String::with_capacity(self.sql.len());
-        for (number, line) in self.sql.lines().enumerate() {
-            if number == 0 || !line.trim_start().starts_with("--") {
-                sql.push_str(line);
-                sql.push('\n');
-            }
-        }
-        schema.render(&sql)
+        outbox_producer::sql::statement(self.sql, &schema.0)
     }
 }

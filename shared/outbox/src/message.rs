@@ -1,6 +1,7 @@
 //! A message: as an application enqueues it, and as a relay claims it.
 
 use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -72,6 +73,56 @@ impl NewMessage {
     #[must_use]
     pub fn with_message_id(mut self, message_id: Uuid) -> Self {
         self.message_id = Some(message_id);
+        self
+    }
+
+    /// Adds a message attribute: a string or a number. It replaces an earlier one of the same name.
+    #[must_use]
+    pub fn with_header(
+        mut self,
+        name: impl Into<String>,
+        value: impl Into<serde_json::Value>,
+    ) -> Self {
+        self.headers.insert(name.into(), value.into());
+        self
+    }
+
+    /// Holds the message until this time, by the database's clock. It also takes the times of `chrono`, `time` and `jiff`.
+    ///
+    /// A time before 1970 counts as 1970. Enqueueing refuses a time after the year 9999.
+    #[must_use]
+    pub fn with_available_at(mut self, time: impl Into<SystemTime>) -> Self {
+        let micros = time.into().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+        let time = Timestamp::from_unix_micros(micros.try_into().unwrap_or(i64::MAX));
+        self.available_at = Some(time.rfc3339().unwrap_or_else(|| "infinity".to_owned()));
+        self
+    }
+
+    /// Sets what the message belongs to, such as a request.
+    #[must_use]
+    pub fn with_correlation_id(mut self, correlation_id: impl Into<String>) -> Self {
+        self.correlation_id = Some(correlation_id.into());
+        self
+    }
+
+    /// Sets the W3C trace context.
+    #[must_use]
+    pub fn with_traceparent(mut self, traceparent: impl Into<String>) -> Self {
+        self.traceparent = Some(traceparent.into());
+        self
+    }
+
+    /// Sets the W3C trace state.
+    #[must_use]
+    pub fn with_tracestate(mut self, tracestate: impl Into<String>) -> Self {
+        self.tracestate = Some(tracestate.into());
+        self
+    }
+
+    /// Sets the payload's media type.
+    #[must_use]
+    pub fn with_content_type(mut self, content_type: impl Into<String>) -> Self {
+        self.content_type = Some(content_type.into());
         self
     }
 }
@@ -172,6 +223,13 @@ pub(crate) mod tests {
         };
         assert_eq!(message, expected);
         assert_eq!(ClaimToken::new(id).as_uuid(), id);
+    }
+
+    #[test]
+    fn a_time_before_1970_counts_as_1970() {
+        let time = UNIX_EPOCH - std::time::Duration::from_secs(1);
+        let message = NewMessage::default().with_available_at(time);
+        assert_eq!(message.available_at.unwrap(), "1970-01-01T00:00:00.000000Z");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use outbox_wake::Waker; // Also `outbox_store::Waker`, with the feature `wake`.
+use outbox_wake::Waker; // Also `outbox_producer::Waker`, with the feature `wake`.
 
 static WAKER: OnceLock<Waker> = OnceLock::new();
 

@@ -1,6 +1,6 @@
-//! An order and its message in one transaction, by tokio-postgres and the project's own crate `outbox-store`.
+//! An order and its message in one transaction, by tokio-postgres and the project's own crate `outbox-producer`.
 
-use outbox::NewMessage;
+use outbox_producer::NewMessage;
 use shop::Order;
 use shop::wake::wake;
 use tokio_postgres::types::Type;
@@ -18,11 +18,11 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
         )
         .await?;
     // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
-    let mut message = NewMessage::new("orders", "order.placed.v1", order.event())
+    let message = NewMessage::new("orders", "order.placed.v1", order.event())
         .in_group(order.id.to_string())
-        .with_message_id(order.id);
-    message.correlation_id = Some(format!("order-{}", order.id));
-    outbox_store::enqueue(&transaction, &message).await?;
+        .with_message_id(order.id)
+        .with_correlation_id(format!("order-{}", order.id));
+    outbox_producer::enqueue(&transaction, &message).await?;
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
     wake();

@@ -1,0 +1,42 @@
+//! Separates an invalid message from a failing database.
+
+use crate::sql::describe;
+
+/// A failed call. The transaction is aborted, as after any failed statement.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The message is invalid, so a retry fails too. Fix the message.
+    #[error("{reason}{}", in_brackets(.hint.as_deref()))]
+    #[non_exhaustive]
+    Refused {
+        /// The invalid field, such as `payload`, if the database names it.
+        field: Option<String>,
+        /// What is wrong.
+        reason: String,
+        /// An example of a valid value.
+        hint: Option<String>,
+    },
+    /// Any other failure, such as a lost connection, a missing grant or a missing schema.
+    #[error("database error{}", describe(.0))]
+    Database(#[from] tokio_postgres::Error),
+}
+
+impl Error {
+    /// Class 22 has the refusals of `outbox.enqueue`, and values that Postgres can't read, such as a NUL character.
+    /// A refusal drops the driver's error, because its detail can quote the message.
+    pub(crate) fn of_enqueue(error: tokio_postgres::Error) -> Self {
+        match error.as_db_error() {
+            Some(db) if db.code().code().starts_with("22") => Self::Refused {
+                field: db.column().map(str::to_owned),
+                reason: db.message().to_owned(),
+                hint: db.hint().map(str::to_owned),
+            },
+            _ => Self::Database(error),
+        }
+    }
+}
+
+pub(crate) fn in_brackets(hint: Option<&str>) -> String {
+    hint.map(|hint| format!(" ({hint})")).unwrap_or_default()
+}

@@ -1,0 +1,72 @@
+//! The two statements and their parameters. This module is public only so that `outbox-store` can share it.
+
+use std::fmt::Debug;
+
+use outbox::NewMessage;
+use serde::Serialize;
+use tokio_postgres::types::{Json, Type};
+use tokio_postgres::{Error, GenericClient};
+use uuid::Uuid;
+
+use crate::error::in_brackets;
+use crate::schema::Schema;
+
+pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
+pub const RECEIVE: &str = include_str!("sql/receive.sql");
+
+/// A file's SQL for that schema. Comments are removed, except the first line, which names the statement.
+pub fn statement(file: &str, schema: &Schema) -> String {
+    let mut sql = String::with_capacity(file.len());
+    for (number, line) in file.lines().enumerate() {
+        if number == 0 || !line.trim_start().starts_with("--") {
+            sql.push_str(line);
+            sql.push('\n');
+        }
+    }
+    schema.render(&sql)
+}
+
+pub async fn enqueue<C: GenericClient>(
+    client: &C,
+    statement: &str,
+    message: &NewMessage,
+    headers: &(impl Serialize + Debug + Sync + ?Sized),
+) -> Result<i64, Error> {
+    let params = [
+        (&message.destination as _, Type::TEXT),
+        (&message.message_type as _, Type::TEXT),
+        (&message.payload as _, Type::TEXT),
+        (&message.message_group as _, Type::TEXT),
+        (&message.message_id as _, Type::UUID),
+        (&Json(headers) as _, Type::JSONB),
+        (&message.available_at as _, Type::TEXT),
+        (&message.correlation_id as _, Type::TEXT),
+        (&message.traceparent as _, Type::TEXT),
+        (&message.tracestate as _, Type::TEXT),
+        (&message.content_type as _, Type::TEXT),
+    ];
+    let row = client.query_typed_one(statement, &params).await?;
+    Ok(row.get("id"))
+}
+
+pub async fn receive<C: GenericClient>(
+    client: &C,
+    statement: &str,
+    consumer: &str,
+    message_id: Uuid,
+) -> Result<bool, Error> {
+    let params = [(&consumer as _, Type::TEXT), (&message_id as _, Type::UUID)];
+    let row = client.query_typed_one(statement, &params).await?;
+    Ok(row.get("is_first"))
+}
+
+/// The server's SQLSTATE, message and hint. Its detail is left out, as it can quote a row's values.
+pub fn describe(error: &Error) -> String {
+    match error.as_db_error() {
+        Some(db) => {
+            let hint = in_brackets(db.hint());
+            format!(" {}: {}{hint}", db.code().code(), db.message())
+        }
+        None => format!(": {error}"),
+    }
+}
