@@ -1,6 +1,7 @@
 //! A relay that can't sign its requests: it says what mends it, and neither messages nor other relays notice it.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use outbox::{Destination, RunPolicy, Target};
 use outbox_tests::endpoint::{Answer, Endpoint};
@@ -39,15 +40,15 @@ async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_
             ["orders", "idle"].map(|name| queue_at(name, &endpoint.queue_url("q.fifo"))),
         );
         let relay = relay(&db, &endpoint.sdk_config(), to, policy);
-        let report = relay.run(None, &CancellationToken::new()).await.unwrap();
+        let report = relay.run_for(MINUTE, None, &CancellationToken::new()).await.unwrap();
         let fault = report.own_fault.unwrap();
         assert!(code.starts_with(&fault.code) && fault.detail.contains("renew them"), "{fault:?}");
         assert!(endpoint.calls() <= 3, "{}", endpoint.calls());
         nothing_has_happened(&db, 60).await;
 
         endpoint.answer_always(|_| Answer::Accept);
-        let report = relay.run_until_drained(None, &CancellationToken::new()).await.unwrap();
-        assert_eq!((report.dispatched, report.own_fault), (60, None), "{code}");
+        let report = relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
+        assert_eq!((report.counts.dispatched, report.own_fault), (60, None), "{code}");
     }
 }
 
@@ -74,9 +75,9 @@ async fn a_destination_that_alone_refuses_the_credentials_holds_up_no_other() {
         .await;
         db.insert(30, "'abroad'", "NULL").await;
         db.insert(n_accepted, "'orders'", "NULL").await;
-        let report = relay.run_until_drained(None, &CancellationToken::new()).await.unwrap();
-        assert_eq!(report.dispatched, n_accepted.unsigned_abs(), "{report:?}");
-        assert_eq!((report.own_fault, report.retried, report.dead), (None, 0, 0));
+        let report = relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
+        assert_eq!(report.counts.dispatched, n_accepted.unsigned_abs(), "{report:?}");
+        assert_eq!((report.own_fault, report.counts.retried, report.counts.dead), (None, 0, 0));
     }
     assert!(endpoint.calls() <= 9, "{}", endpoint.calls());
 }

@@ -3,7 +3,8 @@
 use outbox::FailureClass::{self, DestinationFault, Permanent, Throttled, Transient, Unknown};
 use outbox_admin::{Facts, Operation, Preview, Redriven};
 use outbox_lambda::RunMetrics;
-use outbox_store::{Done, Role, Selection};
+use outbox_relay::RunReport;
+use outbox_store::{DestinationStatus, Done, Role, Selection};
 use uuid::Uuid;
 
 #[test]
@@ -46,6 +47,26 @@ fn exhaustive_structs_have_no_new_fields() {
         held_groups: None,
         open_breakers: None,
         destinations: Vec::new(),
+    };
+    let _ = RunReport {
+        claimed: 0,
+        dispatched: 0,
+        retried: 0,
+        dead: 0,
+        fenced: 0,
+        released: 0,
+        drained: true,
+        oldest_due_seconds: None,
+        duration_ms: 0,
+        destinations: Vec::new(),
+    };
+    let _ = |backlog| DestinationStatus {
+        backlog,
+        is_bounded: false,
+        age_is_bounded: false,
+        oldest_waiting_seconds: 0.0,
+        held_group: None,
+        dead_letters: Vec::new(),
     };
     let _ = Done { operation: Uuid::nil(), n_messages: 0, n_skipped: None };
     let _ = Redriven { redriven: 0, skipped: None, operation: Uuid::nil() };

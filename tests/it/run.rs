@@ -105,17 +105,18 @@ async fn messages_for_an_unknown_destination_wait_untouched_for_a_relay_that_has
                      WHERE destination = 'invoices' AND attempts = 0 AND claim_token IS NULL AND locked_until IS NULL";
     let old = relay_to(&db, &endpoint);
     for dispatched in [7, 0] {
-        let report = old.run(None, &CancellationToken::new()).await.unwrap();
-        assert_eq!((report.claimed, report.dispatched, report.dead), (dispatched, dispatched, 0));
+        let report = old.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
+        let counts = report.counts;
+        assert_eq!((counts.claimed, counts.dispatched, counts.dead), (dispatched, dispatched, 0));
         assert_eq!(report.unknown_destinations, ["invoices"]);
-        assert!(report.oldest_due_seconds.unwrap() > 0.0, "their age counts");
+        assert!(counts.oldest_due_seconds.unwrap() > 0.0, "their age counts");
         assert_eq!(db.value::<i64>(untouched).await, 3);
     }
 
     let to = ["orders", "invoices"].map(|name| queue_at(name, &endpoint.queue_url(name)));
     let new = relay(&db, &endpoint.sdk_config(), destinations(to), RunPolicy::default());
-    let report = new.run(None, &CancellationToken::new()).await.unwrap();
-    assert_eq!((report.dispatched, report.unknown_destinations), (3, vec![]));
+    let report = new.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
+    assert_eq!((report.counts.dispatched, report.unknown_destinations), (3, vec![]));
     assert_eq!(endpoint.bodies()[7..], [2, 4, 7].map(|n| format!("{{\"n\": {n}}}")));
 }
 

@@ -89,6 +89,8 @@ async fn a_destination_that_no_relay_has_is_a_problem_and_one_that_some_relay_ha
     assert_eq!(problems, ["unknown_destination"]);
     let text = found["problems"][0]["text"].as_str().unwrap();
     assert!(text.starts_with("2 messages wait for invoices"), "{text}");
+    let flags = [0, 1].map(|i| found["destinations"][i].get("is_unknown"));
+    assert_eq!(flags, [Some(&json!(true)), None]);
 
     run(70, "relay/4", json!([])).await;
     assert!(status(&db).await.1.is_empty());

@@ -5,6 +5,7 @@
 
 /// Codes that the relay handles in the same way.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Class {
     /// Its heading. For codes of SQS and SNS, the name of their `FailureClass`.
     pub name: &'static str,
@@ -16,6 +17,7 @@ pub struct Class {
 
 /// Codes with the same cause.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Row {
     /// The codes, separated by spaces. A final `*` matches any ending.
     pub codes: &'static str,

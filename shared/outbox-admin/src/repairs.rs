@@ -44,7 +44,9 @@ mod tests {
     use super::*;
 
     fn repair(of: &str, statement: &str) -> Repair {
-        Repair { of: of.to_owned(), statement: statement.to_owned() }
+        let mut repair = Repair::default();
+        (repair.of, repair.statement) = (of.to_owned(), statement.to_owned());
+        repair
     }
 
     #[test]
@@ -53,7 +55,8 @@ mod tests {
         assert_eq!(lost_ids(&Repairs::default()), None);
         let rights = [EVERYBODY, "outbox_relay", "outbox_relay"].map(|of| repair(of, "GRANT"));
         let ids = ["message", "run"].map(|of| repair(of, &format!("SELECT setval({of})")));
-        let repairs = Repairs { rights: rights.to_vec(), ids: ids.to_vec() };
+        let mut repairs = Repairs::default();
+        (repairs.rights, repairs.ids) = (rights.to_vec(), ids.to_vec());
         let lost = lost_rights(&repairs).unwrap();
         assert!(lost.contains("1 of the") && lost.contains("outbox_relay lacks 2"), "{lost}");
         let (text, statements) = lost_ids(&repairs).unwrap();

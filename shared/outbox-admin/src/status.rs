@@ -2,6 +2,7 @@
 //!
 //! Facts are gathered here; what they mean is decided in `status/verdict.rs`, which touches nothing.
 
+mod json;
 mod verdict;
 
 use outbox_store::{
@@ -27,7 +28,7 @@ pub struct StatusOptions {
 }
 
 /// What an operator sees on one screen.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Status {
     /// Whether nobody has to look: there are no problems.
     pub healthy: bool,
@@ -54,7 +55,6 @@ pub struct Status {
     /// The dead ones by destination and code.
     pub dead_letters: Vec<DeadCount>,
     /// What all this was taken from.
-    #[serde(flatten)]
     pub facts: Facts,
 }
 
@@ -82,22 +82,23 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Err
     let database = store.database_status().await?;
     let last_runs = store.last_runs().await?;
     let states = store.destination_states().await?;
+    let (destinations, unknown) = store.destination_status_and_unknown(COUNTED_ROWS).await?;
     let facts = Facts {
-        destinations: store.destination_status(COUNTED_ROWS).await?,
+        destinations,
         pauses: states.pauses,
         breakers: states.breakers,
         last_runs,
         database,
     };
-    Ok(Status::new(facts, &store.repairs().await?, options))
+    Ok(Status::new(facts, &unknown, &store.repairs().await?, options))
 }
 
 impl Status {
-    fn new(facts: Facts, repairs: &Repairs, options: StatusOptions) -> Self {
+    fn new(facts: Facts, unknown: &[String], repairs: &Repairs, options: StatusOptions) -> Self {
         let limit = options
             .oldest_due_limit
             .map_or(OLDEST_DUE_LIMIT_SECONDS, |limit| limit.duration().as_secs_f64());
-        let (problems, notes) = verdict::verdict(&facts, repairs, limit);
+        let (problems, notes) = verdict::verdict(&facts, unknown, repairs, limit);
         let of = &facts.destinations;
         let sum = |count: fn(&DestinationStatus) -> i64| of.iter().map(count).sum::<i64>();
         Self {
@@ -136,7 +137,7 @@ mod tests {
             of
         };
         let facts = Facts { destinations: vec![of("a", 3, 1.5), of("b", 4, 0.5)], ..healthy() };
-        let status = Status::new(facts, &Repairs::default(), StatusOptions::default());
+        let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
         let Status { due, retrying, scheduled, claimed, dead, .. } = status;
         assert_eq!((due, retrying, scheduled, claimed, dead), (7, 10, 4, 2, 0));
         assert!((status.oldest_due_seconds - 1.5).abs() < f64::EPSILON);
@@ -158,7 +159,7 @@ mod tests {
             (with(|of| (of.backlog.held_groups, of.backlog.held) = (1, 3)), false),
             (with(|of| of.backlog.breaker_open = true), false),
         ] {
-            let status = Status::new(facts, &Repairs::default(), StatusOptions::default());
+            let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
             assert_eq!(status.healthy, is_healthy, "{status:?}");
         }
     }
@@ -171,7 +172,7 @@ mod tests {
         for (limit, is_healthy) in [("3m", false), ("200s", true), ("1h", true)] {
             let options = StatusOptions { oldest_due_limit: Some(limit.parse().unwrap()) };
             assert_eq!(
-                Status::new(facts.clone(), &Repairs::default(), options).healthy,
+                Status::new(facts.clone(), &[], &Repairs::default(), options).healthy,
                 is_healthy,
                 "{limit}"
             );

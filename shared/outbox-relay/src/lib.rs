@@ -36,4 +36,4 @@ mod tests;
 
 pub use error::Error;
 pub use relay::Relay;
-pub use report::RunReport;
+pub use report::{FullReport, RunReport};

@@ -13,7 +13,7 @@ use crate::calls::Calls;
 use crate::cutoff::{Times, within};
 use crate::destinations::{DestinationStates, Memory};
 use crate::error::Error;
-use crate::report::RunReport;
+use crate::report::{FullReport, RunReport};
 use crate::run::Run;
 use crate::sender::Sender;
 use crate::span;
@@ -39,7 +39,7 @@ impl<P: Publish> Relay<P> {
     }
 
     /// Publishes what is due, and keeps polling for the policy's linger time. It ends early at the margin before
-    /// `deadline`, or at `stop`. Logs and returns the report.
+    /// `deadline`, or at `stop`. Logs and returns the report. To detect invalid credentials, use [`Relay::run_for`].
     ///
     /// # Errors
     /// [`Error`], if the database failed. Messages that were accepted but not marked are sent again after the lease,
@@ -53,7 +53,7 @@ impl<P: Publish> Relay<P> {
         deadline: Option<Instant>,
         stop: &CancellationToken,
     ) -> Result<RunReport, Error> {
-        self.run_for(self.calls.policy.linger, deadline, stop).await
+        self.run_for(self.calls.policy.linger, deadline, stop).await.map(|report| report.counts)
     }
 
     /// Like [`Relay::run`], but never lingers.
@@ -65,18 +65,22 @@ impl<P: Publish> Relay<P> {
         deadline: Option<Instant>,
         stop: &CancellationToken,
     ) -> Result<RunReport, Error> {
-        self.run_for(Duration::ZERO, deadline, stop).await
+        self.run_for(Duration::ZERO, deadline, stop).await.map(|report| report.counts)
     }
 
-    async fn run_for(
+    /// Like [`Relay::run`], but lingers for `linger`. Its report also shows invalid credentials and unknown destinations.
+    ///
+    /// # Errors
+    /// See [`Relay::run`], also for cancellation.
+    pub async fn run_for(
         &self,
         linger: Duration,
         deadline: Option<Instant>,
         stop: &CancellationToken,
-    ) -> Result<RunReport, Error> {
+    ) -> Result<FullReport, Error> {
         let started = Instant::now();
         let times = Times::new(started + linger, deadline, &self.calls.policy);
-        let mut report = RunReport::default();
+        let mut report = FullReport::default();
         let run = async {
             self.drain(times, stop, &mut report).await?;
             self.report_ages(&mut report, times).await;
@@ -84,7 +88,8 @@ impl<P: Publish> Relay<P> {
         };
         let ended = span::traced(span::run(), Box::pin(run)).await;
         // A failed run is reported too: its counts are true.
-        report.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        report.counts.duration_ms =
+            u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
         report.log();
         self.record(&report, ended.as_ref().err(), times).await;
         ended.map(|()| report)
@@ -94,7 +99,7 @@ impl<P: Publish> Relay<P> {
         &self,
         times: Times,
         stop: &CancellationToken,
-        report: &mut RunReport,
+        report: &mut FullReport,
     ) -> Result<(), Error> {
         if times.is_too_late_to_claim() {
             let margin_ms = self.calls.policy.deadline_margin.as_millis();
@@ -118,7 +123,7 @@ impl<P: Publish> Relay<P> {
     }
 
     /// Adds the backlog's age. If the query fails the age stays absent, because a zero would look healthy.
-    async fn report_ages(&self, report: &mut RunReport, times: Times) {
+    async fn report_ages(&self, report: &mut FullReport, times: Times) {
         match within(times.query_until, self.calls.store.due()).await {
             Ok(due) => report.ages(due, &self.calls.destinations),
             Err(error) => {
@@ -128,7 +133,7 @@ impl<P: Publish> Relay<P> {
     }
 
     /// Writes the run's row for `outbox status`. This never fails the run or keeps it past its deadline.
-    async fn record(&self, report: &RunReport, failure: Option<&Error>, times: Times) {
+    async fn record(&self, report: &FullReport, failure: Option<&Error>, times: Times) {
         let failure = failure.map(Error::store);
         if failure.is_some_and(outbox_store::Error::leaves_nothing_to_write_to) {
             return;
@@ -136,7 +141,7 @@ impl<P: Publish> Relay<P> {
         let own_fault = report.own_fault.as_ref().map(|fault| fault.code.as_str());
         let error_code = failure.map(outbox_store::Error::code).or(own_fault);
         let (run_by, duration) =
-            (&self.calls.claimed_by, Duration::from_millis(report.duration_ms));
+            (&self.calls.claimed_by, Duration::from_millis(report.counts.duration_ms));
         let run = EndedRun { function: Function::Relay, run_by, duration, error_code, report };
         if let Err(error) = within(times.query_until, self.calls.store.record_run(&run)).await {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");

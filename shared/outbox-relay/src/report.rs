@@ -27,37 +27,44 @@ pub struct RunReport {
     /// Age of the oldest due message at the end, in seconds by the database's clock; 0 if none is due, and absent if
     /// the database could not be asked.
     pub oldest_due_seconds: Option<f64>,
-    /// Destinations that have something due, and that the settings of this relay don't have: their messages wait for another
-    /// one. The first ten by name.
-    pub unknown_destinations: Vec<String>,
     /// How long the run took, in milliseconds.
     pub duration_ms: u64,
     /// The destinations that have something due, at the end; for metrics, and not part of the public report.
     #[serde(skip)]
     pub destinations: Vec<DueDestination>,
-    /// Set if the run ended because the relay has no region or no valid credentials. Its text names the fix. The caller
-    /// must report it as a failure.
+}
+
+/// A [`RunReport`], and what the run found wrong with the relay's settings.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct FullReport {
+    /// What the run did.
+    #[serde(flatten)]
+    pub counts: RunReport,
+    /// The first ten destinations, by name, that have due messages but are not in this relay's settings.
+    pub unknown_destinations: Vec<String>,
+    /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
 }
 
-impl RunReport {
+impl FullReport {
     /// Takes in what is due at the end.
     pub(crate) fn ages(&mut self, due: Vec<DueDestination>, known: &Destinations) {
-        self.oldest_due_seconds =
+        self.counts.oldest_due_seconds =
             Some(due.iter().map(|d| d.oldest_due_seconds).fold(0.0, f64::max));
         let names = due.iter().map(|due| &due.destination);
         let unknown = names.filter(|name| known.get(name).is_none());
         self.unknown_destinations = unknown.take(UNKNOWN_NAMED).cloned().collect();
-        self.destinations = due;
+        self.counts.destinations = due;
     }
 
     pub(crate) fn add(&mut self, tally: Tally) {
-        self.dispatched += tally.dispatched;
-        self.retried += tally.retried;
-        self.dead += tally.dead;
-        self.fenced += tally.fenced;
-        self.released += tally.released;
+        self.counts.dispatched += tally.dispatched;
+        self.counts.retried += tally.retried;
+        self.counts.dead += tally.dead;
+        self.counts.fenced += tally.fenced;
+        self.counts.released += tally.released;
     }
 
     /// One line under the names of the report, which are public: dashboards read them.
@@ -65,16 +72,16 @@ impl RunReport {
         let unknown = &self.unknown_destinations;
         let unknown = (!unknown.is_empty()).then(|| unknown.join(", "));
         tracing::info!(
-            claimed = self.claimed,
-            dispatched = self.dispatched,
-            retried = self.retried,
-            dead = self.dead,
-            fenced = self.fenced,
-            released = self.released,
-            drained = self.drained,
-            oldest_due_seconds = self.oldest_due_seconds,
+            claimed = self.counts.claimed,
+            dispatched = self.counts.dispatched,
+            retried = self.counts.retried,
+            dead = self.counts.dead,
+            fenced = self.counts.fenced,
+            released = self.counts.released,
+            drained = self.counts.drained,
+            oldest_due_seconds = self.counts.oldest_due_seconds,
             unknown_destinations = unknown,
-            duration_ms = self.duration_ms,
+            duration_ms = self.counts.duration_ms,
             "run finished"
         );
     }

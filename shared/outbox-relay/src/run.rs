@@ -114,7 +114,7 @@ impl<'a, P: Publish> Run<'a, P> {
             return Step::Suspects;
         }
         self.pace.succeeded();
-        self.sender.report.drained =
+        self.sender.report.counts.drained =
             is_idle && !self.sender.destinations.any(|it| !it.breaker.allows(false));
         let poll_at = self.pace.poll_at(is_backed_up, self.sender.marking_since());
         if is_idle && poll_at >= self.times.linger_until {
@@ -169,8 +169,8 @@ impl<'a, P: Publish> Run<'a, P> {
         self.sender.destinations.probed(wanted, &claim);
         if !claim.messages.is_empty() {
             self.pace.found_messages();
-            self.sender.report.claimed += claim.messages.len() as u64;
-            self.sender.report.drained = false;
+            self.sender.report.counts.claimed += claim.messages.len() as u64;
+            self.sender.report.counts.drained = false;
         }
         Ok(claim)
     }

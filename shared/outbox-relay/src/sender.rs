@@ -24,7 +24,7 @@ use crate::destination::{Batch, Upload};
 use crate::destinations::DestinationStates;
 use crate::error::Error;
 use crate::mark;
-use crate::report::RunReport;
+use crate::report::FullReport;
 
 use open_claim::{FreedGroups, OpenClaim};
 
@@ -33,7 +33,7 @@ const MAX_BATCHES_HELD: usize = 8;
 
 pub(crate) struct Sender<'a, P> {
     pub(crate) destinations: &'a mut DestinationStates,
-    pub(crate) report: &'a mut RunReport,
+    pub(crate) report: &'a mut FullReport,
     pub(crate) batch_size: BatchSize,
     /// Whether a claim ended or a breaker changed since the last scan began. More may be claimable then.
     pub(crate) is_scan_stale: bool,
@@ -66,7 +66,7 @@ impl<'a, P: Publish> Sender<'a, P> {
         times: Times,
         stop: &'a CancellationToken,
         destinations: &'a mut DestinationStates,
-        report: &'a mut RunReport,
+        report: &'a mut FullReport,
     ) -> Self {
         Self {
             destinations,

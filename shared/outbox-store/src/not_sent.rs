@@ -16,7 +16,8 @@ use crate::store::Store;
 const MOST_MESSAGES: i64 = 10_000;
 
 /// Messages of one destination that are neither dispatched nor dead, and have one reason.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[non_exhaustive]
 pub struct NotSent {
     /// The destination's logical name.
     pub destination: String,
@@ -28,7 +29,7 @@ pub struct NotSent {
     /// How many they are.
     pub messages: i64,
     /// Whether the destination may have more.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_bounded: bool,
     /// Row id of the first of them, or of the message of their group that they wait for.
     pub id: i64,
@@ -43,6 +44,7 @@ pub struct NotSent {
 /// Why messages are not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum NotSentReason {
     /// The relay's settings don't have the destination.
     NotInSettings,

@@ -10,6 +10,7 @@ use crate::store::Store;
 
 /// Pending messages of one destination.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
 pub struct PendingCount {
     /// The destination's logical name.
     pub destination: String,

@@ -14,7 +14,8 @@ use crate::schema::Schema;
 use crate::store::Store;
 
 /// Something that is missing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Repair {
     /// Whose it is: a role, [`EVERYBODY`], or the table whose ids are behind.
     pub of: String,
@@ -27,6 +28,7 @@ pub const EVERYBODY: &str = "PUBLIC";
 
 /// What a copy of the database lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Repairs {
     /// Roles, and their rights.
     pub rights: Vec<Repair>,

@@ -33,9 +33,6 @@ pub struct DestinationStatus {
     /// One of the groups that a dead message holds.
     #[serde(skip)]
     pub held_group: Option<String>,
-    /// Whether messages are due, and no relay that ran lately has the destination in its settings.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_unknown: bool,
     /// Its dead messages by code, as far as they were counted.
     #[serde(skip)]
     pub dead_letters: Vec<DeadCount>,
@@ -174,10 +171,23 @@ impl Store {
         &self,
         counted_rows: u32,
     ) -> Result<Vec<DestinationStatus>, Error> {
+        Ok(self.destination_status_and_unknown(counted_rows).await?.0)
+    }
+
+    /// Like [`Store::destination_status`]. Also names the destinations with due messages that no recent relay has in its settings.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn destination_status_and_unknown(
+        &self,
+        counted_rows: u32,
+    ) -> Result<(Vec<DestinationStatus>, Vec<String>), Error> {
         let params = [(&i64::from(counted_rows) as _, Type::INT8)];
         let [rows] =
             connection::guarded(&self.pool, [(&self.sql.destination_status, &params)]).await?;
-        Ok(rows.iter().map(destination_status).collect())
+        let unknown = rows.iter().filter(|row| row.get("is_unknown"));
+        let unknown = unknown.map(|row| row.get("destination")).collect();
+        Ok((rows.iter().map(destination_status).collect(), unknown))
     }
 
     /// Lists pauses and open breakers, also of destinations without any message.
@@ -248,7 +258,6 @@ fn destination_status(row: &Row) -> DestinationStatus {
         age_is_bounded: row.get("age_is_bounded"),
         oldest_waiting_seconds: row.get("oldest_waiting_seconds"),
         held_group: row.get("held_group"),
-        is_unknown: row.get("is_unknown"),
         backlog: Backlog {
             destination,
             due: row.get("due"),

@@ -64,6 +64,7 @@ impl Problem {
 /// The problems, those of all destinations first, and the notes.
 pub(super) fn verdict(
     facts: &Facts,
+    unknown_names: &[String],
     repairs: &Repairs,
     oldest_due_limit: f64,
 ) -> (Vec<Problem>, Vec<Problem>) {
@@ -74,7 +75,11 @@ pub(super) fn verdict(
     judge_relay(last_runs.relay.as_ref(), destinations, &mut problems, &mut notes);
     problems.extend(pause_of_all(facts, oldest_due_limit));
     for destination in destinations {
-        problems.extend(waiting(destination, facts, oldest_due_limit));
+        if unknown_names.contains(&destination.backlog.destination) {
+            problems.push(unknown(destination));
+        } else {
+            problems.extend(waiting(destination, facts, oldest_due_limit));
+        }
     }
     // A breaker may be open, or somebody have paused it, where nothing waits any more.
     problems.extend(facts.breakers.iter().map(breaker));
@@ -187,9 +192,6 @@ fn pause_of_all(facts: &Facts, limit: f64) -> Option<Problem> {
 /// a sentence.
 fn waiting(of: &DestinationStatus, facts: &Facts, limit: f64) -> Option<Problem> {
     let (name, seconds) = (&of.backlog.destination, of.backlog.oldest_due_seconds);
-    if of.is_unknown {
-        return Some(unknown(of));
-    }
     if !exceeds(seconds, limit) {
         return of.age_is_bounded.then(|| too_many(name));
     }
@@ -219,7 +221,7 @@ fn waiting(of: &DestinationStatus, facts: &Facts, limit: f64) -> Option<Problem>
 }
 
 /// An application and its relay are deployed apart, so this may pass by itself. A mistyped name does not.
-fn unknown(of: &DestinationStatus) -> Problem {
+pub(super) fn unknown(of: &DestinationStatus) -> Problem {
     let Backlog { destination: name, due, retrying, scheduled, claimed, .. } = &of.backlog;
     let n_waiting = due + retrying + scheduled + claimed;
     let messages_wait = messages_wait_in_words(n_waiting.unsigned_abs());

@@ -1,7 +1,7 @@
 use outbox::Destinations;
 use outbox_store::{DueDestination, Tally};
 
-use crate::RunReport;
+use crate::{FullReport, RunReport};
 
 fn due(oldest_due_seconds: f64) -> DueDestination {
     DueDestination { oldest_due_seconds, ..super::due("orders") }
@@ -9,16 +9,17 @@ fn due(oldest_due_seconds: f64) -> DueDestination {
 
 #[test]
 fn a_report_adds_up_tallies_and_tells_the_age_of_the_oldest() {
-    let mut report = RunReport::default();
+    let mut report = FullReport::default();
     let tally = Tally { dispatched: 1, retried: 2, dead: 3, fenced: 4, released: 5 };
     report.add(tally);
     report.add(tally);
-    let counted = [report.dispatched, report.retried, report.dead, report.fenced, report.released];
-    assert_eq!(counted, [2, 4, 6, 8, 10]);
+    let RunReport { dispatched, retried, dead, fenced, released, .. } = report.counts;
+    assert_eq!([dispatched, retried, dead, fenced, released], [2, 4, 6, 8, 10]);
     let known = Destinations::default();
     report.ages(vec![due(2.5), due(7.5), due(0.0)], &known);
-    assert_eq!((report.oldest_due_seconds, report.destinations.len()), (Some(7.5), 3));
+    assert_eq!(report.counts.oldest_due_seconds, Some(7.5));
+    assert_eq!(report.counts.destinations.len(), 3);
     assert_eq!(report.unknown_destinations, ["orders"; 3]);
     report.ages(Vec::new(), &known);
-    assert_eq!(report.oldest_due_seconds, Some(0.0));
+    assert_eq!(report.counts.oldest_due_seconds, Some(0.0));
 }

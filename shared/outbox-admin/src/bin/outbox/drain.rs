@@ -14,7 +14,7 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_relay::RunReport;
+use outbox_relay::FullReport;
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
@@ -38,7 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Serialize)]
 struct Drained {
     #[serde(flatten)]
-    sum: RunReport,
+    sum: FullReport,
     /// Messages that failed and still wait for another attempt.
     retrying: i64,
     left: Vec<NotSent>,
@@ -57,15 +57,16 @@ pub(crate) async fn drain(
     let progress = progress_bar(context, &store, &destinations).await?;
     let engine = engine(context, store.clone(), Duration::ZERO, progress.clone()).await?;
 
-    let mut sum = RunReport::default();
+    let mut sum = FullReport::default();
     let mut got_further_at = started;
     let (mut told, mut claimed) = (BTreeSet::new(), BTreeSet::new());
     let left = 'runs: loop {
-        let report = engine.run(None, stop).await.map_err(|error| run_failure(context, &error))?;
+        let report = engine.run_for(Duration::ZERO, None, stop).await;
+        let report = report.map_err(|error| run_failure(context, &error))?;
         if let Some(fault) = &report.own_fault {
             return Err(own_fault(fault).await);
         }
-        if report.dispatched + report.dead > 0 {
+        if report.counts.dispatched + report.counts.dead > 0 {
             got_further_at = Instant::now();
         }
         add(&mut sum, &report);
@@ -91,12 +92,12 @@ pub(crate) async fn drain(
         }
     };
     progress.finish_and_clear();
-    sum.drained = left.iter().all(|of| is_meant_to_wait(of.reason));
-    sum.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+    sum.counts.drained = left.iter().all(|of| is_meant_to_wait(of.reason));
+    sum.counts.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let retrying = left.iter().filter(|of| of.reason == Reason::Retrying);
     let drained = Drained { sum, retrying: retrying.map(|of| of.messages).sum(), left };
     output.show(&drained, || text(&drained))?;
-    Ok(if drained.sum.drained { Exit::Ok } else { Exit::Problem })
+    Ok(if drained.sum.counts.drained { Exit::Ok } else { Exit::Problem })
 }
 
 /// How long until something that is left may be sent. `None` if a person must act, or if it takes longer than the patience that is
@@ -152,33 +153,34 @@ async fn progress_bar(
     Ok(progress)
 }
 
-fn add(sum: &mut RunReport, report: &RunReport) {
-    sum.claimed += report.claimed;
-    sum.dispatched += report.dispatched;
-    sum.retried += report.retried;
-    sum.dead += report.dead;
-    sum.fenced += report.fenced;
-    sum.released += report.released;
-    sum.oldest_due_seconds = report.oldest_due_seconds;
+fn add(sum: &mut FullReport, report: &FullReport) {
+    sum.counts.claimed += report.counts.claimed;
+    sum.counts.dispatched += report.counts.dispatched;
+    sum.counts.retried += report.counts.retried;
+    sum.counts.dead += report.counts.dead;
+    sum.counts.fenced += report.counts.fenced;
+    sum.counts.released += report.counts.released;
+    sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
 
 fn text(Drained { sum, left, .. }: &Drained) -> String {
-    let seconds = Duration::from_millis(sum.duration_ms).as_secs_f64();
-    let mut lines = vec![format!("dispatched {} in {seconds:.1} s", messages(sum.dispatched))];
-    if sum.retried > 0 {
-        let n_attempts = sum.retried;
+    let seconds = Duration::from_millis(sum.counts.duration_ms).as_secs_f64();
+    let mut lines =
+        vec![format!("dispatched {} in {seconds:.1} s", messages(sum.counts.dispatched))];
+    if sum.counts.retried > 0 {
+        let n_attempts = sum.counts.retried;
         lines.push(format!("failed attempts: {n_attempts}; see outbox show ID for the cause"));
     }
-    if sum.dead > 0 {
-        lines.push(format!("dead: {}; see outbox list --status dead", messages(sum.dead)));
+    if sum.counts.dead > 0 {
+        lines.push(format!("dead: {}; see outbox list --status dead", messages(sum.counts.dead)));
     }
     for of in left {
         lines.push(hanging("left: ", &left::sentence(of), width()));
         let next = left::next_step(of).unwrap_or_default();
         lines.extend(next.lines().map(|line| format!("    {}", plain(line))));
     }
-    lines.push(match (sum.drained, left.is_empty()) {
+    lines.push(match (sum.counts.drained, left.is_empty()) {
         (true, true) => "nothing is left to send".to_owned(),
         (true, false) => "nothing else is left to send".to_owned(),
         (false, _) => "not everything was sent".to_owned(),

@@ -27,7 +27,6 @@ pub(in crate::status) fn destination(name: &str) -> DestinationStatus {
         age_is_bounded: false,
         oldest_waiting_seconds: 0.0,
         held_group: None,
-        is_unknown: false,
         dead_letters: Vec::new(),
     }
 }
@@ -99,7 +98,7 @@ fn but(change: impl FnOnce(&mut Facts)) -> Facts {
 }
 
 fn verdict(facts: &Facts, limit: f64) -> (Vec<Problem>, Vec<Problem>) {
-    super::verdict(facts, &Repairs::default(), limit)
+    super::verdict(facts, &[], &Repairs::default(), limit)
 }
 
 fn codes(of: &[Problem]) -> Vec<&'static str> {
@@ -377,12 +376,12 @@ fn unknown_destinations_share_their_advice_and_ten_may_not_be_all() {
     for (n, expected) in [(9, &[][..]), (10, &["more_unknown_destinations"])] {
         let names: Vec<_> = (0..n).map(|i| format!("d{i}")).collect();
         let facts = but(|facts| {
-            let unknown = |name: &String| DestinationStatus { is_unknown: true, ..late(name) };
-            facts.destinations = names.iter().map(unknown).collect();
+            facts.destinations = names.iter().map(|name| late(name)).collect();
             let report = json!({ "unknown_destinations": names });
             facts.last_runs.relay = Some(LastRun { report, ..ran(30.0) });
         });
-        let (problems, notes) = verdict(&facts, OLDEST_DUE_LIMIT_SECONDS);
+        let (problems, notes) =
+            super::verdict(&facts, &names, &Repairs::default(), OLDEST_DUE_LIMIT_SECONDS);
         assert_ne!(problems[0].next, problems[1].next);
         assert_eq!(problems[0].next_of_any(), problems[1].next_of_any());
         assert_eq!(codes(&notes), expected);

@@ -26,6 +26,7 @@ pub(super) fn sentence(of: &NotSent) -> String {
         Reason::Claimed => format!("claimed by another relay, for up to {last}"),
         Reason::Retrying => format!("message {id} failed with {code}, next attempt in {next}"),
         Reason::Due => "due, but not claimed".to_owned(),
+        other => format!("{other:?}"),
     };
     format!("{at_least}{n_messages} for {}: {why}", of.destination)
 }
@@ -47,7 +48,7 @@ pub(super) fn next_step(of: &NotSent) -> Option<String> {
             format!("outbox redrive {id} --reason \"...\", or outbox discard {id} --reason \"...\"")
         }
         Reason::BehindScheduled | Reason::Retrying | Reason::Due => format!("outbox show {id}"),
-        Reason::Scheduled | Reason::Newer | Reason::Claimed => return None,
+        _ => return None,
     })
 }
 
@@ -56,16 +57,11 @@ pub(super) mod tests {
     use super::*;
 
     pub(crate) fn left(reason: Reason, next_seconds: Option<f64>) -> NotSent {
-        NotSent {
-            destination: "customer orders".into(),
-            reason,
-            error_code: Some("AccessDenied".into()),
-            messages: 2,
-            is_bounded: false,
-            id: 7,
-            next_seconds,
-            last_seconds: next_seconds,
-        }
+        let left = serde_json::json!({
+            "destination": "customer orders", "reason": reason, "error_code": "AccessDenied", "messages": 2, "id": 7,
+            "next_seconds": next_seconds, "last_seconds": next_seconds,
+        });
+        serde_json::from_value(left).unwrap()
     }
 
     #[test]
@@ -82,7 +78,8 @@ pub(super) mod tests {
             assert!(told.starts_with("2 messages for customer orders: "), "{told}");
             assert!(told.contains(cause), "{told}");
         }
-        let many = NotSent { is_bounded: true, ..left(Reason::Due, Some(0.0)) };
+        let mut many = left(Reason::Due, Some(0.0));
+        many.is_bounded = true;
         assert!(sentence(&many).starts_with("at least 2 messages"));
     }
 
