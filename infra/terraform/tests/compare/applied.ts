@@ -54,7 +54,9 @@ export function apply(sets: Attributes[]): Applied {
   for (const name of ['relay', 'purge', 'admin']) workspace.write(`${name}-arm64.zip`, name);
   workspace.run('init');
   const lines = workspace.run('test', '-json', '-verbose').trim().split('\n');
-  const state: State = lines.map((line) => JSON.parse(line).test_state).find(Boolean);
+  const printed = lines.map((line) => JSON.parse(line).test_state).find(Boolean);
+  // OpenTofu nests the state, and leaves the schemas out.
+  const state: State = printed.values ? { ...printed.values, ...JSON.parse(workspace.run('providers', 'schema', '-json')) } : printed;
 
   const schemas = Object.assign({}, ...Object.values(state.provider_schemas).map((provider) => provider.resource_schemas));
   const resources = (call: string) =>
