@@ -607,7 +607,7 @@ variable "archive_kms_key_arn" {
 # --- Functions ------------------------------------------------------------------------------------
 
 variable "architecture" {
-  description = "Processor type, which must match the zips. Defaults to x86_64 if the relay zip's name contains that, otherwise arm64."
+  description = "Processor type, which must match the zips. Defaults to x86_64 if the relay zip's name, or the folder of relay.zip, says so, otherwise arm64."
   type        = string
   default     = null
 

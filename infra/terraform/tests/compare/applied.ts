@@ -51,7 +51,7 @@ export function apply(sets: Attributes[]): Applied {
   workspace.copy('.', 'module');
   workspace.copy('tests/compare/apply.tftest.hcl', 'apply.tftest.hcl');
   workspace.write('main.tf.json', JSON.stringify(root, null, 1));
-  for (const name of ['relay', 'purge', 'admin']) workspace.write(`${name}-arm64.zip`, name);
+  for (const name of ['relay', 'purge', 'admin']) workspace.write(`${name}-x86_64.zip`, name);
   workspace.run('init');
   const lines = workspace.run('test', '-json', '-verbose').trim().split('\n');
   const printed = lines.map((line) => JSON.parse(line).test_state).find(Boolean);
