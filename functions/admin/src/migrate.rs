@@ -18,7 +18,7 @@ const NO_SECRET: &str = "migrate needs the login of the schema's owner: set Migr
 const DIRECT_HOST: &str =
     "set MigrationDatabaseHost (OUTBOX_MIGRATION_HOST) to the database's own host";
 const OWNER: &str = "; the login in MigrationSecretArn must own the schema, and needs CREATE on \
-    the database and the right to create and grant roles";
+    the database and the right to create and grant roles. On RDS, use a member of rds_superuser";
 const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished migrations are \
     kept, and a running index build continues in the database. Run migrate again";
 
@@ -49,7 +49,8 @@ impl Function {
             let client = connect_directly(&migration.database).await;
             let mut client = client.map_err(|error| connection_failure(&error))?;
             set_up(&mut client, &self.schema, migration, command).await.map_err(|error| {
-                let hint = if error.is_forbidden() { OWNER } else { "" };
+                let is_forbidden = error.is_forbidden() || error.to_string().contains(" 42501: ");
+                let hint = if is_forbidden { OWNER } else { "" };
                 store_failure(&migration.database, &error, hint)
             })
         };

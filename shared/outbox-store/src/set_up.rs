@@ -47,15 +47,10 @@ async fn plan_login(
     role: Login,
     create_for_iam: bool,
 ) -> Result<LoginStep, Error> {
-    const FACTS: &str = "
-        SELECT quote_ident($1) AS login,
-               to_regrole(quote_ident($1)) IS NOT NULL AS login_exists,
-               pg_has_role(to_regrole(quote_ident($1))::oid, to_regrole($2)::oid, 'MEMBER') IS TRUE AS is_member,
-               to_regrole('rds_iam') IS NOT NULL AS has_iam";
     let group = role.group();
-    let facts = client.query_one(FACTS, &[&name, &group]).await?;
+    let facts = client.query_one(include_str!("set_up/login.sql"), &[&name, &group]).await?;
     let login: &str = facts.get("login");
-    Ok(if facts.get("is_member") {
+    Ok(if facts.get("has_rights") {
         LoginStep::Nothing
     } else if facts.get("login_exists") {
         LoginStep::Run(format!("GRANT {group} TO {login}"))
