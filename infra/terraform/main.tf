@@ -27,7 +27,7 @@ locals {
     name => "arn:${local.partition}:lambda:${local.region}:${local.account_id}:function:${var.name_prefix}-${name}"
   }
 
-  zip_architecture = strcontains(basename(coalesce(var.zips.relay.path, var.zips.relay.s3_key)), "x86_64") ? "x86_64" : "arm64"
+  zip_architecture = can(regex("x86[_-]64[^/]*$|x86[_-]64/relay.zip$", coalesce(var.zips.relay.path, var.zips.relay.s3_key))) ? "x86_64" : "arm64"
 
   function_settings = {
     name_prefix              = var.name_prefix

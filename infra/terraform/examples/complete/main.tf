@@ -37,7 +37,7 @@ module "outbox" {
 
   zips = {
     for name in ["relay", "purge", "admin"] :
-    name => { s3_bucket = var.zip_bucket, s3_key = "${var.zip_prefix}/${name}-arm64.zip" }
+    name => { s3_bucket = var.zip_bucket, s3_key = "${var.zip_prefix}/${name}-x86_64.zip" }
   }
 }
 

@@ -11,8 +11,8 @@ module "outbox" {
   }
 
   zips = {
-    relay = { path = "relay-arm64.zip" }
-    purge = { path = "purge-arm64.zip" }
-    admin = { path = "admin-arm64.zip" }
+    relay = { path = "relay-x86_64.zip" }
+    purge = { path = "purge-x86_64.zip" }
+    admin = { path = "admin-x86_64.zip" }
   }
 }
