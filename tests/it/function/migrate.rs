@@ -144,8 +144,8 @@ async fn a_refused_migrate_says_what_to_change_and_shows_no_password() {
     assert_refused(migrate(&unset).await, "usage", "MigrationSecretArn");
 
     let pooler = PgBouncer::start(&[&url]).await;
-    let (pooled, _secret) = admin(&pooler.url(&url), &url, &[]).await;
-    assert_refused(migrate(&pooled).await, "database_pooled", "MigrationDatabaseHost");
+    let (indirect, _secret) = admin(&pooler.url(&url), &url, &[]).await;
+    assert_refused(migrate(&indirect).await, "database_pooled", "MigrationDatabaseHost");
 
     let (admin, secret) = admin(&url, &with_password(&url, PASSWORD), &[]).await;
     assert_refused(migrate(&admin).await, "database_sign_in", secret.arn());
