@@ -1,0 +1,211 @@
+//! What is found of large messages: how large producers may make them, and the bucket for their bodies.
+
+use outbox::{ClaimCheck, Destination, Failure};
+
+use crate::Finding;
+
+/// Most bytes that `outbox.enqueue` takes where nobody has said anything else, and the most that a queue takes.
+const USUAL_BYTES: usize = 1_048_576;
+
+/// Most bytes that it can be told to take, by `destination_max_bytes_range`.
+const MOST_BYTES: usize = 16_777_216;
+
+/// The longest that a message can be in queues with one redrive: in its queue and its dead-letter queue, 14 days each, and
+/// then as long again.
+const MOST_DAYS_IN_QUEUES: u32 = 56;
+
+/// Compares what producers may enqueue with what the relay can send: by its settings, and by the `real` limit of the queue or topic
+/// where that is known.
+pub(super) fn judge_producers(
+    destination: &Destination,
+    real: Option<usize>,
+    allowed: Option<usize>,
+    schema: &str,
+) -> Option<Finding> {
+    let name = destination.name.replace('\'', "''");
+    let allow = |bytes: usize| {
+        format!(
+            "`INSERT INTO {schema}.destination (name, max_bytes) VALUES ('{name}', {bytes}) ON CONFLICT \
+             (name) DO UPDATE SET max_bytes = excluded.max_bytes`"
+        )
+    };
+    if destination.claim_check.is_some() {
+        let advice = format!(
+            "it has a claim_check, but outbox.enqueue still refuses messages over {USUAL_BYTES} \
+             bytes. To allow them, run {}. To keep the limit and hide this note, run that with \
+             {USUAL_BYTES}",
+            allow(MOST_BYTES)
+        );
+        return allowed.is_none().then(|| Finding::note(subject(destination), advice));
+    }
+    let sent = real.map_or(destination.max_bytes, |real| real.min(destination.max_bytes));
+    let enqueued = allowed.unwrap_or(USUAL_BYTES);
+    if enqueued > sent {
+        let through_s3 = match destination.target.bus() {
+            Some(_) => "",
+            None => " To send them through S3, add a claim_check in OUTBOX_DESTINATIONS.",
+        };
+        let advice = format!(
+            "producers can enqueue {enqueued} bytes, but messages of more than {sent} will be \
+             dead with too_large.{through_s3} To refuse them at enqueue, run {}",
+            allow(sent)
+        );
+        return Some(match allowed {
+            Some(_) => Finding::problem(subject(destination), advice),
+            // Nobody has said that there will be any so large.
+            None => Finding::note(subject(destination), advice),
+        });
+    }
+    (enqueued < sent).then(|| {
+        let advice = format!(
+            "outbox.enqueue refuses messages of more than {enqueued} bytes, but the relay could \
+             send {sent}. To allow that, run {}",
+            allow(sent)
+        );
+        Finding::note(subject(destination), advice)
+    })
+}
+
+fn subject(destination: &Destination) -> String {
+    format!("destination {}", destination.name)
+}
+
+/// What S3 said of the bucket. A relay only writes there, and by its template may not look.
+pub(super) fn judge_bucket(
+    destination: &Destination,
+    claim_check: &ClaimCheck,
+    looked: &Result<(), Failure>,
+) -> Finding {
+    let subject = subject(destination);
+    let (place, bucket) = (&claim_check.location, claim_check.location.bucket());
+    let Err(Failure { code, detail, .. }) = looked else {
+        return Finding::ok(subject, format!("the bucket {bucket} for large messages exists"));
+    };
+    match code.trim_start_matches("S3.") {
+        "AccessDenied" | "Forbidden" | "http_403" => Finding::note(
+            subject,
+            format!(
+                "could not check the bucket {bucket} ({code}). To check it, allow s3:ListBucket. \
+                 The relay itself only needs s3:PutObject under {place}"
+            ),
+        ),
+        "NoSuchBucket" | "NotFound" | "http_404" => Finding::problem(
+            subject,
+            format!(
+                "the bucket {bucket} for large messages does not exist: create it, or correct \
+                 claim_check in OUTBOX_DESTINATIONS"
+            ),
+        ),
+        "PermanentRedirect" | "http_301" => Finding::problem(
+            subject,
+            format!(
+                "the bucket {bucket} is in another region than AWS_REGION, so uploads fail. Set \
+                 claim_check to a bucket in the relay's region"
+            ),
+        ),
+        _ => Finding::problem(subject, format!("the request to S3 failed ({code}): {detail}")),
+    }
+}
+
+/// When the bucket deletes bodies. Who may not ask that is told nothing: no relay needs it.
+pub(super) fn judge_deletion(
+    destination: &Destination,
+    claim_check: &ClaimCheck,
+    days: &Result<Option<u32>, Failure>,
+) -> Option<Finding> {
+    let bucket = claim_check.location.bucket();
+    let advice = match days {
+        Ok(None) => format!(
+            "the bucket {bucket} keeps large messages forever. Add a lifecycle rule that deletes \
+             them after 60 days"
+        ),
+        Ok(Some(days)) if *days < MOST_DAYS_IN_QUEUES => format!(
+            "the bucket {bucket} deletes large messages after {days} days, but consumers may need \
+             them for {MOST_DAYS_IN_QUEUES} (14 in the queue, 14 in the dead-letter queue, both \
+             again after a redrive). Set the lifecycle rule to 60 days"
+        ),
+        _ => return None,
+    };
+    Some(Finding::note(subject(destination), advice))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Severity::{Note, Ok as Fine, Problem};
+    use outbox::{FailureClass, Scope, Target};
+
+    use super::*;
+
+    fn destination(claim_check: Option<&str>) -> Destination {
+        let target = Target::parse("arn:aws:sqs:eu-west-1:1:orders").unwrap();
+        let claim_check = claim_check.map(|place| ClaimCheck::parse(place, 1_000).unwrap());
+        Destination { claim_check, ..Destination::new("o'rders", target) }
+    }
+
+    #[test]
+    fn what_producers_may_enqueue_is_compared_with_the_settings_and_the_real_limit() {
+        for (set, real, allowed, severity, said) in [
+            (1_048_576, Some(1_048_576), None, None, ""),
+            (1_048_576, None, Some(1_048_576), None, ""),
+            (262_144, Some(262_144), Some(262_144), None, ""),
+            (262_144, Some(262_144), None, Some(Note), "'o''rders', 262144) ON CONFLICT"),
+            (262_144, Some(262_144), Some(262_145), Some(Problem), "more than 262144 will be dead"),
+            (1_048_576, Some(262_144), Some(1_048_576), Some(Problem), "more than 262144 will"),
+            (262_144, Some(1_048_576), Some(1_048_576), Some(Problem), "more than 262144 will"),
+            (1_048_576, None, Some(1_048_577), Some(Problem), "1048577 bytes"),
+            (1_048_576, Some(1_048_576), Some(262_144), Some(Note), "'o''rders', 1048576)"),
+        ] {
+            let destination = Destination { max_bytes: set, ..destination(None) };
+            let finding = judge_producers(&destination, real, allowed, "outbox");
+            assert_eq!(finding.as_ref().map(|it| it.severity), severity, "{finding:?}");
+            assert!(
+                finding.is_none_or(|it| it.advice.contains(said)),
+                "{set} {real:?} {allowed:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_claim_check_that_no_producer_can_use_is_a_note_until_somebody_decides() {
+        let checked = destination(Some("s3://my-bucket/outbox"));
+        let finding = judge_producers(&checked, None, None, "outbox").unwrap();
+        assert_eq!(finding.severity, Note);
+        let said = "VALUES ('o''rders', 16777216) ON CONFLICT";
+        assert!(finding.advice.contains(said), "{finding:?}");
+        for allowed in [1_048_576, 16_777_216] {
+            assert_eq!(judge_producers(&checked, None, Some(allowed), "outbox"), None);
+        }
+    }
+
+    #[test]
+    fn a_bucket_that_is_not_there_is_a_problem_and_one_that_may_not_be_looked_at_a_note() {
+        let checked = destination(Some("s3://my-bucket/outbox"));
+        let judge = |looked| judge_bucket(&checked, checked.claim_check.as_ref().unwrap(), &looked);
+        assert_eq!(judge(Ok(())).severity, Fine);
+        for (code, severity, said) in [
+            ("S3.http_403", Note, "needs s3:PutObject under s3://my-bucket/outbox"),
+            ("S3.NotFound", Problem, "my-bucket for large messages does not exist"),
+            ("S3.http_301", Problem, "another region"),
+            ("S3.connect_failed", Problem, "(S3.connect_failed): bucket my-bucket: said"),
+        ] {
+            let (class, scope) = (FailureClass::DestinationFault, Scope::Request);
+            let detail = "bucket my-bucket: said".to_owned();
+            let finding = judge(Err(Failure { class, scope, code: code.to_owned(), detail }));
+            assert_eq!(finding.severity, severity, "{finding:?}");
+            assert!(finding.advice.contains(said), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn bodies_that_are_deleted_before_a_redriven_message_is_or_never_are_a_note() {
+        let checked = destination(Some("s3://my-bucket/outbox"));
+        let judge =
+            |days| judge_deletion(&checked, checked.claim_check.as_ref().unwrap(), &Ok(days));
+        for (days, said) in [(None, "lifecycle rule"), (Some(29), "after 29 days")] {
+            let finding = judge(days).unwrap();
+            assert_eq!(finding.severity, Note);
+            assert!(finding.advice.contains(said), "{finding:?}");
+        }
+        assert_eq!(judge(Some(60)), None);
+    }
+}

@@ -1,0 +1,79 @@
+//! What is found of a destination: what its queue or topic says of itself, and what it says to a request to send.
+
+mod bus;
+mod properties;
+mod refusal;
+
+use outbox::{Destination, Failure, Target};
+use outbox_publish::{Inspection, Properties};
+
+use crate::{Finding, Severity};
+use properties::{compare, is_there};
+use refusal::{is_denied, not_told, refused, unanswered};
+
+/// Compares a destination's settings with what its queue or topic told, and with what it said of a request to send.
+pub(super) fn judge(
+    destination: &Destination,
+    told: &Result<Inspection, Failure>,
+    knocked: &Result<(), Failure>,
+) -> Vec<Finding> {
+    let target = &destination.target;
+    if target.bus().is_some() {
+        return bus::judge(destination, told);
+    }
+    let (mut found, fine) = match told {
+        Ok(inspection) => {
+            (compare(destination, inspection), is_there(target, &inspection.properties))
+        }
+        Err(failure) if is_denied(failure) => {
+            let fine = format!("its {} was reached", kind(target));
+            (vec![(Severity::Note, not_told(target, failure))], fine)
+        }
+        Err(failure) => {
+            let problem = unanswered(target, failure);
+            return vec![Finding::problem(subject(destination), problem)];
+        }
+    };
+    found.extend(knocked.as_ref().err().map(|failure| refused(target, failure)));
+
+    let has_problem = found.iter().any(|(severity, _)| *severity == Severity::Problem);
+    let fine = match knocked {
+        Ok(()) => format!("{fine}; an empty test request was not refused"),
+        Err(_) => fine,
+    };
+    let is_fine = (!has_problem).then(|| Finding::ok(subject(destination), fine));
+    let found = found.into_iter().map(|(severity, advice)| match severity {
+        Severity::Problem => Finding::problem(subject(destination), advice),
+        _ => Finding::note(subject(destination), advice),
+    });
+    is_fine.into_iter().chain(found).collect()
+}
+
+/// The limit of the queue or topic itself. A topic that does not tell has what AWS gives it.
+pub(super) fn real_max_bytes(target: &Target, told: &Properties) -> Option<usize> {
+    let is_topic = matches!(target, Target::Topic { .. });
+    told.max_bytes.or_else(|| is_topic.then(|| target.default_max_bytes()))
+}
+
+fn subject(destination: &Destination) -> String {
+    format!("destination {}", destination.name)
+}
+
+fn kind(target: &Target) -> &'static str {
+    match target {
+        Target::Queue { .. } => "queue",
+        Target::Topic { .. } if target.bus().is_some() => "event bus",
+        Target::Topic { .. } => "topic",
+    }
+}
+
+/// The queue's URL, or the ARN of the topic or bus.
+pub fn address(target: &Target) -> &str {
+    match target {
+        Target::Queue { url, .. } => url,
+        Target::Topic { arn, .. } => target.bus().map_or(arn.as_str(), |bus| bus.arn),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,207 @@
+//! The settings of a destination against the properties of its queue or topic.
+
+use std::time::Duration;
+
+use outbox::{Destination, Envelope, MAX_ATTRIBUTES, Target};
+use outbox_publish::{Inspection, Keeping, Properties};
+
+use super::{kind, real_max_bytes};
+use crate::{Severity, age_in_words};
+
+/// From this retention on a consumer has time for a repair.
+const SHORT_RETENTION: Duration = Duration::from_hours(24);
+
+/// What the queue or topic is like.
+pub(super) fn is_there(target: &Target, told: &Properties) -> String {
+    let is = if told.is_fifo { "FIFO" } else { "standard" };
+    let mut like = vec![is.to_owned()];
+    if told.has_sqs_key {
+        like.push("encrypted with SQS's own key".to_owned());
+    }
+    if let Some(keeping) = &told.keeping {
+        let keeps = |what: &str, time: Option<Duration>| {
+            Some(format!("{what} {}", age_in_words(time?.as_secs_f64())))
+        };
+        like.extend(keeps("retention", keeping.retention));
+        like.extend(keeps("visibility time-out", keeping.visibility_timeout));
+        like.extend(keeping.dead_letter_queue.as_ref().map(|arn| format!("dead letters to {arn}")));
+    }
+    let (kind, like) = (kind(target), like.join(", "));
+    format!("the {kind} exists and matches the settings ({like})")
+}
+
+/// What does not fit, and what is good to know.
+pub(super) fn compare(
+    destination: &Destination,
+    inspection: &Inspection,
+) -> Vec<(Severity, String)> {
+    let note = |advice| (Severity::Note, advice);
+    let told = &inspection.properties;
+    let mut found = Vec::from_iter(size(destination, told));
+    found.extend(sending(told).into_iter().map(note));
+    if let Some(keeping) = &told.keeping {
+        let is_encrypted = told.kms_key.is_some() || told.has_sqs_key;
+        found.extend(queue(keeping, is_encrypted).into_iter().map(note));
+    }
+    found.extend(subscriptions(destination, told).into_iter().map(note));
+    found.extend(queues_behind(destination, inspection).into_iter().map(note));
+    found.extend(name(&destination.target, told.is_fifo));
+    found
+}
+
+/// The limit in the settings against the real one.
+fn size(destination: &Destination, told: &Properties) -> Option<(Severity, String)> {
+    let real = real_max_bytes(&destination.target, told)?;
+    let (kind, set) = (kind(&destination.target), destination.max_bytes);
+    let name = &destination.name;
+    if set > real {
+        let advice = format!(
+            "max_bytes is {set}, but the {kind} accepts only {real}. Set \"max_bytes\": {real} \
+             for {name} in OUTBOX_DESTINATIONS, or raise the {kind}'s MaximumMessageSize to {set}"
+        );
+        return Some((Severity::Problem, advice));
+    }
+    // With a claim check, what the destination does not take whole goes another way.
+    (set < real && destination.claim_check.is_none()).then(|| {
+        let advice = format!(
+            "max_bytes is {set}, but the {kind} accepts {real}. Raise max_bytes, or messages \
+             between the two sizes die with too_large"
+        );
+        (Severity::Note, advice)
+    })
+}
+
+/// What sending to it takes.
+fn sending(told: &Properties) -> Vec<String> {
+    let deduplication = told.content_based_deduplication.then(|| {
+        "content-based deduplication is on but has no effect: the relay sends the message id as \
+         the deduplication id"
+            .to_owned()
+    });
+    let key = told.kms_key.as_ref().map(|key| {
+        format!(
+            "it is encrypted with the KMS key {key}: the relay's role needs kms:GenerateDataKey and \
+             kms:Decrypt for that key"
+        )
+    });
+    deduplication.into_iter().chain(key).collect()
+}
+
+/// What becomes of messages in a queue.
+fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !is_encrypted {
+        notes.push("it is not encrypted at rest: set its SqsManagedSseEnabled to true".to_owned());
+    }
+    if keeping.dead_letter_queue.is_none() {
+        notes.push(
+            "the queue has no redrive policy, so a message that fails in a consumer keeps coming \
+             back until it expires. Add a dead-letter queue"
+                .to_owned(),
+        );
+    }
+    if let Some(retention) = keeping.retention.filter(|kept| *kept < SHORT_RETENTION) {
+        notes.push(format!(
+            "the queue keeps messages only for {}, then deletes them even if unread. Raise its \
+             MessageRetentionPeriod",
+            age_in_words(retention.as_secs_f64())
+        ));
+    }
+    if let Some(delay) = keeping.delay.filter(|delay| !delay.is_zero()) {
+        notes.push(format!(
+            "the queue's DelaySeconds delays each message for {}, which the outbox's metrics \
+             don't include",
+            age_in_words(delay.as_secs_f64())
+        ));
+    }
+    notes
+}
+
+/// Who gets what is sent to a topic.
+fn subscriptions(destination: &Destination, told: &Properties) -> Vec<String> {
+    let mut notes = Vec::new();
+    if told.subscriptions == Some(0) {
+        notes.push(
+            "the topic has no confirmed subscription, so a message sent to it reaches nobody"
+                .to_owned(),
+        );
+    }
+    if told.body_filters > 0 {
+        notes.extend(body_filters(destination, told.body_filters));
+    }
+    match told.raw_queues {
+        Some(0) => {}
+        Some(n_queues) => notes.push(format!(
+            "raw delivery is on for {n_queues} of the topic's queues. SNS would drop a message \
+             with more than {MAX_ATTRIBUTES} attributes there, so the relay never sends that many"
+        )),
+        None if told.subscriptions.is_some() => notes.push(
+            "could not list the topic's subscriptions. To check them, allow \
+             sns:ListSubscriptionsByTopic"
+                .to_owned(),
+        ),
+        None => {}
+    }
+    notes
+}
+
+/// What consumers of the queues behind a topic must know: of messages that SNS wraps, and of bodies that they share.
+fn queues_behind(destination: &Destination, inspection: &Inspection) -> Vec<String> {
+    let n_queues = inspection.queues.unwrap_or(0);
+    let n_wrapped = n_queues.saturating_sub(inspection.properties.raw_queues.unwrap_or(0));
+    let has_large = destination.claim_check.is_some();
+    let wrapped = (n_wrapped > 0).then(|| {
+        let harm = if has_large {
+            "AWS's extended clients can't find the body in S3"
+        } else {
+            "a consumer finds the payload under `Message`"
+        };
+        format!(
+            "SNS wraps the messages for {n_wrapped} of the topic's queues, so {harm}. Set \
+             RawMessageDelivery to true on those subscriptions"
+        )
+    });
+    let shared = (has_large && n_queues > 1).then(|| {
+        format!(
+            "{n_queues} queues share each body in S3, but AWS's extended client for Java deletes \
+             it when the first consumer is done. Have every consumer call \
+             withPayloadSupportEnabled(s3, bucket, false)"
+        )
+    });
+    wrapped.into_iter().chain(shared).collect()
+}
+
+/// What subscriptions see that filter by the body, where that is not the payload.
+fn body_filters(destination: &Destination, n_filters: usize) -> Vec<String> {
+    let mend = "Filter by attributes (FilterPolicyScope MessageAttributes)";
+    let filters = format!("the body is filtered by {n_filters} of the topic's subscriptions");
+    let in_envelope = (destination.envelope != Envelope::Raw).then(|| {
+        format!("{filters}, but the envelope puts the payload under `data`. {mend}, or by `data`")
+    });
+    let pointed_to = destination.claim_check.as_ref().map(|claim_check| {
+        format!(
+            "{filters}, but a message of more than {} bytes is a pointer to S3 and won't match. \
+             {mend}",
+            claim_check.above
+        )
+    });
+    in_envelope.into_iter().chain(pointed_to).collect()
+}
+
+/// Whether it is of the kind that its name tells.
+fn name(target: &Target, is_fifo: bool) -> Option<(Severity, String)> {
+    if is_fifo == target.is_fifo() {
+        return None;
+    }
+    let kind = kind(target);
+    let is = if is_fifo {
+        "is FIFO, but its name does not end"
+    } else {
+        "is not FIFO, but its name ends"
+    };
+    let advice = format!(
+        "the {kind} {is} in .fifo. The relay goes by the name, so correct the target in \
+         OUTBOX_DESTINATIONS"
+    );
+    Some((Severity::Problem, advice))
+}

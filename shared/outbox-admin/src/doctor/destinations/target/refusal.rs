@@ -1,0 +1,83 @@
+//! What a queue or topic refuses or does not answer, and what to do about it.
+
+use outbox::{Failure, FailureClass, Target};
+
+use super::{address, kind};
+use crate::Severity;
+
+pub(super) fn is_denied(failure: &Failure) -> bool {
+    ["AccessDenied", "AuthorizationError", "AccessFailure", "NotAuthorized"]
+        .contains(&failure.code.as_str())
+}
+
+/// The permissions to look and to send.
+fn permissions(target: &Target) -> (&'static str, &'static str) {
+    match target {
+        Target::Queue { .. } => ("sqs:GetQueueAttributes", "sqs:SendMessage"),
+        Target::Topic { .. } => ("sns:GetTopicAttributes", "sns:Publish"),
+    }
+}
+
+/// A relay need not look, and by its template may not.
+pub(super) fn not_told(target: &Target, failure: &Failure) -> String {
+    let (kind, address, code) = (kind(target), address(target), &failure.code);
+    let (look, _) = permissions(target);
+    format!(
+        "could not inspect the {kind} {address} ({code}). The relay doesn't need to. To check its \
+         size limit and other settings, allow {look}"
+    )
+}
+
+/// Why a request to send was refused, and what to do about it.
+pub(super) fn refused(target: &Target, failure: &Failure) -> (Severity, String) {
+    let (kind, address, code) = (kind(target), address(target), &failure.code);
+    let (_, send) = permissions(target);
+    if is_denied(failure) {
+        let advice = format!(
+            "no permission to send to the {kind} {address} ({code}): allow {send} for the relay's \
+             role. If the {kind} is in another account, allow it in the {kind}'s policy too"
+        );
+        return (Severity::Problem, advice);
+    }
+    if is_missing(failure) {
+        return (Severity::Problem, unanswered(target, failure));
+    }
+    let advice = format!(
+        "could not test sending to the {kind} {address} ({code}). Check `outbox status` after the \
+         first message"
+    );
+    (Severity::Note, advice)
+}
+
+fn is_missing(failure: &Failure) -> bool {
+    [
+        "NonExistentQueue",
+        "QueueDoesNotExist",
+        "QueueDeletedRecently",
+        "NotFound",
+        "ResourceNotFound",
+    ]
+    .contains(&failure.code.as_str())
+}
+
+/// Why nothing was told, and what to do about it.
+pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
+    let (kind, address, code) = (kind(target), address(target), &failure.code);
+    match failure.class {
+        // SQS says the same of another account's queue that lets nobody in.
+        _ if is_missing(failure) => {
+            let hidden = match target {
+                Target::Queue { .. } => ", or is in another account that denies access",
+                Target::Topic { .. } => "",
+            };
+            format!(
+                "the {kind} {address} does not exist{hidden}: create it, or correct its target in \
+                 OUTBOX_DESTINATIONS"
+            )
+        }
+        FailureClass::Throttled => {
+            format!("the {kind} {address} throttled the request ({code}): run doctor again")
+        }
+        _ => format!("the request to the {kind} {address} failed ({code}): {}", failure.detail),
+    }
+}
