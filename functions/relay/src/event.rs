@@ -5,7 +5,7 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-/// What starts a run: any event at all. One whose `outbox` has a `helper` starts the run of a helper.
+/// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts a helper's run.
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) is_helper: bool,
