@@ -68,6 +68,7 @@ def measure(stack: WakeStack, build: Build, divisor: int) -> Figures:
             lingering.append(lingering_ms(other))
         scheduled_late_ms = (stack.arrival() - due) * 1000
         beside_lingering = produce(other, bench, burst_seconds // 4)
+    unread = stack.sqs.create_queue(QueueName="unread")["QueueUrl"]
     return {
         "samples": len(warm),
         "p50_ms": percentile(warm, 50),
@@ -82,7 +83,8 @@ def measure(stack: WakeStack, build: Build, divisor: int) -> Figures:
         "retry_late_ms": retry_late_ms(stack),
         **burst(stack, bench, burst_seconds),
         "producer_linger_p99_ms": beside_lingering["p99_ms"],
-        # Last, because its messages stay in the outbox.
+        # Last, because their messages stay in the outbox.
+        "producer_wakes_only_p99_ms": produce(stack, bench, burst_seconds // 4, "--wake-queue", unread)["p99_ms"],
         "producer_alone_p99_ms": produce(stack, bench, burst_seconds // 4)["p99_ms"],
     }
 

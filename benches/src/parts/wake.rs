@@ -41,12 +41,13 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     results.figure("wake_producer_added_p99_ms", figures["producer_p99_ms"] - alone);
     results.note(format!(
         "The template on the MiniStack emulator, {} messages woken and {} lingering. AWS adds its own polling and \
-         start-up time. The burst is {} commits a second for {} s. With no wakes and no relay on the same CPUs, \
-         a producer's p99 is {alone:.1} ms.",
+         start-up time. The burst is {} commits a second for {} s. With no relay on the same CPUs, \
+         a producer's p99 is {alone:.1} ms, or {:.1} with wakes.",
         whole("samples"),
         whole("linger_samples"),
         whole("burst_commits_per_second"),
         whole("burst_seconds"),
+        figures["producer_wakes_only_p99_ms"],
     ));
     Ok(results)
 }
