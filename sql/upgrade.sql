@@ -33,6 +33,8 @@ $start$;
 \ir upgrade/apply.sql
 \set migration V14__repeated_row_id
 \ir upgrade/apply.sql
+\set migration V15__serializable_upsert
+\ir upgrade/apply.sql
 
 SELECT to_regprocedure('outbox.finish_upgrade(boolean)') IS NOT NULL AS is_unfinished \gset
 \if :is_unfinished

@@ -63,7 +63,7 @@ async fn a_payload_from_insert_copy_or_enqueue_is_read_back_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn an_insert_that_repeats_a_row_id_obeys_its_on_conflict_clause() {
+async fn an_insert_that_repeats_an_id_obeys_its_on_conflict_clause() {
     let upsert = "UPDATE SET payload = excluded.payload";
     let steps = [
         ("first", "NOTHING", "first"),
@@ -72,21 +72,34 @@ async fn an_insert_that_repeats_a_row_id_obeys_its_on_conflict_clause() {
         ("fourth", upsert, "fourth"),
         ("fifth", "NOTHING", "fourth"),
     ];
-    // Under serializable the trigger can't read the table, so it misses a payload that is in its row.
-    for (isolation, steps) in [("read committed", &steps[..]), ("serializable", &steps[..3])] {
-        let db = Database::fresh().await;
-        db.run(&format!("SET default_transaction_isolation = '{isolation}'")).await;
-        for &(payload, action, stored) in steps {
-            db.run(&format!(
-                "{INSERT}, id) OVERRIDING SYSTEM VALUE VALUES ('orders', 't', '{payload}', 7)
-                 ON CONFLICT (id) DO {action}"
-            ))
-            .await;
-            let read: String = db.value("SELECT payload FROM outbox.message_with_payload").await;
-            assert_eq!(read, stored, "{isolation}");
+    let keys = [("id", "7", "id"), ("message_id", MESSAGE_ID, "message_id, destination")];
+    for isolation in ["read committed", "serializable"] {
+        for (column, value, key) in keys {
+            let db = Database::fresh().await;
+            db.run(&format!("SET default_transaction_isolation = '{isolation}'")).await;
+            for (payload, action, stored) in steps {
+                db.run(&format!(
+                    "{INSERT}, {column}) OVERRIDING SYSTEM VALUE VALUES ('orders', 't', '{payload}', {value})
+                     ON CONFLICT ({key}) DO {action}"
+                ))
+                .await;
+                assert_eq!(payloads(&db).await, [stored], "{isolation}, {key}");
+            }
+            assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.payload").await, 0);
         }
-        assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.payload").await, 0);
     }
+}
+
+#[tokio::test]
+async fn a_serializable_producer_stores_its_payloads_apart() {
+    let db = Database::fresh().await;
+    let producer = connect_as(&db, "outbox_producer").await;
+    let sql = format!(
+        "BEGIN ISOLATION LEVEL SERIALIZABLE; {INSERT}) VALUES ('orders', 't', 'a'); {}; COMMIT",
+        enqueue_with_same_id("b")
+    );
+    producer.batch_execute(&sql).await.unwrap();
+    assert_eq!(stored_ids(&db).await, [1, 2]);
 }
 
 #[tokio::test]

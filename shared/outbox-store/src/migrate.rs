@@ -34,6 +34,7 @@ const FILES: &[(&str, &str)] = &[
     migration!("V12__payloads_apart"),
     migration!("V13__wake_ups"),
     migration!("V14__repeated_row_id"),
+    migration!("V15__serializable_upsert"),
 ];
 
 const LOCK_TABLES: &str = include_str!("../sql/upgrade/lock.sql");
