@@ -1,4 +1,4 @@
--- The schema at version 14, as `outbox migrate` creates it in an empty database, without its table migration_history.
+-- The schema at version 15, as `outbox migrate` creates it in an empty database, without its table migration_history.
 -- `make schema` writes this file for reading. To change the schema, add a migration. To install it, run `outbox migrate`.
 --
 --   1. Tables and indexes                    message, payload, destination, inbox, audit, run, wake
@@ -416,11 +416,13 @@ BEGIN
     ELSIF is_new THEN
         INSERT INTO outbox.payload VALUES (NEW.id, NEW.payload);
     ELSIF current_setting('transaction_isolation') = 'serializable' THEN
-        INSERT INTO outbox.payload VALUES (NEW.id, NEW.payload) ON CONFLICT DO NOTHING;
+        -- If this can be an upsert, the payload stays in the row, where EXCLUDED finds it.
+        INSERT INTO outbox.payload SELECT NEW.id, NEW.payload WHERE NOT has_column_privilege(session_user, TG_RELID, 'payload', 'UPDATE')
+        ON CONFLICT DO NOTHING;
     ELSE -- ON CONFLICT would cost a WAL record, and miss a payload that is in its row.
         INSERT INTO outbox.payload SELECT NEW.id, NEW.payload WHERE NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id);
     END IF;
-    IF FOUND THEN -- Otherwise the statement repeats a row id, and its own ON CONFLICT decides.
+    IF FOUND THEN -- Otherwise the statement's own ON CONFLICT decides.
         NEW.payload_bytes := octet_length(NEW.payload);
         NEW.payload := NULL;
     END IF;
@@ -537,7 +539,7 @@ CREATE CONSTRAINT TRIGGER message_audited
 -- Number of the latest migration; every program checks it at its start.
 CREATE FUNCTION outbox.schema_version() RETURNS integer
 LANGUAGE sql IMMUTABLE
-RETURN 14;
+RETURN 15;
 
 -- The ids of the rows with this message id: one for each destination that it was enqueued to.
 CREATE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
