@@ -10,7 +10,7 @@ help: ## Show this list
 demo: ## See all of it work, on this machine (installs, builds and starts what it needs)
 	@# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
 	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
-		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up; infra/local/cargo-lambda; wait $$build
+		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up --demo; infra/local/cargo-lambda; wait $$build
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
 		exec "$${CARGO_TARGET_DIR:-target}/debug/demo"
 
