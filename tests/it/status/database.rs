@@ -108,10 +108,11 @@ async fn the_size_of_the_table_is_told_and_when_it_was_vacuumed() {
     let before = db.store().database_status().await.unwrap().storage;
     assert!(before.table_bytes > 100_000 && before.index_bytes > 10_000, "{before:?}");
     assert_eq!(before.vacuumed_seconds_ago, None);
-    db.run("VACUUM outbox.message").await;
-    let after = eventually("the vacuum in the statistics", async || {
+    // Inserts that reach the statistics after a vacuum count twice until the next one.
+    let after = eventually("1,000 rows after a vacuum", async || {
+        db.run("VACUUM outbox.message").await;
         let storage = db.store().database_status().await.unwrap().storage;
-        storage.vacuumed_seconds_ago.is_some().then_some(storage)
+        storage.vacuumed_seconds_ago.filter(|_| storage.live_rows == 1_000)
     });
-    assert_eq!(after.await.live_rows, 1_000);
+    assert!(after.await >= 0.0);
 }
