@@ -2,6 +2,8 @@
 
 import json
 import re
+import runpy
+import shlex
 import shutil
 import subprocess
 import sys
@@ -91,9 +93,9 @@ class Deploy(unittest.TestCase):
             self.assertLessEqual(as_sam_reads(overrides).items(), self.deployed("--config-env", "prod").items())
 
     def test_every_parameter_of_the_template_is_accepted(self) -> None:
-        given = dict.fromkeys(json.loads((INFRA / "cdk/template.json").read_text())["Parameters"], "")
+        given = dict.fromkeys(json.loads((INFRA / "cdk/template.json").read_text())["Parameters"], "") | {"Architecture": "arm64"}
         self.config.write_text(filled({}))
-        self.assertEqual(self.deployed("--parameter-overrides", *(f"{name}=" for name in given)), given)
+        self.assertEqual(self.deployed("--parameter-overrides", *(f"{name}={value}" for name, value in given.items())), given)
 
     def test_files_saved_on_windows_work(self) -> None:
         config = filled({"a": QUEUE})
@@ -109,6 +111,11 @@ class Deploy(unittest.TestCase):
             (filled({"a": f"{QUEUE},*"}), "destination 'a'"),
             (filled({"a": "https://queue.amazonaws.com/123456789012/*"}), "destination 'a'"),
             (filled({"a": {"fair": True}}), "destination 'a'"),
+            (filled({"a": {"target": QUEUE, "max_atempts": 3}}), "on_dead, not max_atempts"),
+            (filled({"a": QUEUE}, 'Architecture = "amd64"'), "Architecture must be arm64 or x86_64, not 'amd64'"),
+            (filled({"a": QUEUE}).replace("resolve_s3", "WakeUp"), "default.deploy.parameters.WakeUp would be ignored"),
+            (filled({"a": QUEUE}).replace("stack_name", "Schema"), "default.global.parameters.Schema would be ignored"),
+            (filled({"a": QUEUE}, "[default.deploy.parameter_overrides]\nWakeUp = true"), "deploy.parameter_overrides would be ignored"),
             (filled([QUEUE]), "at least one name"),
             (filled({"a": QUEUE}).replace('"a"', "a"), "not valid JSON"),
             (filled({"a": QUEUE}, "Wakeup = true"), "Did you mean WakeUp?"),
@@ -118,6 +125,22 @@ class Deploy(unittest.TestCase):
         ]:
             self.config.write_text(config)
             self.assert_refused(message)
+
+    def test_the_destination_keys_are_those_of_the_relay(self) -> None:
+        source = (INFRA.parent / "shared/outbox/src/destinations/given.rs").read_text()
+        fields = re.findall(r"^    (\w+):", source.partition("struct Given {")[2].partition("\n}")[0], re.MULTILINE)
+        self.assertEqual(runpy.run_path(str(INFRA / "deploy"))["DESTINATION_KEYS"], fields)
+
+    def test_the_advice_on_quotes_works_in_a_shell(self) -> None:
+        self.config.write_text(filled({"a": QUEUE}))
+        advice = self.run_script("--parameter-overrides", "Schedule=rate(5 minutes)").stderr.partition("as in ")[2]
+        self.assertEqual(self.deployed("--parameter-overrides", *shlex.split(advice))["Schedule"], "rate(5 minutes)")
+
+    def test_the_next_steps_always_include_migrating(self) -> None:
+        self.config.write_text(filled({"a": QUEUE}, 'Schema = "billing"'))
+        self.assertIn("OUTBOX_SCHEMA=billing outbox migrate", self.run_script().stdout)
+        steps = self.run_script("--profile", "shop", "--parameter-overrides", "MigrationSecretArn=given").stdout
+        self.assertIn("AWS_REGION=eu-west-1 AWS_PROFILE=shop outbox --via outbox-admin migrate", steps)
 
     def test_a_checkout_builds_with_the_parameters_that_it_deploys(self) -> None:
         self.config.write_text(filled({"a": QUEUE}, 'Architecture = "x86_64"\nWakeUp = true'))
