@@ -25,8 +25,10 @@ def queue_url(sqs: Any) -> Iterator[str]:
 
 @pytest.fixture
 def outbox_relay_config(queue_url: str) -> Relay:
-    return Relay(
+    relay = Relay(
         database_url=os.environ["TEST_DATABASE_URL"],
         endpoint_url=os.environ["AWS_ENDPOINT_URL"],
         destinations={"orders": queue_url},
     )
+    relay.reset()  # Deletes the pending and dead messages of earlier tests.
+    return relay

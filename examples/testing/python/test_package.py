@@ -1,5 +1,6 @@
 """Tests of the package outbox_relay itself. You don't need to copy them."""
 
+import json
 import os
 import socket
 import uuid
@@ -26,6 +27,8 @@ def enqueue(destination: str = "orders", payload: str = "{}") -> None:
 def test_the_relay_publishes_in_the_background_and_can_be_restarted(outbox_relay: Relay, sqs: Any, queue_url: str) -> None:
     with pytest.raises(RelayError, match="already running"):
         outbox_relay.start()
+    with pytest.raises(RelayError, match="stop the relay"):
+        outbox_relay.reset()
     outbox_relay.stop()
     enqueue()
     outbox_relay.start()
@@ -69,6 +72,37 @@ def test_drain_names_an_unknown_destination(outbox_relay: Relay) -> None:
     with pytest.raises(RelayError, match="1 message for invoices"):
         outbox_relay.drain()
     outbox_relay.run("discard", "--pending", "--destination", "invoices", "--reason", "test", "--yes")
+
+
+def test_reset_clears_what_an_earlier_test_left(outbox_relay_config: Relay, sqs: Any, queue_url: str) -> None:
+    relay = outbox_relay_config
+    enqueue(payload="1" * 2000)
+    with pytest.raises(RelayError, match="dead messages"):
+        relay_to({"target": queue_url, "max_bytes": 1024}).drain()
+    enqueue()
+    enqueue("-misspelt")
+    relay.run("pause", "--reason", "test")
+    relay.run("pause", "idle", "--reason", "test")
+    with psycopg.connect(DATABASE_URL) as db:
+        db.execute("SELECT outbox.enqueue('later', 'order.placed', '{}', available_at => now() + interval '1 hour')")
+        db.execute("INSERT INTO outbox.destination (name) VALUES ('orders') ON CONFLICT DO NOTHING")
+        db.execute("UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now() + interval '1 hour' WHERE name = 'orders'")
+
+    relay.reset()
+
+    status = json.loads(relay.run("status", "--output", "json"))
+    assert status["destinations"] == status["pauses"] == status["breakers"] == []
+    enqueue(payload="2")
+    relay.drain()
+    assert [message["Body"] for message in sqs.receive_message(QueueUrl=queue_url, MaxNumberOfMessages=10)["Messages"]] == ["2"]
+
+
+def test_an_inherited_outbox_via_is_ignored(queue_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OUTBOX_VIA", "shop-admin")
+    relay = relay_to(queue_url)
+    relay.reset()
+    with relay:
+        relay.drain()
 
 
 def test_a_failed_start_shows_the_cause() -> None:

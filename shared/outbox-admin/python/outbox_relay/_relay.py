@@ -11,6 +11,7 @@ import time
 from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 from ._program import RelayError, find_program
@@ -76,6 +77,27 @@ class Relay:
         self.run("migrate")
         self._newly_dead()
 
+    def reset(self) -> None:
+        """Migrates, deletes all pending and dead messages, ends pauses and closes circuit breakers. Call it before `start`.
+
+        Raises RelayError if another relay or an open transaction holds a message.
+        """
+        if self._running:
+            raise RelayError("stop the relay before you reset it")
+        self.migrate()
+        status = self._status()
+        reason = "--reason=reset for a test"
+        for backlog in status["destinations"]:
+            discard = ["discard", f"--destination={backlog['destination']}", "--yes", reason]
+            if any(backlog[state] for state in ("due", "retrying", "scheduled", "claimed")):
+                self.run(*discard, "--pending", "--tried")
+            if backlog["dead"]:
+                self.run(*discard)
+        for name in {stopped["destination"] for stopped in status["pauses"] + status["breakers"]}:
+            self.run("resume", reason, "--", name)
+        if status["destinations"] and (left := [backlog["destination"] for backlog in self._status()["destinations"]]):
+            raise RelayError(f"messages remain for {', '.join(left)}; is another relay using this database?")
+
     def start(self) -> None:
         """Starts publishing in the background."""
         if self._running:
@@ -114,6 +136,12 @@ class Relay:
 
     def run(self, *args: str) -> str:
         """Runs any `outbox` command with this relay's settings and returns its output. Raises RelayError unless it exits 0."""
+        return self._run(*args, problems_ok=False)
+
+    def _status(self) -> dict[str, Any]:
+        return json.loads(self._run("status", "--output", "json", problems_ok=True))
+
+    def _run(self, *args: str, problems_ok: bool) -> str:
         name = " ".join(["outbox", *args])
         try:
             done = subprocess.run(
@@ -121,7 +149,7 @@ class Relay:
             )
         except subprocess.TimeoutExpired as error:
             raise RelayError(f"{name} took more than {self._timeout} s:\n{(error.stderr or b'').decode(errors='replace')}") from None
-        if done.returncode != 0:
+        if done.returncode != 0 and not (problems_ok and done.returncode == 1 and done.stdout):
             raise RelayError(f"{name} exited with {done.returncode}:\n{(done.stderr + done.stdout).decode()}")
         return done.stdout.decode()
 
