@@ -8,10 +8,13 @@
 --               those that name it
 -- Returns acted_ms, actor, db_user, action, reason and names_it: whether the row names the message, or may be about it; the
 -- latest first, 20 at most out of the latest 1,000 rows.
+-- Searching details for a message id is slow. A message that still exists is found by its id, and the search only adds its
+-- discarded copies. For such a message, large details are searched only within the latest 2 MB.
 SELECT (extract(epoch FROM a.acted_at) * 1000)::bigint AS acted_ms,
        a.actor, a.db_user, a.action, a.reason, named.names_it
 FROM (
-    SELECT id, acted_at, actor, db_user, action, selection, reason, details
+    SELECT id, acted_at, actor, db_user, action, selection, reason, details,
+           sum(pg_column_size(details)) OVER (ORDER BY id DESC ROWS UNBOUNDED PRECEDING) AS bytes_so_far
     FROM outbox.audit
     ORDER BY id DESC
     LIMIT 1000
@@ -24,7 +27,9 @@ CROSS JOIN LATERAL (
            )
            OR EXISTS (
                SELECT FROM unnest($2::text[]) AS of (message_id)
-               WHERE position(of.message_id IN a.details::text) > 0
+               WHERE CASE WHEN $5::bigint IS NULL OR pg_column_size(a.details) <= 4000 OR a.bytes_so_far <= 2000000
+                   THEN position(of.message_id IN a.details::text) > 0
+               END
            ) AS names_it
 ) AS named
 WHERE named.names_it

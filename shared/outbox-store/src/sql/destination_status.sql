@@ -55,7 +55,12 @@ WITH RECURSIVE named (destination) AS (
     WHERE named.destination IS NOT NULL
 ),
 share AS MATERIALIZED (
-    SELECT greatest($1::bigint / greatest(count(destination), 1), 1000) AS n_rows
+    SELECT greatest($1::bigint / greatest(count(destination), 1), 1000) AS n_rows,
+           -- Counting the messages of a held group takes a scan of its own, so the destinations share 10,000 scans.
+           CASE WHEN EXISTS (SELECT FROM outbox.message WHERE holds_group ORDER BY destination, message_group OFFSET 10000)
+               THEN least(10000 / greatest(count(destination), 1) + 1, 200)
+               ELSE 200
+           END AS n_held_groups
     FROM named
 ),
 recent_run AS MATERIALIZED (
@@ -174,28 +179,29 @@ CROSS JOIN LATERAL (
         GROUP BY dead.last_error_code
     ) AS of_code
 ) AS ended
--- The group is a lower bound only, as in claim_groups.sql.
+-- Row comparisons start the scan at the head and end it with its group. Separate ranges would read the later groups too.
 CROSS JOIN LATERAL (
     SELECT coalesce(sum(behind.n_messages), 0)::bigint AS n_messages,
-           count(*) = 200 OR coalesce(bool_or(behind.n_messages = 5000), false) AS is_bounded
+           count(*) = share.n_held_groups OR coalesce(bool_or(behind.n_messages = 5000), false) AS is_bounded
     FROM (
         SELECT m.destination, m.message_group, m.id
         FROM outbox.message AS m
         WHERE m.holds_group
           AND m.destination >= named.destination AND m.destination <= named.destination
         ORDER BY m.destination, m.message_group
-        LIMIT 200
+        LIMIT share.n_held_groups
     ) AS head
     CROSS JOIN LATERAL (
-        SELECT count(*) FILTER (WHERE next.message_group = head.message_group) AS n_messages
+        SELECT count(*) AS n_messages
         FROM (
-            SELECT m.message_group
+            SELECT
             FROM outbox.message AS m
-            WHERE m.destination >= head.destination AND m.destination <= head.destination
-              AND m.message_group >= head.message_group
-              AND m.id > head.id
+            WHERE (m.destination, m.message_group, m.id) > (head.destination, head.message_group, head.id)
+              AND (m.destination, m.message_group) <= (head.destination, head.message_group)
+              AND m.message_group IS NOT NULL
               AND m.dispatched_at IS NULL
-              AND m.dead_at IS NULL
+              -- This means dead_at IS NULL, in a form that only message_group_idx can serve.
+              AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
             ORDER BY m.destination, m.message_group, m.id
             LIMIT 5000
         ) AS next

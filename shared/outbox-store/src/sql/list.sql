@@ -15,7 +15,7 @@
 -- Returns the messages, in order; with each the number of rows looked at and the last id of those. If none matches, one row
 -- with no id has these two. No payload and no header.
 -- Uses message_pkey. Walks it on purpose, but no further than $12 says: no index serves all that may be asked for.
-WITH looked_at AS MATERIALIZED (
+WITH looked_at AS (
     (
         SELECT id, destination, message_type, message_group, correlation_id, last_error_code, created_at, available_at,
                first_failed_at, locked_until, dispatched_at, dead_at
@@ -36,32 +36,34 @@ WITH looked_at AS MATERIALIZED (
         LIMIT $12
     )
 ),
+edge AS MATERIALIZED (
+    SELECT count(*) AS n_looked_at, CASE WHEN $9 THEN min(id) ELSE max(id) END AS last_id, array_agg(id) FILTER (
+        WHERE ($1::text IS NULL OR $1 = ANY (
+                  CASE
+                      WHEN dispatched_at IS NOT NULL THEN ARRAY['dispatched']
+                      WHEN dead_at IS NOT NULL THEN ARRAY['dead']
+                      WHEN locked_until > now() THEN ARRAY['claimed']
+                      WHEN available_at IS NULL OR available_at <= now() THEN ARRAY['pending', 'due']
+                      WHEN first_failed_at IS NOT NULL THEN ARRAY['pending', 'retrying']
+                      ELSE ARRAY['pending', 'scheduled']
+                  END
+              ))
+          AND ($2::text IS NULL OR destination = $2)
+          AND ($3::text IS NULL OR message_type = $3)
+          AND ($4::text IS NULL OR message_group = $4)
+          AND ($5::text IS NULL OR correlation_id = $5)
+          AND ($6::text IS NULL OR last_error_code = $6)
+          AND ($7::bigint IS NULL OR created_at <= timestamptz 'epoch' + $7 * interval '1 millisecond')
+          AND ($8::bigint IS NULL OR created_at >= timestamptz 'epoch' + $8 * interval '1 millisecond')
+    ) AS matching_ids
+    FROM looked_at
+),
 found AS MATERIALIZED (
     SELECT id
-    FROM looked_at
-    WHERE ($1::text IS NULL OR $1 = ANY (
-              CASE
-                  WHEN dispatched_at IS NOT NULL THEN ARRAY['dispatched']
-                  WHEN dead_at IS NOT NULL THEN ARRAY['dead']
-                  WHEN locked_until > now() THEN ARRAY['claimed']
-                  WHEN available_at IS NULL OR available_at <= now() THEN ARRAY['pending', 'due']
-                  WHEN first_failed_at IS NOT NULL THEN ARRAY['pending', 'retrying']
-                  ELSE ARRAY['pending', 'scheduled']
-              END
-          ))
-      AND ($2::text IS NULL OR destination = $2)
-      AND ($3::text IS NULL OR message_type = $3)
-      AND ($4::text IS NULL OR message_group = $4)
-      AND ($5::text IS NULL OR correlation_id = $5)
-      AND ($6::text IS NULL OR last_error_code = $6)
-      AND ($7::bigint IS NULL OR created_at <= timestamptz 'epoch' + $7 * interval '1 millisecond')
-      AND ($8::bigint IS NULL OR created_at >= timestamptz 'epoch' + $8 * interval '1 millisecond')
+    FROM edge
+    CROSS JOIN unnest(matching_ids) AS id
     ORDER BY CASE WHEN $9 THEN -id ELSE id END
     LIMIT $11::bigint
-),
-edge AS (
-    SELECT count(*) AS n_looked_at, CASE WHEN $9 THEN min(id) ELSE max(id) END AS last_id
-    FROM looked_at
 )
 SELECT s.id, s.message_id, s.destination, s.message_type, s.message_group, s.status, s.attempts,
        (extract(epoch FROM s.created_at) * 1000)::bigint AS created_ms,
