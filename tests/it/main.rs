@@ -12,6 +12,7 @@ mod cli;
 mod clock;
 mod connect;
 mod connection;
+mod console;
 mod consume;
 mod consumer;
 mod copied;

@@ -160,6 +160,13 @@ fn guarded() -> Vec<(&'static str, Vec<String>)> {
                 format!("NULL, {LIST_PARTS}, false, 7, 50, 2000"),
             ],
         ),
+        ("dead_groups", vec!["NULL, 100000".to_owned(), "'orders', 100000".to_owned()]),
+        (
+            "too_many_to_list",
+            ["true, NULL", "true, 'orders'", "false, NULL", "false, 'orders'"]
+                .map(|which| format!("{which}, 100000"))
+                .into(),
+        ),
         ("list_dead", both_ways("NULL")),
         ("list_unfinished", both_ways("'pending'")),
         ("show", vec!["7, NULL, false, false".to_owned(), format!("NULL, {TOKEN}, true, true")]),

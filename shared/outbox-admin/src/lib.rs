@@ -23,9 +23,11 @@ mod operation;
 mod pause;
 #[cfg(feature = "purge")]
 mod purge;
+mod query;
 mod repairs;
 mod show;
 mod status;
+pub mod via;
 mod words;
 
 pub use action::Action;
@@ -45,6 +47,7 @@ pub use outbox_store::{Login, Reach, Role, State, TimeLimits};
 pub use pause::{Pause, Paused, Resume, Resumed};
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
+pub use query::Query;
 pub use repairs::{lost_ids, lost_rights};
 pub use show::{Deed, LastError, Show, Shown, ShownMessage};
 pub use status::{

@@ -21,8 +21,10 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod activity;
 mod allowed_bytes;
 mod archived;
+mod audit;
 mod backlog;
 mod bench;
 mod breaker;
@@ -30,6 +32,7 @@ mod checkup;
 mod claim;
 mod connection;
 mod dead;
+mod dead_groups;
 mod discard;
 mod due;
 mod error;
@@ -62,7 +65,9 @@ mod tail;
 mod time_limits;
 mod wake;
 
+pub use activity::{Activity, ActivityStep, RecentRun};
 pub use archived::{ArchivedRow, PurgeableMessage};
+pub use audit::AuditedOperation;
 pub use backlog::Backlog;
 pub use bench::{Bench, BenchServer, LeftOver, Written};
 pub use breaker::FailedRequests;
@@ -81,7 +86,7 @@ pub use migrate::{
     Migration, UpToDate, bring_up_to_date, lacking_in, migrate, migrations, pending_migrations,
 };
 pub use not_sent::{NotSent, NotSentReason};
-pub use operation::{Done, Interrupted, Reach};
+pub use operation::{Done, Interrupted, Progress, Reach};
 #[cfg(feature = "wake")]
 pub use outbox_wake::{WakeError, Waker};
 pub use pause::ALL_DESTINATIONS;

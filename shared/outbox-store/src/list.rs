@@ -14,14 +14,23 @@ use uuid::Uuid;
 
 use crate::connection::{self, Param};
 use crate::error::Error;
+use crate::status::COUNTED_ROWS;
 use crate::store::Store;
 
-/// Rows of the first window, which is nearly always enough, and of the largest: 300,000 rows without a match took 1.1 s on
-/// a busy machine.
-const WINDOWS: (i64, i64) = (2_000, 100_000);
+/// Rows of the first window, which is nearly always enough.
+const FIRST_WINDOW: i64 = 2_000;
 
-/// How long to walk.
-const WALK_FOR: Duration = Duration::from_secs(10);
+/// 300,000 rows without a match took 1.1 s on a busy machine.
+const LIST: Walk = Walk { largest_window: 100_000, duration: Duration::from_secs(10) };
+
+/// A page of the console waits for this one.
+const SEARCH: Walk = Walk { largest_window: 25_000, duration: Duration::from_millis(250) };
+
+/// The limits of a walk through the table.
+struct Walk {
+    largest_window: i64,
+    duration: Duration,
+}
 
 /// Where a message is; `due`, `retrying` and `scheduled` are kinds of `pending`, as in `outbox.backlog`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,13 +143,25 @@ impl Store {
     /// See [`Error`]; [`Error::is_cancelled`] if the dead or the unfinished messages are too many to read.
     pub async fn list(&self, filter: &Filter) -> Result<Listed, Error> {
         match filter.state {
-            None | Some(State::Dispatched) => self.walk(filter, WALK_FOR).await,
+            None | Some(State::Dispatched) => self.walk(filter, LIST).await,
             Some(State::Dead) => self.list_kept(&self.sql.list_dead, None, filter).await,
             Some(state) => {
                 let sql = &self.sql.list_unfinished;
                 self.list_kept(sql, Some(state.as_str()), filter).await
             }
         }
+    }
+
+    /// Like [`Store::list`], but ends early after about 300 ms, and no statement reads more than [`COUNTED_ROWS`] messages.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn search(&self, filter: &Filter) -> Result<Listed, Error> {
+        let has_index = !matches!(filter.state, None | Some(State::Dispatched));
+        if has_index && !self.too_many_to_list(filter).await? {
+            return self.list(filter).await;
+        }
+        self.walk(filter, SEARCH).await
     }
 
     /// The messages with that message id: one for each destination that it was enqueued to.
@@ -163,6 +184,18 @@ impl Store {
         let mut kept = self.list_kept(unfinished, Some("unfinished"), &filter).await?.messages;
         kept.extend(self.list_kept(&self.sql.list_dead, None, &filter).await?.messages);
         Ok(kept)
+    }
+
+    async fn too_many_to_list(&self, filter: &Filter) -> Result<bool, Error> {
+        let is_dead = filter.state == Some(State::Dead);
+        let params = [
+            (&is_dead as _, Type::BOOL),
+            (&filter.destination as _, Type::TEXT),
+            (&i64::from(COUNTED_ROWS) as _, Type::INT8),
+        ];
+        let [rows] =
+            connection::guarded(&self.pool, [(&self.sql.too_many_to_list, &params)]).await?;
+        Ok(rows[0].get("too_many"))
     }
 
     async fn list_kept(
@@ -204,13 +237,13 @@ impl Store {
         Ok((at(filter.since), at(filter.until)))
     }
 
-    async fn walk(&self, filter: &Filter, walk_for: Duration) -> Result<Listed, Error> {
+    async fn walk(&self, filter: &Filter, walk: Walk) -> Result<Listed, Error> {
         let started = Instant::now();
         let (since, until) = self.times(filter).await?;
         let mut after = filter.begin();
         let (state, newest_first) = (filter.state.map(State::as_str), !filter.oldest_first);
         let mut listed = Listed::default();
-        let (mut window, largest) = WINDOWS;
+        let mut window = FIRST_WINDOW;
         loop {
             let n_found = i64::try_from(listed.messages.len()).unwrap_or(i64::MAX);
             let n_wanted = filter.limit - n_found;
@@ -241,11 +274,11 @@ impl Store {
                 Some(last_id) if n_looked_at == window => after = last_id,
                 _ => return Ok(listed),
             }
-            if started.elapsed() >= walk_for {
+            if started.elapsed() >= walk.duration {
                 (listed.next, listed.ended_early) = (Some(after), true);
                 return Ok(listed);
             }
-            window = (window * 4).min(largest);
+            window = (window * 4).min(walk.largest_window);
         }
     }
 }

@@ -105,6 +105,7 @@ queries! {
     dead_summary(INT8_ARRAY, TEXT, TEXT, TEXT, INT8, INT8) -> [
         destination, code, n_messages, oldest_dead_seconds
     ];
+    dead_groups(TEXT, INT8) -> [destination, code, n_messages, oldest_dead_seconds, is_partial];
     next_dead(TEXT, TEXT, TEXT, INT8, INT8, TEXT, INT8, INT8) -> [destination, id];
     dead_among(INT8_ARRAY, TEXT, TEXT, TEXT, INT8, INT8) -> [destination, id];
     next_pending(INT8_ARRAY, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8) -> [destination, message_group, id];
@@ -132,6 +133,7 @@ queries! {
         id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
         dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
     ];
+    too_many_to_list(BOOL, TEXT, INT8) -> [too_many];
     list_copies(UUID) -> [
         id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
         dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
@@ -143,6 +145,7 @@ queries! {
         broker_message_id, dead_reason, last_error_code, last_error, holds_group, paused_name, paused_by,
         pause_reason, paused_ms, breaker_opened_ms, probe_ms, breaker_code, head_id, head_is_dead
     ];
+    audit(INT8, INT8, INT8) -> [id, acted_ms, actor, db_user, action, selection, n_messages, reason, next];
     audit_of(INT8_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, INT8) -> [
         acted_ms, actor, db_user, action, reason, names_it
     ];
@@ -179,6 +182,10 @@ queries! {
     wake_sent(INT8) -> [];
     record_run(TEXT, TEXT, INT8, TEXT, JSONB) -> [recorded];
     last_runs() -> [function, run_by, ended_at, ended_seconds_ago, duration_seconds, error_code, report];
+    recent_runs() -> [function, run_by, ended_ms, duration_ms, error_code, n_messages];
+    activity(INT8, INT4) -> [
+        at_ms, published, failed, waiting_seconds, now_ms, last_trouble_ms, recorded_since_ms
+    ];
     schema_version() -> [version];
     serves_since() -> [version];
     enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];

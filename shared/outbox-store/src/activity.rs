@@ -1,0 +1,96 @@
+//! Activity: what relays and purges did lately, from their reports in `outbox.run`. It reads no message.
+//!
+//! Times are in milliseconds since 1970, by the database's clock.
+
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::connection;
+use crate::error::Error;
+use crate::store::Store;
+
+const N_STEPS: i32 = 60;
+
+/// What the recorded runs did. A run is recorded when it ends.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Activity {
+    /// The present, which is in the last step.
+    pub now_ms: i64,
+    /// Oldest first.
+    pub steps: Vec<ActivityStep>,
+    /// The latest ten relay runs and three purges, however old, newest first.
+    pub runs: Vec<RecentRun>,
+    /// End of the latest run in these steps that failed or had a failed message.
+    pub last_trouble_ms: Option<i64>,
+    /// Start of the first relay run in these steps.
+    pub recorded_since_ms: Option<i64>,
+}
+
+/// What all relays did in one step of time.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct ActivityStep {
+    /// Its start.
+    pub at_ms: i64,
+    /// Messages dispatched.
+    pub published: i64,
+    /// Attempts that ended in a retry or a dead letter.
+    pub failed: i64,
+    /// The greatest age of a due message at the end of a run, if any run reported one.
+    pub waiting_seconds: Option<f64>,
+}
+
+/// A run of the relay or the purge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the columns of outbox.run, where each has its comment")]
+pub struct RecentRun {
+    pub function: String,
+    pub run_by: String,
+    pub ended_ms: i64,
+    pub duration_ms: i64,
+    pub error_code: Option<String>,
+    /// Messages dispatched or purged.
+    pub n_messages: i64,
+}
+
+impl Store {
+    /// Sums the recorded runs in 60 steps of that length, which is at least a second.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn activity(&self, step_seconds: u32) -> Result<Activity, Error> {
+        let step_seconds = i64::from(step_seconds.max(1));
+        let params = [(&step_seconds as _, Type::INT8), (&N_STEPS as _, Type::INT4)];
+        let statements = [(&*self.sql.activity, &params[..]), (&*self.sql.recent_runs, &[][..])];
+        let [steps, runs] = connection::guarded(&self.pool, statements).await?;
+        Ok(Activity {
+            now_ms: steps[0].get("now_ms"),
+            last_trouble_ms: steps[0].get("last_trouble_ms"),
+            recorded_since_ms: steps[0].get("recorded_since_ms"),
+            steps: steps.iter().map(step).collect(),
+            runs: runs.iter().map(run).collect(),
+        })
+    }
+}
+
+fn step(row: &Row) -> ActivityStep {
+    ActivityStep {
+        at_ms: row.get("at_ms"),
+        published: row.get("published"),
+        failed: row.get("failed"),
+        waiting_seconds: row.get("waiting_seconds"),
+    }
+}
+
+fn run(row: &Row) -> RecentRun {
+    RecentRun {
+        function: row.get("function"),
+        run_by: row.get("run_by"),
+        ended_ms: row.get("ended_ms"),
+        duration_ms: row.get("duration_ms"),
+        error_code: row.get("error_code"),
+        n_messages: row.get("n_messages"),
+    }
+}

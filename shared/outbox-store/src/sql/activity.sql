@@ -1,0 +1,52 @@
+-- outbox.activity
+-- Sum the reports of recent runs in even steps of time. The last step contains the present.
+--   $1 bigint  length of a step, in seconds
+--   $2 integer number of steps
+-- Returns a row per step, oldest first: at_ms (its start), published, failed and waiting_seconds (the greatest age of a due
+-- message at the end of a run). Every row also has now_ms, last_trouble_ms and recorded_since_ms.
+-- A lingering run can cover several steps. Its counts are spread evenly over its duration, and still add up after rounding.
+-- Uses run_latest_idx. record_run keeps at most 50,000 runs of the relay.
+WITH step AS MATERIALIZED (
+    SELECT (floor(date_part('epoch', now()) / $1::bigint) - n) * $1 AS start
+    FROM generate_series(0, $2::integer - 1) AS n
+),
+recent AS (
+    SELECT id, function, error_code,
+           date_part('epoch', started_at) AS started,
+           date_part('epoch', ended_at) AS ended,
+           (report -> 'dispatched')::bigint AS published,
+           (report -> 'retried')::bigint + (report -> 'dead')::bigint AS failed,
+           (report ->> 'oldest_due_seconds')::double precision AS waiting_seconds
+    FROM outbox.run
+    WHERE function IN ('relay', 'purge')
+      AND ended_at >= (SELECT to_timestamp(min(start)) FROM step)
+    -- Keeps the planner from reading a report again for each use of a column.
+    OFFSET 0
+),
+-- The runs inside one step become one span. A run that crosses into another step is a span of its own.
+span AS MATERIALIZED (
+    SELECT min(started) AS started,
+           max(ended) AS ended,
+           sum(published)::double precision AS published,
+           sum(failed)::double precision AS failed,
+           max(waiting_seconds) AS waiting_seconds,
+           max(ended) FILTER (WHERE error_code IS NOT NULL OR failed > 0) AS last_trouble,
+           min(started) FILTER (WHERE function = 'relay') AS recorded_since
+    FROM recent
+    GROUP BY floor(ended / $1), CASE WHEN floor(started / $1) < floor(ended / $1) THEN id END
+)
+SELECT (step.start * 1000)::bigint AS at_ms,
+       coalesce(sum(round(span.published * done.at_end) - round(span.published * done.at_start)), 0)::bigint AS published,
+       coalesce(sum(round(span.failed * done.at_end) - round(span.failed * done.at_start)), 0)::bigint AS failed,
+       max(span.waiting_seconds) FILTER (WHERE span.ended < step.start + $1) AS waiting_seconds,
+       (extract(epoch FROM now()) * 1000)::bigint AS now_ms,
+       (SELECT max(last_trouble) * 1000 FROM span)::bigint AS last_trouble_ms,
+       (SELECT min(recorded_since) * 1000 FROM span)::bigint AS recorded_since_ms
+FROM step
+LEFT JOIN span ON span.started < step.start + $1 AND span.ended >= step.start
+CROSS JOIN LATERAL (
+    SELECT greatest((step.start - span.started) / nullif(span.ended - span.started, 0), 0) AS at_start,
+           least((step.start + $1 - span.started) / nullif(span.ended - span.started, 0), 1) AS at_end
+) AS done
+GROUP BY step.start
+ORDER BY step.start

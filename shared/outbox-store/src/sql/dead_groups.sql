@@ -1,0 +1,44 @@
+-- outbox.dead_groups
+-- Count the dead messages per destination and code, up to a limit.
+--   $1 text    destination, or NULL for all
+--   $2 bigint  most rows to count. After that, each further destination still counts 100, so that none is hidden.
+-- Returns destination, code, n_messages, oldest_dead_seconds and is_partial (the destination may have more), largest first.
+-- Uses message_dead_idx.
+WITH RECURSIVE counted (destination, n_left, is_partial, codes, counts, deaths) AS (
+    SELECT ''::text COLLATE "C", $2::bigint, false, NULL::text[], NULL::bigint[], NULL::timestamptz[]
+    UNION ALL
+    SELECT next.destination, counted.n_left - total.n_messages, total.n_messages > greatest(counted.n_left, 100),
+           total.codes, total.counts, total.deaths
+    FROM counted
+    CROSS JOIN LATERAL (
+        SELECT m.destination
+        FROM outbox.message AS m
+        WHERE m.dead_at IS NOT NULL
+          AND m.destination > counted.destination
+          AND ($1::text IS NULL OR (m.destination >= $1 AND m.destination <= $1))
+        ORDER BY m.destination, m.id
+        LIMIT 1
+    ) AS next
+    CROSS JOIN LATERAL (
+        SELECT sum(n_messages)::bigint AS n_messages,
+               array_agg(code) AS codes, array_agg(n_messages) AS counts, array_agg(dead_at) AS deaths
+        FROM (
+            SELECT code, count(*) AS n_messages, min(dead_at) AS dead_at
+            FROM (
+                SELECT m.last_error_code AS code, m.dead_at
+                FROM outbox.message AS m
+                WHERE m.dead_at IS NOT NULL
+                  AND m.destination >= next.destination AND m.destination <= next.destination
+                ORDER BY m.destination, m.id
+                LIMIT greatest(counted.n_left, 100) + 1
+            ) AS dead
+            GROUP BY code
+        ) AS of_code
+    ) AS total
+)
+SELECT destination, code, n_messages,
+       extract(epoch FROM now() - dead_at)::double precision AS oldest_dead_seconds,
+       is_partial
+FROM counted
+CROSS JOIN unnest(codes, counts, deaths) AS of_code (code, n_messages, dead_at)
+ORDER BY n_messages DESC, destination, code

@@ -1,0 +1,39 @@
+//! Limits that keep `status` and `show` fast enough for a page.
+
+use outbox_store::{COUNTED_ROWS, WantedContent};
+
+use super::set_up;
+
+#[tokio::test]
+async fn status_counts_behind_only_some_of_very_many_held_groups_and_says_so() {
+    let (db, store) = set_up().await;
+    let columns = "destination, message_group, dead_at, dead_reason, holds_group";
+    db.fill_with_old_rows(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
+    db.insert(120, "'queue-0'", "(i * 100)::text").await;
+    let first = store.destination_status(COUNTED_ROWS).await.unwrap().remove(0);
+    assert_eq!((first.backlog.held_groups, first.backlog.held, first.is_bounded), (120, 101, true));
+
+    db.run("UPDATE outbox.message SET holds_group = false WHERE id % 100 >= 80").await;
+    let first = store.destination_status(COUNTED_ROWS).await.unwrap().remove(0);
+    assert_eq!((first.backlog.held, first.is_bounded), (120, false));
+}
+
+#[tokio::test]
+async fn show_finds_a_message_in_the_audit_behind_megabytes_of_details() {
+    let (db, store) = set_up().await;
+    db.pending(1).await;
+    let gone = uuid::Uuid::new_v4();
+    db.run(&format!(
+        "ALTER TABLE outbox.audit ALTER details SET STORAGE EXTERNAL;
+         INSERT INTO outbox.audit (actor, action, n_messages, reason, details)
+         VALUES ('ada', 'reroute', 1, 'test', jsonb_build_object(1, 'ordres', 9, repeat('x', 3000000))),
+                ('ada', 'discard', 1, 'test', jsonb_build_object(2, '{gone}', 9, repeat('x', 3000000)))"
+    ))
+    .await;
+    for (id, message_id, action) in [(Some(1), None, "reroute"), (None, Some(gone), "discard")] {
+        let wanted = WantedContent { headers: false, payload: false };
+        let messages = store.show(id, message_id, wanted).await.unwrap();
+        let audit = store.audit_of(&messages, id, message_id).await.unwrap();
+        assert_eq!(audit.iter().find(|entry| entry.names_it).unwrap().action, action);
+    }
+}
