@@ -66,6 +66,8 @@ enum Command {
     /// Installs the schema for the part `wake`.
     #[command(hide = true)]
     Migrate,
+    /// Repeats the part `console` on a database that has `pg_stat_statements` and was filled by `console.sql`.
+    Console { url: String },
     /// Commits 1,000 messages a second for the part `wake`.
     #[command(hide = true)]
     Produce {
@@ -82,6 +84,13 @@ async fn main() -> anyhow::Result<()> {
         Some(Command::Worker(args)) => worker::run(args).await,
         Some(Command::Null) => null::serve().await,
         Some(Command::Migrate) => producer::migrate().await,
+        Some(Command::Console { url }) => {
+            let results = parts::console::measure(&url).await?;
+            for row in std::iter::once(results.head).chain(results.rows) {
+                println!("{}", row.join("\t"));
+            }
+            Ok(())
+        }
         Some(Command::Produce { seconds, wake_queue }) => {
             producer::produce(seconds, wake_queue).await
         }

@@ -2,6 +2,7 @@
 
 mod baseline;
 mod blocked;
+pub(crate) mod console;
 mod history;
 mod linger;
 mod peers;
@@ -42,6 +43,8 @@ pub(crate) enum Part {
     Blocked,
     /// Beside the purge.
     Purge,
+    /// The console's commands on a large outbox.
+    Console,
     /// How soon a message is out.
     Linger,
     /// How soon a message is out after a wake, with the template on an emulator.
@@ -113,6 +116,7 @@ pub(crate) async fn run(
             Part::History => history::run(&bench).await?,
             Part::Blocked => blocked::run(&bench).await?,
             Part::Purge => purge::run(&bench).await?,
+            Part::Console => console::run(&bench).await?,
             Part::Linger => linger::run(&bench).await?,
             Part::Wake => wake::run(&bench).await?,
             Part::Start => start::run(&bench).await?,
