@@ -1,13 +1,13 @@
 //! Backlog: how much waits where; for operators.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
 /// What is kept for one destination, dispatched messages aside.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Backlog {
     /// The destination's logical name.
     pub destination: String,

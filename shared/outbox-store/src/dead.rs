@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -42,7 +42,7 @@ pub struct Selection {
 }
 
 /// Dead messages of one destination with one code.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DeadCount {
     /// The destination's logical name.
     pub destination: String,
@@ -75,7 +75,7 @@ impl Selection {
 }
 
 /// Where a message stands in the order in which an operation finds them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Place {
     pub(crate) destination: String,
     /// Empty for none, and for the dead, which are found in order of their ids.

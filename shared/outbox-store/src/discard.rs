@@ -5,7 +5,7 @@ use tokio_postgres::types::Type;
 use crate::connection;
 use crate::dead::Selection;
 use crate::error::Error;
-use crate::operation::{Batch, Done, Interrupted, Operation, Reach};
+use crate::operation::{Batch, Done, Interrupted, Operation, Progress, Reach};
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -70,6 +70,27 @@ impl Store {
         operation.outcome(ended)
     }
 
+    /// Does one step of [`Store::discard_with`], like [`Store::redrive_step`].
+    ///
+    /// # Errors
+    /// As [`Store::redrive_step`].
+    ///
+    /// # Cancellation
+    /// As [`Store::discard`].
+    pub async fn discard_step(
+        &self,
+        discard: &Discard,
+        reach: &Reach,
+        limits: TimeLimits,
+        progress: &mut Progress,
+    ) -> Result<Done, Interrupted> {
+        let reach = Reach { to: None, ..*reach };
+        let mut operation = Operation::new(&discard.selection, &reach, limits).step_from(progress);
+        let ended = self.discard_all(discard, &mut operation).await;
+        progress.clone_from(&operation.progress);
+        operation.outcome(ended)
+    }
+
     async fn discard_all(
         &self,
         discard: &Discard,
@@ -77,7 +98,8 @@ impl Store {
     ) -> Result<(), Error> {
         operation.begin(self).await?;
         while let Some(batch) = operation.next(self).await? {
-            operation.n_messages += self.discard_batch(discard, operation, &batch).await?;
+            let n_messages = self.discard_batch(discard, operation, &batch).await?;
+            operation.progress.pass(batch, n_messages);
         }
         operation.end(self).await;
         Ok(())
@@ -88,11 +110,11 @@ impl Store {
         discard: &Discard,
         operation: &Operation<'_>,
         batch: &Batch,
-    ) -> Result<u64, Error> {
+    ) -> Result<i64, Error> {
         let as_asked = operation.as_asked();
         let params = [
             (&batch.ids as _, Type::INT8_ARRAY),
-            (&operation.began_us as _, Type::INT8),
+            (&operation.progress.began_us as _, Type::INT8),
             (&discard.actor as _, Type::TEXT),
             (&as_asked as _, Type::JSONB),
             (&discard.reason as _, Type::TEXT),
@@ -111,6 +133,6 @@ impl Store {
         };
         let batch = connection::guarded(&self.pool, [statement]);
         let [rows] = operation.limits.in_time(batch).await?;
-        Ok(rows[0].get::<_, i64>("n_messages").unsigned_abs())
+        Ok(rows[0].get("n_messages"))
     }
 }

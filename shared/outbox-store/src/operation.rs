@@ -8,10 +8,12 @@
 //! ```
 //!
 //! What dies after the beginning is left, so that an operation ends although what it redrives may die again.
+//! [`Progress`] carries the beginning and the position from one step to the next, so this also holds across processes.
 
 use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error as ThisError;
 use uuid::Uuid;
@@ -26,6 +28,9 @@ const BATCH_SIZE: usize = 5_000;
 
 /// Pending messages of one look, each of which reads all that are scheduled or retrying without a group.
 const PENDING_OF_A_LOOK: usize = 50_000;
+
+/// A step looks for no more messages after this time, so that its caller can show progress.
+const STEP: Duration = Duration::from_secs(2);
 
 /// Extends a redrive or a discard to pending messages or another destination. The default does neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -66,12 +71,58 @@ pub struct Interrupted {
     pub source: Error,
 }
 
+/// How far an operation has come. The default starts a new one. See [`Store::redrive_step`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The operation's id in `outbox.audit`.
+    pub operation: Uuid,
+    /// Messages changed so far.
+    pub n_messages: u64,
+    pub(crate) n_already_there: u64,
+    /// By the database's clock; 0 before the first step.
+    pub(crate) began_us: i64,
+    /// The last message of the last finished batch.
+    after: Place,
+    /// Messages changed in the destination of `after`. Destinations are handled one after the other.
+    n_of_destination: i64,
+}
+
+impl Default for Progress {
+    fn default() -> Self {
+        Self {
+            operation: Uuid::new_v4(),
+            n_messages: 0,
+            n_already_there: 0,
+            began_us: 0,
+            after: Place::default(),
+            n_of_destination: 0,
+        }
+    }
+}
+
+impl Progress {
+    /// How many messages of the batch's destination were changed before it. A rate applies per destination.
+    pub(crate) fn n_before(&self, batch: &Batch) -> i64 {
+        if self.after.destination == batch.destination { self.n_of_destination } else { 0 }
+    }
+
+    /// Moves past a finished batch.
+    pub(crate) fn pass(&mut self, batch: Batch, n_messages: i64) {
+        self.n_of_destination = self.n_before(&batch) + n_messages;
+        self.n_messages += n_messages.unsigned_abs();
+        self.after = batch.last;
+    }
+}
+
 /// Messages of one destination.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     pub(crate) destination: String,
     /// In ascending order.
     pub(crate) ids: Vec<i64>,
+    /// The message that was found last.
+    last: Place,
 }
 
 /// An operation under way.
@@ -80,14 +131,14 @@ pub(crate) struct Operation<'a> {
     selection: &'a Selection,
     pub(crate) reach: &'a Reach,
     pub(crate) limits: TimeLimits,
-    id: Uuid,
-    /// Of the database's clock.
-    pub(crate) began_us: i64,
+    pub(crate) progress: Progress,
+    /// Set if the caller continues with another step.
+    step_until: Option<Instant>,
     waiting: VecDeque<Batch>,
-    /// The last message that was found; `None` if there is nothing to look for any more.
-    place: Option<Place>,
-    pub(crate) n_messages: u64,
-    pub(crate) n_already_there: u64,
+    /// Whether another look may find more.
+    has_more: bool,
+    /// Whether this call has started a batch.
+    has_worked: bool,
     n_skipped: Option<u64>,
 }
 
@@ -97,20 +148,24 @@ impl<'a> Operation<'a> {
             selection,
             reach,
             limits,
-            id: Uuid::new_v4(),
-            began_us: 0,
+            progress: Progress::default(),
+            step_until: None,
             waiting: VecDeque::new(),
-            place: Some(Place::default()),
-            n_messages: 0,
-            n_already_there: 0,
+            has_more: true,
+            has_worked: false,
             n_skipped: None,
         }
+    }
+
+    /// Makes it one step that continues from there.
+    pub(crate) fn step_from(self, progress: &Progress) -> Self {
+        Self { progress: progress.clone(), step_until: Some(Instant::now() + STEP), ..self }
     }
 
     /// The selection as asked and the operation's id, for the audit.
     pub(crate) fn as_asked(&self) -> Value {
         let mut asked = serde_json::to_value(self.selection).expect("a selection is plain data");
-        asked["operation"] = self.id.to_string().into();
+        asked["operation"] = self.progress.operation.to_string().into();
         for (name, is_set) in [("pending", self.reach.pending), ("tried", self.reach.tried)] {
             if is_set {
                 asked[name] = true.into();
@@ -123,7 +178,9 @@ impl<'a> Operation<'a> {
     }
 
     pub(crate) async fn begin(&mut self, store: &Store) -> Result<(), Error> {
-        self.began_us = self.limits.in_time(store.now_us()).await?;
+        if self.progress.began_us == 0 {
+            self.progress.began_us = self.limits.in_time(store.now_us()).await?;
+        }
         Ok(())
     }
 
@@ -132,31 +189,38 @@ impl<'a> Operation<'a> {
     /// # Errors
     /// [`Error::OutOfTime`] if it is too late for it, though one that gets something done is always begun.
     pub(crate) async fn next(&mut self, store: &Store) -> Result<Option<Batch>, Error> {
-        if self.waiting.is_empty()
-            && let Some(after) = self.place.take()
-        {
-            let (selection, deaths) = (self.selection, self.deaths());
-            let (found, n_most) = if self.reach.pending {
-                let n_most = PENDING_OF_A_LOOK;
-                (self.limits.in_time(store.next_pending(selection, &after, n_most)).await?, n_most)
-            } else if let Some(ids) = &selection.ids {
-                // All at once.
-                let found = self.limits.in_time(store.dead_among(selection, deaths, ids)).await?;
-                (found, usize::MAX)
-            } else {
-                let after = (after.destination.as_str(), after.id);
-                let next = store.next_dead(selection, deaths, after, BATCH_SIZE);
-                (self.limits.in_time(next).await?, BATCH_SIZE)
-            };
-            let has_more = found.len() == n_most;
-            self.place = found.last().filter(|_| has_more).cloned();
+        if self.waiting.is_empty() && self.has_more {
+            if self.has_worked && self.step_until.is_some_and(|until| Instant::now() >= until) {
+                return Err(Error::OutOfTime);
+            }
+            let (found, n_most) = self.limits.in_time(self.look(store)).await?;
+            self.has_more = found.len() == n_most;
             self.waiting = batches(found);
         }
-        let is_late = self.n_messages > 0 && self.limits.is_late();
+        // The next step continues after a batch that changed nothing. A new operation would repeat it.
+        let has_advanced =
+            self.has_worked && (self.step_until.is_some() || self.progress.n_messages > 0);
+        self.has_worked = true;
         match self.waiting.pop_front() {
-            Some(_) if is_late => Err(Error::OutOfTime),
+            Some(_) if has_advanced && self.limits.is_late() => Err(Error::OutOfTime),
             next => Ok(next),
         }
+    }
+
+    /// Returns the next messages, and the limit that it asked for.
+    async fn look(&self, store: &Store) -> Result<(Vec<Place>, usize), Error> {
+        let (selection, after) = (self.selection, &self.progress.after);
+        if self.reach.pending {
+            let found = store.next_pending(selection, after, PENDING_OF_A_LOOK).await?;
+            return Ok((found, PENDING_OF_A_LOOK));
+        }
+        let after = (after.destination.as_str(), after.id);
+        if let Some(ids) = &selection.ids {
+            let mut found = store.dead_among(selection, self.deaths(), ids).await?;
+            found.retain(|place| (place.destination.as_str(), place.id) > after);
+            return Ok((found, usize::MAX));
+        }
+        Ok((store.next_dead(selection, self.deaths(), after, BATCH_SIZE).await?, BATCH_SIZE))
     }
 
     /// Looks how many were passed over. What is done is done, whether or not they can be counted: that reads every
@@ -173,11 +237,12 @@ impl<'a> Operation<'a> {
             })
         };
         let n_left = self.limits.in_time(n_left).await;
-        self.n_skipped = n_left.ok().map(|n_left| n_left.saturating_sub(self.n_already_there));
+        self.n_skipped =
+            n_left.ok().map(|n_left| n_left.saturating_sub(self.progress.n_already_there));
     }
 
     pub(crate) fn outcome(self, ended: Result<(), Error>) -> Result<Done, Interrupted> {
-        let Self { id: operation, n_messages, n_skipped, .. } = self;
+        let Self { progress: Progress { operation, n_messages, .. }, n_skipped, .. } = self;
         match ended {
             Ok(()) => Ok(Done { operation, n_messages, n_skipped }),
             Err(source) => Err(Interrupted { operation, n_messages, source }),
@@ -185,19 +250,21 @@ impl<'a> Operation<'a> {
     }
 
     fn deaths(&self) -> Deaths {
-        self.selection.deaths(self.began_us)
+        self.selection.deaths(self.progress.began_us)
     }
 }
 
 /// Cuts what was found into batches, each of one destination.
 fn batches(found: Vec<Place>) -> VecDeque<Batch> {
     let mut batches: VecDeque<Batch> = VecDeque::new();
-    for Place { destination, id, .. } in found {
+    for last in found {
+        let (destination, id) = (last.destination.clone(), last.id);
         match batches.back_mut() {
             Some(batch) if batch.destination == destination && batch.ids.len() < BATCH_SIZE => {
                 batch.ids.push(id);
+                batch.last = last;
             }
-            _ => batches.push_back(Batch { destination, ids: vec![id] }),
+            _ => batches.push_back(Batch { destination, ids: vec![id], last }),
         }
     }
     for batch in &mut batches {

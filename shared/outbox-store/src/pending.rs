@@ -1,6 +1,6 @@
 //! Pending messages that an operator sends elsewhere or discards: a look at them that changes nothing.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
 
 use crate::connection;
@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::store::Store;
 
 /// Pending messages of one destination.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PendingCount {
     /// The destination's logical name.

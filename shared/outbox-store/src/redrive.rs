@@ -1,6 +1,5 @@
 //! Redrive: dead messages become pending again, or messages go to another destination, because a person says so.
 
-use std::collections::HashMap;
 use std::num::NonZeroU32;
 
 use tokio_postgres::types::Type;
@@ -8,7 +7,7 @@ use tokio_postgres::types::Type;
 use crate::connection;
 use crate::dead::Selection;
 use crate::error::Error;
-use crate::operation::{Batch, Done, Interrupted, Operation, Reach};
+use crate::operation::{Batch, Done, Interrupted, Operation, Progress, Reach};
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -90,7 +89,29 @@ impl Store {
     ) -> Result<Rerouted, Interrupted> {
         let mut operation = Operation::new(&redrive.selection, reach, limits);
         let ended = self.redrive_all(redrive, &mut operation).await;
-        Ok(Rerouted { n_already_there: operation.n_already_there, done: operation.outcome(ended)? })
+        let n_already_there = operation.progress.n_already_there;
+        Ok(Rerouted { n_already_there, done: operation.outcome(ended)? })
+    }
+
+    /// Does about two seconds of [`Store::redrive_with`], at least one batch, and updates `progress`. All steps are one
+    /// operation with one rate. Returns their totals.
+    ///
+    /// # Errors
+    /// As [`Store::redrive_within`]. After [`Error::OutOfTime`], call it again with the same arguments.
+    ///
+    /// # Cancellation
+    /// As [`Store::redrive`].
+    pub async fn redrive_step(
+        &self,
+        redrive: &Redrive,
+        reach: &Reach,
+        limits: TimeLimits,
+        progress: &mut Progress,
+    ) -> Result<Rerouted, Interrupted> {
+        let mut operation = Operation::new(&redrive.selection, reach, limits).step_from(progress);
+        let ended = self.redrive_all(redrive, &mut operation).await;
+        progress.clone_from(&operation.progress);
+        Ok(Rerouted { n_already_there: progress.n_already_there, done: operation.outcome(ended)? })
     }
 
     async fn redrive_all(
@@ -99,15 +120,11 @@ impl Store {
         operation: &mut Operation<'_>,
     ) -> Result<(), Error> {
         operation.begin(self).await?;
-        // By destination, because a rate spares the consumer of each.
-        let mut n_before: HashMap<String, i64> = HashMap::new();
         while let Some(batch) = operation.next(self).await? {
-            let n_before = n_before.entry(batch.destination.clone()).or_default();
             let (n_messages, n_already_there) =
-                self.redrive_batch(redrive, operation, &batch, *n_before).await?;
-            *n_before += n_messages;
-            operation.n_messages += n_messages.unsigned_abs();
-            operation.n_already_there += n_already_there.unsigned_abs();
+                self.redrive_batch(redrive, operation, &batch).await?;
+            operation.progress.pass(batch, n_messages);
+            operation.progress.n_already_there += n_already_there.unsigned_abs();
         }
         operation.end(self).await;
         Ok(())
@@ -120,13 +137,13 @@ impl Store {
         redrive: &Redrive,
         operation: &Operation<'_>,
         batch: &Batch,
-        n_before: i64,
     ) -> Result<(i64, i64), Error> {
         let (reach, to) = (operation.reach, operation.reach.to.as_deref());
         let rate = redrive.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
+        let n_before = operation.progress.n_before(batch);
         let as_asked = operation.as_asked();
         let destination = to.unwrap_or(&batch.destination);
-        let dead_until = (!reach.pending).then_some(operation.began_us);
+        let dead_until = (!reach.pending).then_some(operation.progress.began_us);
         let reroute = [
             (&batch.ids as _, Type::INT8_ARRAY),
             (&destination as _, Type::TEXT),
@@ -138,7 +155,7 @@ impl Store {
         ];
         let params = [
             (&batch.ids as _, Type::INT8_ARRAY),
-            (&operation.began_us as _, Type::INT8),
+            (&operation.progress.began_us as _, Type::INT8),
             (&rate as _, Type::INT4),
             (&n_before as _, Type::INT8),
             (&redrive.new_dedup_id as _, Type::BOOL),

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio_postgres::types::{Json, ToSql, Type};
 
@@ -40,7 +40,7 @@ pub struct EndedRun<'a, R> {
 }
 
 /// The latest run of a function, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LastRun {
     /// Who ran it.
     pub run_by: String,
@@ -57,7 +57,7 @@ pub struct LastRun {
 }
 
 /// The latest runs of both; `None` if there is none.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LastRuns {
     /// Of the relay.
     pub relay: Option<LastRun>,

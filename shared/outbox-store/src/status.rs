@@ -16,16 +16,16 @@ use crate::store::Store;
 pub const COUNTED_ROWS: u32 = 100_000;
 
 /// A destination that has unfinished or dead messages.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DestinationStatus {
     /// What is kept for it.
     #[serde(flatten)]
     pub backlog: Backlog,
     /// Whether there is more than was counted: the counts are the least there is.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_bounded: bool,
     /// Whether what was not counted may be older than `oldest_due_seconds`: that is the least, too.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub age_is_bounded: bool,
     /// How long ago the oldest unfinished message was enqueued, scheduled ones included, in seconds.
     #[serde(skip)]
@@ -39,7 +39,7 @@ pub struct DestinationStatus {
 }
 
 /// A pause that somebody asked for.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ActivePause {
     /// The destination's logical name; [`ALL_DESTINATIONS`] for the pause of all.
     pub destination: String,
@@ -54,7 +54,7 @@ pub struct ActivePause {
 }
 
 /// A circuit breaker that is open.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OpenBreaker {
     /// The destination's logical name.
     pub destination: String,
@@ -88,7 +88,7 @@ impl DestinationStates {
 }
 
 /// What the outbox lives on.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DatabaseStatus {
     /// Whether the database takes writes: a replica, or one set read-only, does not.
     pub takes_writes: bool,
@@ -107,7 +107,7 @@ pub struct DatabaseStatus {
 }
 
 /// An open transaction: vacuum removes no row version that it might still see.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OpenTransaction {
     /// How long it has been open.
     pub age_seconds: f64,
@@ -120,7 +120,7 @@ pub struct OpenTransaction {
 }
 
 /// A transaction that waits for COMMIT PREPARED or ROLLBACK PREPARED.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PreparedTransaction {
     /// Its name.
     pub name: String,
@@ -129,7 +129,7 @@ pub struct PreparedTransaction {
 }
 
 /// A replication slot: vacuum removes no row version that its consumer might still see.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SlotHorizon {
     /// Its name.
     pub name: String,
@@ -140,7 +140,7 @@ pub struct SlotHorizon {
 }
 
 /// How large `outbox.message` is, as the server's statistics tell.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Storage {
     /// Rows, about.
     pub live_rows: i64,

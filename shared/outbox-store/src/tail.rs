@@ -1,5 +1,6 @@
 //! Tail: what has become new since the last look, and what has come further; for operators.
 
+use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
@@ -8,7 +9,7 @@ use crate::error::Error;
 use crate::store::Store;
 
 /// A message that is followed, or an id that may still be committed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Followed {
     /// Its id.
     pub id: i64,
@@ -17,7 +18,7 @@ pub struct Followed {
 }
 
 /// A message that is new, or has come further.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct Seen {
     pub id: i64,
