@@ -18,6 +18,7 @@ mod operate;
 mod relay;
 mod show;
 mod tail;
+mod via;
 pub(crate) mod wake;
 
 /// A password that must not turn up anywhere.

@@ -14,7 +14,7 @@ const ONLY_IN: [(&str, &[&str]); 19] = [
     ("aws-sdk-sns", &["outbox-publish"]),
     ("aws-sdk-secretsmanager", &["outbox-lambda"]),
     ("aws-sigv4", &["outbox-lambda"]),
-    ("aws-sdk-lambda", &["relay"]),
+    ("aws-sdk-lambda", &["relay", "outbox-admin"]),
     ("aws-sdk-s3", &["outbox-s3"]),
     ("outbox-s3", &["outbox-archive", "outbox-publish"]),
     ("lambda_runtime", &["relay", "purge", "admin"]),

@@ -95,7 +95,7 @@ async fn a_function_with_an_expired_token_fails_its_invocation_with_the_code() {
 }
 
 /// A machine without credentials of its own, with these profiles. It asks no metadata service.
-fn at_a_desk(mut command: Command, profile: &str) -> Command {
+pub(crate) fn at_a_desk(mut command: Command, profile: &str) -> Command {
     let home = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("it/own_fault");
     command
         .env_remove("AWS_ACCESS_KEY_ID")

@@ -1,14 +1,16 @@
-//! A scripted Lambda API: it records each `Invoke` and answers as it is told.
+//! A scripted Lambda API: it records each `Invoke` and answers as it is told, or hands the event to a real function.
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::Request;
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Incoming};
 use serde_json::Value;
 
 use crate::http::{self, Dropped, Response, Server, respond};
+use crate::runtime::{Api, Function};
 
 /// An invocation that was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +32,14 @@ pub enum LambdaAnswer {
     Refuse(u16, &'static str),
     /// Never.
     Hang,
+    /// With the function's answer, byte for byte. The function has a minute.
+    Run,
+    /// The function runs, but the connection closes without an answer.
+    RunAndDrop,
+    /// As if a function had returned this.
+    Return(&'static str),
+    /// As if a function had failed with this error.
+    Fail(&'static str),
 }
 
 /// A running endpoint; it stops when dropped.
@@ -42,12 +52,23 @@ pub struct ScriptedLambda {
 impl ScriptedLambda {
     /// Starts one on a free port of the loopback interface, which answers each request so.
     pub fn start(answer: LambdaAnswer) -> Self {
+        Self::new(&[answer], None)
+    }
+
+    /// Starts one that can run that function. It gives the answers in order, and repeats the last.
+    pub fn in_front_of(function: &Function, answers: &[LambdaAnswer]) -> Self {
+        Self::new(answers, Some(Arc::clone(&function.api)))
+    }
+
+    fn new(answers: &[LambdaAnswer], function: Option<Arc<Api>>) -> Self {
+        let answers = answers.to_vec();
         let invoked = Arc::<Mutex<Vec<Invoked>>>::default();
         let socket = http::bind((Ipv4Addr::LOCALHOST, 0).into());
         let url = format!("http://{}", socket.local_addr().expect("a bound socket has an address"));
         let record = Arc::clone(&invoked);
-        let server =
-            Server::start(socket, move |request| serve(request, answer, Arc::clone(&record)));
+        let server = Server::start(socket, move |request| {
+            serve(request, answers.clone(), function.clone(), Arc::clone(&record))
+        });
         Self { url, invoked, _server: server }
     }
 
@@ -64,15 +85,21 @@ impl ScriptedLambda {
 
 async fn serve(
     request: Request<Incoming>,
-    answer: LambdaAnswer,
+    answers: Vec<LambdaAnswer>,
+    function: Option<Arc<Api>>,
     record: Arc<Mutex<Vec<Invoked>>>,
 ) -> Result<Response, Dropped> {
     let path = request.uri().path().to_owned();
     let kind = request.headers().get("x-amz-invocation-type");
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default().to_owned();
     let body = request.into_body().collect().await.map_err(|_| Dropped)?.to_bytes();
-    let event = serde_json::from_slice(&body).unwrap_or_default();
-    record.lock().unwrap_or_else(PoisonError::into_inner).push(Invoked { path, kind, event });
+    let event: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let answer = {
+        let mut record = record.lock().unwrap_or_else(PoisonError::into_inner);
+        record.push(Invoked { path, kind, event: event.clone() });
+        answers[record.len().min(answers.len()) - 1]
+    };
+    let run = async { function.unwrap().invoke(&event, Duration::from_mins(1)).await };
     match answer {
         LambdaAnswer::Accept => Ok(respond(202, "")),
         LambdaAnswer::Refuse(status, code) => {
@@ -80,5 +107,18 @@ async fn serve(
             Ok(respond(status, body))
         }
         LambdaAnswer::Hang => std::future::pending().await,
+        LambdaAnswer::Run => Ok(run.await.map_or_else(function_error, |reply| respond(200, reply))),
+        LambdaAnswer::RunAndDrop => {
+            _ = run.await;
+            Err(Dropped)
+        }
+        LambdaAnswer::Return(reply) => Ok(respond(200, reply)),
+        LambdaAnswer::Fail(error) => Ok(function_error(error.into())),
     }
+}
+
+fn function_error(error: Bytes) -> Response {
+    let mut response = respond(200, error);
+    response.headers_mut().insert("x-amz-function-error", "Unhandled".parse().unwrap());
+    response
 }

@@ -21,7 +21,8 @@ use uuid::Uuid;
 
 use crate::http::{self, Server};
 use crate::program::{Ended, Process};
-use api::Api;
+pub(crate) use api::Api;
+use api::read;
 
 /// How long a function may take to ask for its first event, as long as Lambda gives it.
 const INIT: Duration = Duration::from_secs(10);
@@ -33,7 +34,7 @@ const MEMORY: &str = "AWS_LAMBDA_FUNCTION_MEMORY_SIZE";
 pub struct Function {
     /// Its process, to be frozen, thawed or ended.
     pub process: Process,
-    api: Arc<Api>,
+    pub(crate) api: Arc<Api>,
     _server: Server,
 }
 
@@ -104,7 +105,7 @@ impl Function {
     /// A dropped future leaves the event with the function.
     pub async fn try_invoke(&self, event: &Value, time: Duration) -> Option<Result<Value, Value>> {
         tokio::select! {
-            answer = self.api.invoke(event, time) => Some(answer),
+            answer = self.api.invoke(event, time) => Some(answer.as_ref().map(read).map_err(read)),
             _ = self.process.ended_at_last() => None,
             () = tokio::time::sleep(time) => None,
         }

@@ -8,6 +8,7 @@ mod migrate;
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
+use outbox_admin::via::{Envelope, Refusal, TIME_LIMIT};
 use outbox_admin::{
     Doctor, Error, FullCommand, FullReply, FullRequest, Reply, TimeLimits, how_to_grant, so_far,
 };
@@ -54,18 +55,35 @@ struct Function {
 enum Answer {
     Command(FullReply),
     Migrate(migrate::Report),
+    Lookup(serde_json::Value),
+    Via(Envelope),
 }
 
 impl Function {
     async fn invoke(&self, event: LambdaEvent<FullRequest>) -> Result<Answer, Diagnostic> {
         let _invocation = Invocation::begin(&event.context.request_id);
+        let is_via = event.payload.is_via;
+        let answer = self.answer(event).await;
+        if is_via {
+            return Ok(Answer::Via(Envelope::new(answer)));
+        }
+        answer.map_err(|error| Diagnostic { error_type: error.code, error_message: error.message })
+    }
+
+    async fn answer(&self, event: LambdaEvent<FullRequest>) -> Result<Answer, Refusal> {
         let run = self.metrics.start();
-        let FullRequest { command, operator, migrate, .. } = event.payload;
+        let FullRequest { command, operator, migrate, lookup, is_via, .. } = event.payload;
         let actor = actor(&event.context, operator.as_deref());
-        let deadline = outbox_lambda::deadline(event.context.deadline);
+        let mut deadline = outbox_lambda::deadline(event.context.deadline);
+        if is_via && migrate.is_none() {
+            deadline = deadline.min(Instant::now() + TIME_LIMIT);
+        }
         let limits = TimeLimits::before(deadline, self.settings.relay.policy.deadline_margin);
         let answer = if let Some(migrate) = migrate {
             Answer::Migrate(self.migrate(migrate, &actor, limits).await?)
+        } else if let Some(lookup) = lookup {
+            let reply = lookup.execute(&self.store).await;
+            Answer::Lookup(reply.map_err(|error| self.failure_with_hint(&error))?)
         } else {
             let reply = self.execute(command, &actor, limits, deadline).await;
             Answer::Command(reply.map_err(|error| self.failure_with_hint(&error))?)
@@ -95,12 +113,12 @@ impl Function {
     }
 
     /// Points to `migrate` if the login or the schema may be missing.
-    fn failure_with_hint(&self, error: &Error) -> Diagnostic {
+    fn failure_with_hint(&self, error: &Error) -> Refusal {
         let mut failure = failure(&self.settings.database, error);
         if self.migration.is_some()
-            && matches!(&*failure.error_type, "database_sign_in" | "schema_version")
+            && matches!(&*failure.code, "database_sign_in" | "schema_version")
         {
-            failure.error_message += r#". After a deploy, first invoke {"command": "migrate"}"#;
+            failure.message += r#". After a deploy, first invoke {"command": "migrate"}"#;
         }
         failure
     }
@@ -117,11 +135,11 @@ async fn wake_relay(queue: &WakeQueue, metrics: &Metrics, deadline: Instant) {
 }
 
 /// What the invoker is told, and the log.
-fn failure(database: &Database, error: &Error) -> Diagnostic {
+fn failure(database: &Database, error: &Error) -> Refusal {
     match error {
         Error::Usage(problem) => {
             tracing::warn!(error = problem, "command refused");
-            Diagnostic { error_type: error.code().to_owned(), error_message: problem.clone() }
+            Refusal::new(error.code(), problem.clone())
         }
         Error::Store(error) => {
             let hint = how_to_grant(error, "outbox_admin").map(|hint| format!("; {hint}"));
@@ -130,7 +148,7 @@ fn failure(database: &Database, error: &Error) -> Diagnostic {
         Error::TooMuch(_) => {
             let error_message = error.to_string();
             tracing::warn!(error = error_message, "command timed out");
-            Diagnostic { error_type: error.code().to_owned(), error_message }
+            Refusal::new(error.code(), error_message)
         }
         Error::Interrupted { action, interrupted } => {
             let so_far = format!("; {}", so_far(*action, interrupted));
@@ -139,14 +157,16 @@ fn failure(database: &Database, error: &Error) -> Diagnostic {
     }
 }
 
-fn store_failure(database: &Database, error: &outbox_store::Error, so_far: &str) -> Diagnostic {
+fn store_failure(database: &Database, error: &outbox_store::Error, so_far: &str) -> Refusal {
     let cause = describe(database, error);
-    failed(cause.code(), format!("{cause}{so_far}"))
+    let mut failure = failed(cause.code(), format!("{cause}{so_far}"));
+    failure.is_transient = cause.is_transient();
+    failure
 }
 
-fn failed(code: &str, error_message: String) -> Diagnostic {
+fn failed(code: &str, error_message: String) -> Refusal {
     tracing::error!(error.r#type = code, error = error_message, "command failed");
-    Diagnostic { error_type: code.to_owned(), error_message }
+    Refusal::new(code, error_message)
 }
 
 /// Who asks, for the audit: the operator as the command says, the invoker where Lambda tells, and the request, which

@@ -3,7 +3,7 @@
 //! Only this command reads the migration secret, and it never uses the function's own login, which may not exist yet. The host and
 //! all names come from the settings, so an invoker can't choose who gets access.
 
-use lambda_runtime::Diagnostic;
+use outbox_admin::via::Refusal;
 use outbox_admin::{Error, Login, Migrate, Migrated, TimeLimits};
 use outbox_lambda::connect_directly;
 use outbox_lambda::settings::Migration;
@@ -40,7 +40,7 @@ impl Function {
         command: Migrate,
         actor: &str,
         limits: TimeLimits,
-    ) -> Result<Report, Diagnostic> {
+    ) -> Result<Report, Refusal> {
         let Some(migration) = &self.migration else {
             return Err(failure(&self.settings.database, &Error::Usage(NO_SECRET.to_owned())));
         };
@@ -99,7 +99,7 @@ async fn set_up(
     Ok(Report { ready, schema, logins, problems })
 }
 
-fn connection_failure(error: &outbox_lambda::Error) -> Diagnostic {
+fn connection_failure(error: &outbox_lambda::Error) -> Refusal {
     let message = match error {
         outbox_lambda::Error::Pooled { database } => {
             format!(

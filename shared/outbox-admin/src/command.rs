@@ -165,7 +165,7 @@ fn wrong_operator(given: &str) -> String {
     )
 }
 
-fn not_a_command(problem: &dyn fmt::Display) -> Error {
+pub(crate) fn not_a_command(problem: &dyn fmt::Display) -> Error {
     let allowed = EXAMPLES.join(" or ");
     Error::Usage(format!("not a command: {problem}; allowed: {allowed} or {MIGRATE_EXAMPLE}"))
 }

@@ -34,7 +34,7 @@ pub struct Doctor {
 }
 
 /// What was found.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
     /// Whether there is no problem; notes do not count.
     pub healthy: bool,

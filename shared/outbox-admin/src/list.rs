@@ -54,7 +54,7 @@ pub struct List {
 }
 
 /// A page of messages.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The messages, in order.
     pub messages: Vec<Item>,
@@ -65,7 +65,7 @@ pub struct Page {
 }
 
 /// A message as a list has it, without payload and headers. Times are in UTC, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
 pub struct Item {
     pub id: i64,
@@ -135,7 +135,7 @@ impl List {
         Ok(Page { messages, next: listed.next, ended_early: listed.ended_early })
     }
 
-    fn filter(&self) -> Filter {
+    pub(crate) fn filter(&self) -> Filter {
         Filter {
             state: self.status,
             destination: self.destination.clone(),

@@ -17,7 +17,7 @@ pub struct Migrate {
 }
 
 /// The result of [`Migrate`]. Its text is what `outbox migrate` prints.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 #[non_exhaustive]
 pub enum Migrated {

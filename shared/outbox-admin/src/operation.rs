@@ -6,7 +6,7 @@ mod check;
 use std::num::NonZeroU32;
 
 use outbox_store::{
-    DeadCount, Discard, Done, Interrupted, PendingCount, Reach, Redrive, Rerouted, Selection,
+    DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive, Selection,
     Store, TimeLimits,
 };
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,7 @@ pub struct Operation {
 }
 
 /// What a redrive did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redriven {
     /// Messages that are pending again, or wait for another destination now.
     pub redriven: u64,
@@ -70,7 +70,7 @@ pub struct Redriven {
 }
 
 /// What a discard did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Discarded {
     /// Messages that are gone.
     pub discarded: u64,
@@ -82,7 +82,7 @@ pub struct Discarded {
 }
 
 /// What a redrive or a discard would take.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Preview {
     /// How many messages.
     pub matched: i64,
@@ -120,13 +120,15 @@ impl Operation {
         Ok((Preview { matched, dead_letters }, Vec::new()))
     }
 
-    /// Also returns how many messages the other destination already has.
+    /// Also returns how many messages the other destination already has. With `progress` it does one step, and clears
+    /// `progress` if that was the last.
     pub(crate) async fn redrive(
         &self,
         store: &Store,
         reach: &Reach,
         actor: &str,
         limits: TimeLimits,
+        progress: &mut Option<Progress>,
     ) -> Result<(Redriven, u64), Error> {
         store.check_version().await?;
         let redrive = Redrive {
@@ -136,11 +138,13 @@ impl Operation {
             actor: actor.to_owned(),
             reason: self.reason.trim().to_owned(),
         };
-        let Rerouted { done, n_already_there, .. } = store
-            .redrive_with(&redrive, reach, limits)
-            .await
-            .map_err(|error| interrupted(error, Action::Redrive))?;
-        let Done { operation, n_messages, n_skipped } = done;
+        let ended = match progress {
+            Some(progress) => store.redrive_step(&redrive, reach, limits, progress).await,
+            None => store.redrive_with(&redrive, reach, limits).await,
+        };
+        let n_already_there = ended.as_ref().map_or(0, |ended| ended.n_already_there);
+        let Done { operation, n_messages, n_skipped } =
+            done(ended.map(|ended| ended.done), Action::Redrive, progress)?;
         Ok((Redriven { redriven: n_messages, skipped: n_skipped, operation }, n_already_there))
     }
 
@@ -150,6 +154,7 @@ impl Operation {
         reach: &Reach,
         actor: &str,
         limits: TimeLimits,
+        progress: &mut Option<Progress>,
     ) -> Result<Discarded, Error> {
         store.check_version().await?;
         let discard = Discard {
@@ -157,10 +162,11 @@ impl Operation {
             actor: actor.to_owned(),
             reason: self.reason.trim().to_owned(),
         };
-        let Done { operation, n_messages, n_skipped } = store
-            .discard_with(&discard, reach, limits)
-            .await
-            .map_err(|error| interrupted(error, Action::Discard))?;
+        let ended = match progress {
+            Some(progress) => store.discard_step(&discard, reach, limits, progress).await,
+            None => store.discard_with(&discard, reach, limits).await,
+        };
+        let Done { operation, n_messages, n_skipped } = done(ended, Action::Discard, progress)?;
         Ok(Discarded { discarded: n_messages, skipped: n_skipped, operation })
     }
 
@@ -176,10 +182,23 @@ impl Operation {
     }
 }
 
-/// What did nothing is a plain failure.
-fn interrupted(interrupted: Interrupted, action: Action) -> Error {
-    match interrupted.n_messages {
-        0 => Error::Store(interrupted.source),
-        _ => Error::Interrupted { action, interrupted },
+/// A step that runs out of time has not failed. An operation that changed nothing fails with the plain error.
+fn done(
+    ended: Result<Done, Interrupted>,
+    action: Action,
+    progress: &mut Option<Progress>,
+) -> Result<Done, Error> {
+    match ended {
+        Ok(done) => {
+            *progress = None;
+            Ok(done)
+        }
+        Err(Interrupted { operation, n_messages, source: outbox_store::Error::OutOfTime })
+            if progress.is_some() =>
+        {
+            Ok(Done { operation, n_messages, n_skipped: None })
+        }
+        Err(Interrupted { n_messages: 0, source, .. }) => Err(Error::Store(source)),
+        Err(interrupted) => Err(Error::Interrupted { action, interrupted }),
     }
 }

@@ -36,7 +36,7 @@ pub struct Resume {
 }
 
 /// What a pause did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Paused {
     /// Whether it was not paused before.
     pub paused: bool,
@@ -46,7 +46,7 @@ pub struct Paused {
 }
 
 /// What a resume did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resumed {
     /// Whether it was paused or held before, or its breaker open.
     pub resumed: bool,

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::meaning::meaning;
 use crate::moment::time;
+use crate::via::fixed_text::{self, FixedText};
 
 /// Which message, and whether what is in it is wanted, too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +31,7 @@ pub struct Show {
 }
 
 /// What there is to know.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Shown {
     /// The messages; none if they are not in the outbox.
     pub messages: Vec<ShownMessage>,
@@ -42,7 +43,7 @@ pub struct Shown {
 }
 
 /// A message. Times are in UTC, by the database's clock.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct ShownMessage {
     pub id: i64,
@@ -84,20 +85,22 @@ pub struct ShownMessage {
 }
 
 /// The latest failure, and what it means.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastError {
     /// Its code, as in docs/codes.md.
     pub code: Option<String>,
     /// Its text.
     pub text: Option<String>,
     /// What the code means.
-    pub meaning: &'static str,
+    #[serde(deserialize_with = "fixed_text::read")]
+    pub meaning: FixedText,
     /// What to do.
-    pub advice: &'static str,
+    #[serde(deserialize_with = "fixed_text::read")]
+    pub advice: FixedText,
 }
 
 /// What an operator did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deed {
     /// When.
     pub acted_at: String,

@@ -28,7 +28,7 @@ pub struct StatusOptions {
 }
 
 /// What an operator sees on one screen.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Status {
     /// Whether nobody has to look: there are no problems.
     pub healthy: bool,
@@ -55,11 +55,12 @@ pub struct Status {
     /// The dead ones by destination and code.
     pub dead_letters: Vec<DeadCount>,
     /// What all this was taken from.
+    #[serde(flatten)]
     pub facts: Facts,
 }
 
 /// What was found, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Facts {
     /// The destinations that have unfinished or dead messages, by name.
     pub destinations: Vec<DestinationStatus>,

@@ -21,6 +21,15 @@ pub async fn aws_config() -> SdkConfig {
         None => region(ProfileFileRegionProvider::new()).await,
         region => region,
     };
+    load(region).await
+}
+
+/// Like [`aws_config()`], in that region.
+pub async fn aws_config_in(region: &str) -> SdkConfig {
+    load(Some(Region::new(region.to_owned()))).await
+}
+
+async fn load(region: Option<Region>) -> SdkConfig {
     aws_config::defaults(BehaviorVersion::latest())
         .region(region)
         .app_name(AppName::new("outbox-relay").expect("letters and a hyphen are allowed"))

@@ -38,7 +38,7 @@ pub mod settings;
 mod tls;
 mod traces;
 
-pub use aws::{aws_config, sign_in};
+pub use aws::{aws_config, aws_config_in, sign_in};
 pub use aws_config::SdkConfig;
 pub use credentials::{Asked, Credentials, CredentialsError, Login};
 pub use database::{connect, connect_directly, pool, pool_with};

@@ -16,6 +16,7 @@ mod security;
 mod setting;
 mod table;
 mod value;
+mod via;
 mod wake;
 
 use std::ffi::OsString;
@@ -30,6 +31,7 @@ pub use reader::SettingsError;
 pub use relay::{FanOut, Relay};
 pub use setting::{Allowed, Setting, WhenUnset};
 pub use table::SECTIONS;
+pub use via::{database_setting, via};
 pub use wake::{run_interval, wake_queue};
 
 pub(crate) use auth::Auth;

@@ -16,7 +16,7 @@ fn told(tail: &Process) -> Vec<(i64, String)> {
     events.map(|e| (e["id"].as_i64().unwrap(), e["event"].as_str().unwrap().to_owned())).collect()
 }
 
-async fn tells(tail: &Process, expected: &[(i64, &str)]) {
+pub(super) async fn tells(tail: &Process, expected: &[(i64, &str)]) {
     let expected: Vec<_> = expected.iter().map(|(id, event)| (*id, (*event).to_owned())).collect();
     let all = || async { (told(tail).len() >= expected.len()).then(|| told(tail)) };
     assert_eq!(eventually("the events", all).await, expected);

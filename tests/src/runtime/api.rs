@@ -16,10 +16,10 @@ use uuid::Uuid;
 use crate::http::{Dropped, Response, Server, respond};
 
 /// What the function answers an event with, or the error that it reports.
-type Answer = Result<Value, Value>;
+type Answer = Result<Bytes, Bytes>;
 
 /// What both sides share: events on their way to the function, and answers on their way back.
-pub(super) struct Api {
+pub(crate) struct Api {
     events: mpsc::UnboundedSender<Event>,
     next_event: tokio::sync::Mutex<mpsc::UnboundedReceiver<Event>>,
     answers: Mutex<HashMap<String, oneshot::Sender<Answer>>>,
@@ -48,7 +48,7 @@ impl Api {
     }
 
     /// Hands it an event and waits for the answer.
-    pub(super) async fn invoke(&self, event: &Value, time: Duration) -> Answer {
+    pub(crate) async fn invoke(&self, event: &Value, time: Duration) -> Answer {
         let request_id = Uuid::new_v4().to_string();
         let (sender, answer) = oneshot::channel();
         self.answers().insert(request_id.clone(), sender);
@@ -109,10 +109,8 @@ async fn serve(request: Request<Incoming>, api: Arc<Api>) -> Result<Response, Dr
     let path: Vec<&str> = head.uri.path().split('/').skip(2).collect();
     Ok(match (head.method, path.as_slice()) {
         (Method::GET, ["runtime", "invocation", "next"]) => api.next().await,
-        (Method::POST, ["runtime", "invocation", id, "response"]) => {
-            api.answer(id, Ok(read(&body)))
-        }
-        (Method::POST, ["runtime", "invocation", id, "error"]) => api.answer(id, Err(read(&body))),
+        (Method::POST, ["runtime", "invocation", id, "response"]) => api.answer(id, Ok(body)),
+        (Method::POST, ["runtime", "invocation", id, "error"]) => api.answer(id, Err(body)),
         (Method::POST, ["extension", "register"]) => register(),
         // An extension that asks for no kind of event waits for ever.
         (Method::GET, ["extension", "event", "next"]) => future::pending().await,
@@ -120,7 +118,7 @@ async fn serve(request: Request<Incoming>, api: Arc<Api>) -> Result<Response, Dr
     })
 }
 
-fn read(body: &Bytes) -> Value {
+pub(super) fn read(body: &Bytes) -> Value {
     serde_json::from_slice(body).unwrap_or_else(|_| Value::from(String::from_utf8_lossy(body)))
 }
 

@@ -2,9 +2,9 @@
 //!
 //! Programs build and match [`Command`] and [`Reply`] exhaustively, so new options and results go here.
 
-use outbox_store::{Login, PendingCount, Reach, Store, TimeLimits};
+use outbox_store::{Login, PendingCount, Progress, Reach, Store, TimeLimits};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
+use serde_json::{Value, from_str, json};
 
 use super::{Command, Reply, not_a_command, read_event};
 use crate::action::Action;
@@ -12,6 +12,7 @@ use crate::doctor::Doctor;
 use crate::error::Error;
 use crate::migrate::Migrate;
 use crate::status::status;
+use crate::via::Lookup;
 
 /// A [`Command`] and the options that it has no field for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +24,8 @@ pub struct FullCommand {
     pub reach: Reach,
     /// For the doctor; overrides [`Doctor::role`].
     pub login: Option<Login>,
+    /// Makes a redrive or a discard do one step from there. See [`FullReply::progress`].
+    pub progress: Option<Progress>,
 }
 
 /// Like [`crate::Request`], for a [`FullCommand`].
@@ -35,6 +38,10 @@ pub struct FullRequest {
     pub operator: Option<String>,
     /// Set for `migrate`. A store can't run that, so `command` is an error then.
     pub migrate: Option<Migrate>,
+    /// Set for a lookup. `command` is an error then too.
+    pub lookup: Option<Lookup>,
+    /// Whether the answer goes into a [`crate::via::Envelope`].
+    pub is_via: bool,
 }
 
 /// A [`Reply`] and the results that it has no field for; one object in JSON.
@@ -50,6 +57,18 @@ pub struct FullReply {
     /// The pending messages that a dry run matched, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<PendingCount>,
+    /// Set if a step has left work to do. Repeat the command with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
+
+/// The fields of a [`FullReply`] beside its reply.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Extras {
+    already_there: u64,
+    pending: Vec<PendingCount>,
+    progress: Option<Progress>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes the field as it is")]
@@ -60,12 +79,15 @@ fn is_zero(n: &u64) -> bool {
 impl<'de> Deserialize<'de> for FullRequest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (command, operator) = read_event(deserializer);
-        let mut migrate = None;
-        let command = command.and_then(|value| {
+        let (mut migrate, mut lookup, mut is_via) = (None, None, false);
+        let command = command.and_then(|mut value| {
+            is_via =
+                value.as_object_mut().and_then(|object| object.remove("via")) == Some(json!(true));
+            lookup = Lookup::from_json(&value)?;
             migrate = read_migrate(&value)?;
             FullCommand::from_json(value)
         });
-        Ok(Self { command, operator, migrate })
+        Ok(Self { command, operator, migrate, lookup, is_via })
     }
 }
 
@@ -81,7 +103,7 @@ fn read_migrate(event: &Value) -> Result<Option<Migrate>, Error> {
 impl FullCommand {
     /// A command with that reach.
     pub fn new(command: Command, reach: Reach) -> Self {
-        Self { command, reach, login: None }
+        Self { command, reach, login: None, progress: None }
     }
 
     /// Reads a command.
@@ -90,7 +112,7 @@ impl FullCommand {
     /// As [`Command::from_json`].
     pub fn from_json(mut value: Value) -> Result<Self, Error> {
         let names: &[&str] = match value["command"].as_str() {
-            Some("redrive" | "discard") => &["pending", "tried", "to"],
+            Some("redrive" | "discard") => &["pending", "tried", "to", "progress"],
             Some("doctor") => &["as"],
             _ => &[],
         };
@@ -101,7 +123,49 @@ impl FullCommand {
             reach: Reach::deserialize(&options).map_err(|problem| not_a_command(&problem))?,
             login: Option::deserialize(&options["as"])
                 .map_err(|problem| not_a_command(&problem))?,
+            progress: Option::deserialize(&options["progress"])
+                .map_err(|problem| not_a_command(&problem))?,
         })
+    }
+
+    /// The JSON that [`FullCommand::from_json`] reads.
+    pub fn to_json(&self) -> Value {
+        let Self { command, reach, login, progress } = self;
+        let mut value = json!(command);
+        for (name, option) in [
+            ("pending", json!(reach.pending)),
+            ("tried", json!(reach.tried)),
+            ("to", json!(reach.to)),
+            ("as", json!(login)),
+            ("progress", json!(progress)),
+        ] {
+            if !matches!(option, Value::Null | Value::Bool(false)) {
+                value[name] = option;
+            }
+        }
+        value
+    }
+
+    /// Reads the reply to this command. Fields that JSON leaves out get their defaults.
+    ///
+    /// # Errors
+    /// If the text is not such a reply.
+    pub fn read_reply(&self, text: &str) -> serde_json::Result<FullReply> {
+        let reply = match &self.command {
+            Command::Status(_) => Reply::Status(from_str(text)?),
+            Command::Doctor(_) => Reply::Diagnosis(from_str(text)?),
+            Command::List(_) => Reply::Page(from_str(text)?),
+            Command::Show(_) => Reply::Shown(from_str(text)?),
+            Command::Redrive(operation) | Command::Discard(operation) if operation.dry_run => {
+                Reply::Preview(from_str(text)?)
+            }
+            Command::Redrive(_) => Reply::Redriven(from_str(text)?),
+            Command::Discard(_) => Reply::Discarded(from_str(text)?),
+            Command::Pause(_) => Reply::Paused(from_str(text)?),
+            Command::Resume(_) => Reply::Resumed(from_str(text)?),
+        };
+        let Extras { already_there, pending, progress } = from_str(text)?;
+        Ok(FullReply { reply, already_there, pending, progress })
     }
 
     /// Carries it out; see [`crate::execute`].
@@ -114,13 +178,14 @@ impl FullCommand {
         actor: &str,
         limits: TimeLimits,
     ) -> Result<FullReply, Error> {
-        let Self { command, reach, login } = self;
+        let Self { command, reach, login, .. } = self;
         match command {
             Command::Redrive(operation) => operation.check_with(Action::Redrive, reach)?,
             Command::Discard(operation) => operation.check_with(Action::Discard, reach)?,
             _ => {}
         }
         let (mut already_there, mut pending) = (0, Vec::new());
+        let mut progress = self.progress.clone();
         let reply = match command {
             Command::Status(options) => Reply::Status(status(store, *options).await?.into()),
             Command::Doctor(doctor) => {
@@ -131,28 +196,27 @@ impl FullCommand {
             Command::Show(show) => Reply::Shown(Box::new(show.execute(store).await?)),
             Command::Redrive(operation) | Command::Discard(operation) if operation.dry_run => {
                 let (preview, counts) = operation.preview_with(store, reach).await?;
-                pending = counts;
+                (pending, progress) = (counts, None);
                 Reply::Preview(preview)
             }
             Command::Redrive(operation) => {
-                let (redriven, n_there) = operation.redrive(store, reach, actor, limits).await?;
+                let (redriven, n_there) =
+                    operation.redrive(store, reach, actor, limits, &mut progress).await?;
                 already_there = n_there;
                 Reply::Redriven(redriven)
             }
-            Command::Discard(operation) => {
-                Reply::Discarded(operation.discard(store, reach, actor, limits).await?)
-            }
+            Command::Discard(operation) => Reply::Discarded(
+                operation.discard(store, reach, actor, limits, &mut progress).await?,
+            ),
             Command::Pause(pause) => Reply::Paused(pause.execute(store, actor).await?),
             Command::Resume(resume) => Reply::Resumed(resume.execute(store, actor).await?),
         };
-        Ok(FullReply { reply, already_there, pending })
+        Ok(FullReply { reply, already_there, pending, progress })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

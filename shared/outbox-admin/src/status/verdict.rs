@@ -8,10 +8,11 @@ use outbox_store::{
     ALL_DESTINATIONS, ActivePause, Backlog, DatabaseStatus, DeadCount, DestinationStatus, LastRun,
     OpenBreaker, Repairs, SCHEMA_VERSION,
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Facts;
 use crate::repairs::{MIGRATE, lost_ids, lost_rights};
+use crate::via::fixed_text::{self, FixedText};
 use crate::words::{age_in_words, for_a_shell, messages_in_words, messages_wait_in_words};
 
 /// A due message is published within seconds; one that waits for minutes means that no relay runs, or that
@@ -35,10 +36,11 @@ pub const SLOT_LIMIT_TRANSACTIONS: i32 = 1_000_000;
 const DEAD_ROWS_LIMIT: i64 = 100_000;
 
 /// What somebody has to look at, or may like to know.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// The kind of problem, as a label of few values.
-    pub code: &'static str,
+    #[serde(deserialize_with = "fixed_text::read")]
+    pub code: FixedText,
     /// One sentence.
     pub text: String,
     /// What to do next: a command, of a shell or of SQL.

@@ -216,6 +216,11 @@ pub(super) const MIGRATION_PRODUCERS: Setting =
         .about("Existing logins of your applications. migrate grants them outbox_producer.")
         .example("shop,billing");
 
+pub(super) const VIA: Setting =
+    Setting::text("OUTBOX_VIA", "the name or ARN of the admin function")
+        .about("Run commands through this function, like --via. Leave the database settings unset.")
+        .example("outbox-admin");
+
 pub(super) const LOG_LEVEL: Setting =
     Setting::one_of("OUTBOX_LOG_LEVEL", &["error", "warn", "info", "debug", "trace"])
         .about("Lowest level logged. Libraries stay at warn, so they cannot log secrets.")
@@ -278,6 +283,7 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
         "Admin function",
         &[&MIGRATION_SECRET_ARN, &MIGRATION_HOST, &MIGRATION_RELAY_USER, &MIGRATION_PRODUCERS],
     ),
+    ("Command line", &[&VIA]),
     ("Logs", &[&LOG_LEVEL, &LOG_FORMAT]),
     ("Metrics", &[&METRICS_NAMESPACE]),
 ];

@@ -5,6 +5,7 @@
 mod bench;
 mod doctor;
 mod messages;
+mod ui;
 
 use std::path::PathBuf;
 
@@ -14,6 +15,7 @@ use outbox_admin::{Age, operator_name};
 pub(crate) use bench::Bench;
 pub(crate) use doctor::Doctor;
 pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
+pub(crate) use ui::Ui;
 
 /// Run, inspect and repair a transactional outbox in Postgres
 #[derive(Debug, Parser)]
@@ -22,6 +24,12 @@ pub(crate) struct Args {
     /// Output format
     #[arg(long, global = true, display_order = 100, value_enum, default_value_t = Form::Table)]
     pub(crate) output: Form,
+    /// Go through the admin function (name or ARN) instead of the database
+    ///
+    /// Uses your AWS credentials and needs only lambda:InvokeFunction. Ignores the database
+    /// settings. OUTBOX_VIA sets a default. Not for enqueue, relay, purge or bench.
+    #[arg(long, global = true, display_order = 101, value_name = "FUNCTION")]
+    pub(crate) via: Option<String>,
     #[command(subcommand)]
     pub(crate) verb: Verb,
 }
@@ -30,7 +38,7 @@ const SETTINGS_AND_EXIT_CODES: &str = "\
 Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for relay and \
 doctor also OUTBOX_DESTINATIONS. `outbox settings` lists them all.
 
-Exit codes: 0 ok, 1 a problem was found, 2 wrong usage or settings, 3 the database cannot be reached.";
+Exit codes: 0 ok, 1 a problem was found, 2 wrong usage or settings, 3 the database or the admin function cannot be reached.";
 
 /// Form of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -136,6 +144,8 @@ pub(crate) enum Verb {
     /// Ending the pause of all destinations does not end pauses of single ones, or the other way
     /// round. Exits 1 if there was nothing to resume.
     Resume(Resume),
+    /// Serve a console for your browser on this machine
+    Ui(Ui),
     /// Measure database and relay throughput in a temporary schema
     ///
     /// Each round times the claim and mark statements alone, and the whole relay with a stub

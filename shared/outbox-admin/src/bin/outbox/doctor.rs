@@ -7,16 +7,31 @@ use outbox_lambda::settings::wake_queue;
 use outbox_lambda::{Program, aws_config};
 use outbox_publish::AwsPublisher;
 use outbox_wake::WakeQueue;
+use serde_json::json;
 
 use crate::args::Doctor;
 use crate::aws::sign_in_for;
+use crate::backend::{Effect, Function};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, hanging, plain, width};
 
 pub(crate) use outbox_admin::address;
 
-pub(crate) async fn run(args: Doctor, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Result<Exit, Failure> {
+    let report: Diagnosis = match via {
+        Some(name) => {
+            let request = json!({ "command": "doctor", "as": args.role });
+            Function::open(name).await?.request(request, Effect::Reads).await?
+        }
+        None => examine(args).await?,
+    };
+    output.show_list(&report, &report.findings, || text(&report.findings, width()))?;
+    Ok(if report.healthy { Exit::Ok } else { Exit::Problem })
+}
+
+/// Checks this machine's settings, which may be a relay's.
+async fn examine(args: Doctor) -> Result<Diagnosis, Failure> {
     let (context, lacks_destinations) = context(args.role)?;
     let examined = outbox_admin::Doctor::examine_as(&context.store()?, args.role).await;
     let examined = match (examined, lacks_destinations) {
@@ -35,10 +50,7 @@ pub(crate) async fn run(args: Doctor, output: Output) -> Result<Exit, Failure> {
         let queue = WakeQueue::new(&Box::pin(aws_config()).await, url);
         findings.push(Box::pin(outbox_admin::Doctor::examine_wake_queue(&queue)).await);
     }
-
-    let report = Diagnosis::from(findings);
-    output.show_list(&report, &report.findings, || text(&report.findings, width()))?;
-    Ok(if report.healthy { Exit::Ok } else { Exit::Problem })
+    Ok(findings.into())
 }
 
 /// The settings of that login. Only a relay needs destinations, and who is to be judged as what he is may turn out to be

@@ -1,22 +1,21 @@
 //! `outbox list`
 
-use outbox_admin::{Command, Item, List, Page, Reply, TimeLimits, age_in_words, execute};
-use outbox_lambda::Program;
+use outbox_admin::{Command, Item, List, Page, Reply, age_in_words};
 
 use crate::args;
+use crate::backend::Backend;
 use crate::colour::Colour;
-use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, hanging, messages, text_table, width, wrapped};
 
-pub(crate) async fn run(args: args::List, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    args: args::List,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let list = of(args);
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
-    let context = Context::quiet(Program::CommandLine)?;
-    let command = Command::List(Box::new(list));
-    let reply = execute(&context.store()?, &command, "", TimeLimits::default())
-        .await
-        .map_err(|error| context.failure(error))?;
+    let reply = Backend::open(via).await?.read(Command::List(Box::new(list))).await?;
     let Reply::Page(page) = reply else { unreachable!("the reply to a list") };
     output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
     Ok(Exit::Ok)

@@ -8,6 +8,7 @@
 
 mod args;
 mod aws;
+mod backend;
 mod bench;
 mod colour;
 mod context;
@@ -31,6 +32,8 @@ mod settings;
 mod show;
 mod status;
 mod tail;
+mod ui;
+mod via;
 mod wake;
 
 use std::process::ExitCode;
@@ -45,9 +48,9 @@ use crate::output::Output;
 async fn main() -> ExitCode {
     // The commit is added here, so that pages generated from `Args` don't change with it.
     let matches = Args::command().version(env!("OUTBOX_VERSION")).get_matches();
-    let Args { output, verb } =
+    let Args { output, via, verb } =
         Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    match carry_out(verb, Output(output)).await {
+    match carry_out(verb, via, Output(output)).await {
         Ok(exit) => exit.into(),
         Err(failure) => {
             failure.tell();
@@ -56,26 +59,29 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn carry_out(verb: Verb, output: Output) -> Result<Exit, Failure> {
-    // These two stop gracefully, with their own handlers.
-    if !matches!(verb, Verb::Relay(_) | Verb::Bench(_)) && std::process::id() == 1 {
+async fn carry_out(verb: Verb, via: Option<String>, output: Output) -> Result<Exit, Failure> {
+    let via = via::choose(&verb, via)?;
+    let via = via.as_deref();
+    // These stop gracefully, with their own handlers.
+    if !matches!(verb, Verb::Relay(_) | Verb::Bench(_) | Verb::Tail(_)) && std::process::id() == 1 {
         engine::exit_at_signal()?;
     }
     match verb {
-        Verb::Migrate(args) => migrate::run(&args, output).await,
+        Verb::Migrate(args) => migrate::run(&args, via, output).await,
         Verb::Enqueue(args) => enqueue::run(args, output).await,
         Verb::Relay(args) => relay::run(&args, output).await,
         Verb::Purge(args) => purge::run(&args, output).await,
-        Verb::Doctor(args) => doctor::run(args, output).await,
-        Verb::Status(args) => status::run(&args, output).await,
+        Verb::Doctor(args) => doctor::run(args, via, output).await,
+        Verb::Status(args) => status::run(&args, via, output).await,
         Verb::Health(args) => health::run(&args, output),
-        Verb::List(args) => list::run(args, output).await,
-        Verb::Show(args) => show::run(&args, output).await,
-        Verb::Tail(args) => tail::run(&args, output).await,
-        Verb::Redrive(args) => redrive::run(args, output).await,
-        Verb::Discard(args) => discard::run(args, output).await,
-        Verb::Pause(args) => pause::pause(args, output).await,
-        Verb::Resume(args) => pause::resume(args, output).await,
+        Verb::List(args) => list::run(args, via, output).await,
+        Verb::Show(args) => show::run(&args, via, output).await,
+        Verb::Tail(args) => tail::run(&args, via, output).await,
+        Verb::Redrive(args) => redrive::run(args, via, output).await,
+        Verb::Discard(args) => discard::run(args, via, output).await,
+        Verb::Pause(args) => pause::pause(args, via, output).await,
+        Verb::Resume(args) => pause::resume(args, via, output).await,
+        Verb::Ui(args) => ui::run(args, via).await,
         Verb::Bench(args) => bench::run(&args, output).await,
         Verb::Settings => settings::run(output),
         Verb::Completions(args) => manual::completions(&args),

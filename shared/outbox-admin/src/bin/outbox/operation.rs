@@ -2,19 +2,19 @@
 
 use std::io::{self, IsTerminal, Write};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use outbox_admin::{
-    Action, Command, Discarded, Error, FullCommand, Operation, Preview, Reach, Redriven, Reply,
-    TimeLimits, age_in_words,
+    Action, Command, Discarded, FullCommand, Operation, Preview, Reach, Redriven, Reply,
+    age_in_words,
 };
-use outbox_lambda::Program;
 use outbox_store::PendingCount;
+use serde_json::json;
 
 use crate::args::{Selected, Who};
-use crate::context::{Context, actor};
+use crate::backend::Backend;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, messages, plain, table};
 use crate::status::dead_by_code;
-use crate::wake::wake_or_warn;
 
 /// What is selected, with nothing said yet about what to do.
 pub(crate) fn of(selected: Selected) -> (Operation, Reach) {
@@ -35,6 +35,7 @@ pub(crate) async fn carry_out(
     reach: Reach,
     is_agreed: bool,
     who: &Who,
+    via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
     operation.check_with(action, &reach).map_err(|error| Failure::usage(error.to_string()))?;
@@ -44,32 +45,31 @@ pub(crate) async fn carry_out(
         return Err(Failure::usage(format!("not a terminal: pass --yes to confirm the {verb}")));
     }
 
-    let context = Context::quiet(Program::CommandLine)?;
-    let store = context.store()?;
+    let backend = Backend::open(via).await?;
     let to_unused = match &reach.to {
-        Some(to) => !store.knows_destination(to).await.map_err(|error| context.failure(error))?,
+        Some(to) => {
+            let request = json!({ "command": "knows_destination", "destination": to });
+            !backend.look_up::<bool>(request).await?
+        }
         None => false,
     };
+    let mut n_expected = None;
     if !is_agreed {
-        let (preview, pending) =
-            operation.preview_with(&store, &reach).await.map_err(|error| context.failure(error))?;
+        let (preview, pending) = preview(&backend, action, &operation, &reach, who).await?;
         if !agrees(action, &preview, &pending, reach.to.as_deref(), to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
+        n_expected = Some(n_matched(&preview));
+    } else if io::stderr().is_terminal() && !operation.dry_run && operation.ids.is_empty() {
+        // Only the bar needs this count, so the command runs even if counting fails.
+        let counted = preview(&backend, action, &operation, &reach, who).await;
+        n_expected = counted.ok().map(|(preview, _)| n_matched(&preview));
     }
     let n_ids = operation.ids.len() as u64;
     let (is_pending, to) = (reach.pending, reach.to.clone());
     let takes_pending = matches!(action, Action::Discard) || to.is_some();
-    let command = match action {
-        Action::Redrive => Command::Redrive(operation),
-        Action::Discard => Command::Discard(operation),
-    };
-    let answered =
-        FullCommand::new(command, reach).execute(&store, &actor(who), TimeLimits::default()).await;
-    if answered.as_ref().map_or_else(Error::needs_wake, |full| full.reply.needs_wake()) {
-        wake_or_warn(&store).await;
-    }
-    let reply = answered.map_err(|error| context.failure(error))?;
+    let bar = n_expected.map_or_else(ProgressBar::hidden, progress_bar);
+    let reply = backend.execute(command(action, operation, reach), who, &bar).await?;
     let (n_messages, n_skipped, n_already_there, text) = match &reply.reply {
         Reply::Redriven(Redriven { redriven, skipped, .. }) => {
             let n_redriven = messages(*redriven);
@@ -106,6 +106,33 @@ pub(crate) async fn carry_out(
         said.join("\n")
     })?;
     Ok(if is_complete { Exit::Ok } else { Exit::Problem })
+}
+
+fn command(action: Action, operation: Operation, reach: Reach) -> FullCommand {
+    let command = match action {
+        Action::Redrive => Command::Redrive(operation),
+        Action::Discard => Command::Discard(operation),
+    };
+    FullCommand::new(command, reach)
+}
+
+async fn preview(
+    backend: &Backend,
+    action: Action,
+    operation: &Operation,
+    reach: &Reach,
+    who: &Who,
+) -> Result<(Preview, Vec<PendingCount>), Failure> {
+    let dry_run = command(action, Operation { dry_run: true, ..operation.clone() }, reach.clone());
+    let full = backend.execute(dry_run, who, &ProgressBar::hidden()).await?;
+    let Reply::Preview(preview) = full.reply else { unreachable!("the reply to a dry run") };
+    Ok((preview, full.pending))
+}
+
+/// It appears after the first step, so a short operation shows none.
+fn progress_bar(n_messages: u64) -> ProgressBar {
+    let style = ProgressStyle::with_template("{elapsed} {bar:32} {pos} of {len} messages");
+    ProgressBar::new(n_messages).with_style(style.expect("the template is well formed"))
 }
 
 /// What a person should know besides.

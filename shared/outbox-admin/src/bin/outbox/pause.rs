@@ -1,23 +1,30 @@
 //! `outbox pause` and `outbox resume`
 
-use outbox_admin::{Command, Pause, Paused, Reply, Resume, Resumed, TimeLimits, execute};
-use outbox_lambda::Program;
+use indicatif::ProgressBar;
+use outbox_admin::{Command, FullCommand, Pause, Paused, Reach, Reply, Resume, Resumed};
 
 use crate::args;
-use crate::context::{Context, actor};
+use crate::backend::Backend;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, plain};
-use crate::wake::wake_or_warn;
 
-pub(crate) async fn pause(args: args::Pause, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn pause(
+    args: args::Pause,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let args::Pause { destination, reason, who } = args;
     let pause = Pause { destination, reason };
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
     let what = what(pause.destination.as_deref());
-    carry_out(Command::Pause(pause), &what, &who, output).await
+    carry_out(Command::Pause(pause), &what, &who, via, output).await
 }
 
-pub(crate) async fn resume(args: args::Resume, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn resume(
+    args: args::Resume,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let args::Resume { destination, group, reason, who } = args;
     let resume = Resume { destination, message_group: group, reason };
     resume.check().map_err(|error| Failure::usage(error.to_string()))?;
@@ -25,25 +32,23 @@ pub(crate) async fn resume(args: args::Resume, output: Output) -> Result<Exit, F
     if let Some(group) = &resume.message_group {
         what = format!("group {group} of {what}");
     }
-    carry_out(Command::Resume(resume), &what, &who, output).await
+    carry_out(Command::Resume(resume), &what, &who, via, output).await
 }
 
 async fn carry_out(
     command: Command,
     what: &str,
     who: &args::Who,
+    via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
     let what = plain(what);
-    let context = Context::quiet(Program::CommandLine)?;
-    let store = context.store()?;
-    let mut reply = execute(&store, &command, &actor(who), TimeLimits::default())
-        .await
-        .map_err(|error| context.failure(error))?;
-    if reply.needs_wake() {
-        wake_or_warn(&store).await;
-    }
-    if let (Reply::Paused(paused), Command::Pause(pause)) = (&mut reply, &command) {
+    let backend = Backend::open(via).await?;
+    let full = FullCommand::new(command.clone(), Reach::default());
+    let mut reply = backend.execute(full, who, &ProgressBar::hidden()).await?.reply;
+    if let (Reply::Paused(paused), Command::Pause(pause), Backend::Database { context, .. }) =
+        (&mut reply, &command, &backend)
+    {
         // The settings, if they are given, know of destinations before their first message.
         let known = &context.settings.relay.destinations;
         let is_known = pause.destination.as_ref().is_some_and(|name| known.get(name).is_some());

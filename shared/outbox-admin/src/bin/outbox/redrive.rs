@@ -7,7 +7,11 @@ use crate::exit::{Exit, Failure};
 use crate::operation;
 use crate::output::Output;
 
-pub(crate) async fn run(args: args::Redrive, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    args: args::Redrive,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let args::Redrive { selected, to, rate, new_dedup_id, terms } = args;
     let Terms { dry_run, reason, yes, who } = terms;
     let reason = reason.unwrap_or_default();
@@ -16,5 +20,5 @@ pub(crate) async fn run(args: args::Redrive, output: Output) -> Result<Exit, Fai
     let operation = Operation { rate, new_dedup_id, dry_run, reason, ..selected };
     // Whoever types ids has looked at each.
     let is_agreed = yes || !operation.ids.is_empty();
-    operation::carry_out(Action::Redrive, operation, reach, is_agreed, &who, output).await
+    operation::carry_out(Action::Redrive, operation, reach, is_agreed, &who, via, output).await
 }

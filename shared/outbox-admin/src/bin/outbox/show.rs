@@ -2,26 +2,26 @@
 
 use std::io::{self, ErrorKind, Write};
 
-use outbox_admin::{Command, Deed, Reply, Show, Shown, ShownMessage, TimeLimits, execute};
-use outbox_lambda::Program;
+use outbox_admin::{Command, Deed, Reply, Show, Shown, ShownMessage};
 
 use crate::args::{self, Which};
+use crate::backend::Backend;
 use crate::colour::{Colour, DIM};
-use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, hanging, plain, width, wrapped};
 
-pub(crate) async fn run(args: &args::Show, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    args: &args::Show,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let (id, message_id) = match args.which {
         Which::Id(id) => (Some(id), None),
         Which::MessageId(message_id) => (None, Some(message_id)),
     };
     let payload = args.payload || args.payload_only;
     let show = Show { id, message_id, payload, headers: args.headers };
-    let context = Context::quiet(Program::CommandLine)?;
-    let reply = execute(&context.store()?, &Command::Show(show), "", TimeLimits::default())
-        .await
-        .map_err(|error| context.failure(error))?;
+    let reply = Backend::open(via).await?.read(Command::Show(show)).await?;
     let Reply::Shown(shown) = reply else { unreachable!("the reply to a show") };
     if args.payload_only {
         return write_payload(&shown);

@@ -2,22 +2,23 @@
 
 mod screen;
 
-use outbox_admin::{StatusOptions, age_in_words};
-use outbox_lambda::Program;
+use outbox_admin::{Command, Reply, StatusOptions, age_in_words};
 use outbox_store::{Backlog, DeadCount};
 
 use crate::args;
+use crate::backend::Backend;
 use crate::colour::Colour;
-use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, messages, table};
 
-pub(crate) async fn run(args: &args::Status, output: Output) -> Result<Exit, Failure> {
-    let context = Context::quiet(Program::CommandLine)?;
+pub(crate) async fn run(
+    args: &args::Status,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let options = StatusOptions { oldest_due_limit: args.oldest_due_limit };
-    let status = outbox_admin::status(&context.store()?, options)
-        .await
-        .map_err(|error| context.failure(error))?;
+    let reply = Backend::open(via).await?.read(Command::Status(options)).await?;
+    let Reply::Status(status) = reply else { unreachable!("the reply to a status") };
     output.show_list(&status, &status.facts.destinations, || {
         screen::text(&status, Colour::for_stdout())
     })?;

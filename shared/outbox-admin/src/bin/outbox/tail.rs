@@ -5,54 +5,58 @@ mod follow;
 use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
-use outbox_lambda::{Program, describe};
-use outbox_store::{Filter, Store};
+use outbox_admin::via::TAIL_LIMIT;
+use outbox_store::Seen;
+use serde_json::json;
 
 use crate::args::{Becomes, Form, Tail};
+use crate::backend::{Backend, Failed};
 use crate::colour::Colour;
-use crate::context::Context;
+use crate::engine::stop_at_signal;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, plain};
 
-use follow::{Event, Following, NEW_AT_ONCE};
-
-/// Of those that wait, and of those that are dead, so many are followed from the start.
-const FOLLOWED_AT_START: i64 = 500;
+use follow::{Event, Following};
 
 /// Longest wait between two tries while the database is away.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-pub(crate) async fn run(args: &Tail, Output(form): Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    args: &Tail,
+    via: Option<&str>,
+    Output(form): Output,
+) -> Result<Exit, Failure> {
     if form == Form::Json {
         return Err(Failure::usage("tail does not support --output json: use --output ndjson"));
     }
-    let context = Context::quiet(Program::CommandLine)?;
-    let store = context.store()?;
     tokio::select! {
-        ended = follow(args, form, &context, &store) => ended,
-        _ = tokio::signal::ctrl_c() => Ok(Exit::Ok),
+        biased;
+        stopped = interrupted() => stopped.map(|()| Exit::Ok),
+        ended = follow(args, via, form) => ended,
     }
 }
 
+/// Waits for Ctrl-C. A container's first process must also handle SIGTERM, or Linux drops it.
+async fn interrupted() -> Result<(), Failure> {
+    if std::process::id() == 1 {
+        stop_at_signal()?.cancelled().await;
+    } else {
+        _ = tokio::signal::ctrl_c().await;
+    }
+    Ok(())
+}
+
 /// Ends when nobody reads any more.
-async fn follow(
-    args: &Tail,
-    form: Form,
-    context: &Context,
-    store: &Store,
-) -> Result<Exit, Failure> {
+async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Failure> {
     let interval = args.interval.duration();
-    let failed = |error| context.failure(error);
-    let mut following = begin(store).await.map_err(failed)?;
+    let backend = Backend::open(via).await?;
+    let mut following = begin(&backend).await?;
     let colour = Colour::for_stdout();
     let mut pause = interval;
     loop {
-        let (after, followed) = following.question();
-        match store.tail(after, &followed, NEW_AT_ONCE).await {
-            Ok(seen) => {
+        match poll(&backend, &following).await {
+            Ok((seen, is_full)) => {
                 pause = interval;
-                let is_full = seen.iter().filter(|seen| seen.id > after).count() as u64
-                    >= NEW_AT_ONCE.unsigned_abs();
                 let events = following.take(seen);
                 let wanted = events.iter().filter(|event| is_wanted(args, event));
                 for event in wanted {
@@ -65,34 +69,33 @@ async fn follow(
                     continue;
                 }
             }
-            Err(error) if describe(&context.settings.database, &error).is_transient() => {
-                let failure = context.store_failure(&error);
+            Err(Failed { failure, is_transient: true }) => {
                 failure.and("retrying").tell();
                 pause = (pause * 2).min(LONGEST_PAUSE.max(interval));
             }
-            Err(error) => return Err(context.store_failure(&error)),
+            Err(failed) => return Err(failed.failure),
         }
         tokio::time::sleep(pause).await;
     }
 }
 
 /// What is there already is not told, but followed.
-async fn begin(store: &Store) -> Result<Following, outbox_store::Error> {
-    store.check_version().await?;
-    let latest = store.list(&Filter { limit: 100, ..Filter::default() }).await?.messages;
-    let kept = match store.newest_kept(FOLLOWED_AT_START).await {
-        Ok(kept) => kept,
-        // So many wait that they can't be read: what is new is followed all the same.
-        Err(error) if error.is_cancelled() => Vec::new(),
-        Err(error) => return Err(error),
-    };
-    let mut following = Following::new(
-        &latest.iter().map(|message| message.id).collect::<Vec<_>>(),
-        kept.iter().map(|message| message.id),
-    );
-    let (after, followed) = following.question();
-    following.learn(store.tail(after, &followed, 1).await?);
+async fn begin(backend: &Backend) -> Result<Following, Failed> {
+    let (latest, kept): (Vec<i64>, Vec<i64>) =
+        backend.look_up(json!({ "command": "tail_start" })).await?;
+    let mut following = Following::new(&latest, kept);
+    let (seen, _) = poll(backend, &following).await?;
+    following.learn(seen);
     Ok(following)
+}
+
+/// Returns the new and changed messages, and whether there may be more new ones.
+async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bool), Failed> {
+    let (after, followed) = following.question();
+    let request = json!({ "command": "tail_poll", "after": after, "followed": followed });
+    let seen: Vec<Seen> = backend.look_up(request).await?;
+    let n_new = seen.iter().filter(|seen| seen.id > after).count() as u64;
+    Ok((seen, n_new >= TAIL_LIMIT.unsigned_abs()))
 }
 
 fn is_wanted(args: &Tail, event: &Event) -> bool {

@@ -12,9 +12,6 @@ use outbox_store::{Followed, Seen};
 use serde::Serialize;
 use uuid::Uuid;
 
-/// New messages of one look.
-pub(super) const NEW_AT_ONCE: i64 = 1_000;
-
 /// Messages and ids that are asked for by name, at most so many of each: the newest.
 const MOST: usize = 1_000;
 
