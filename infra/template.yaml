@@ -1580,6 +1580,9 @@ Outputs:
   AdminFunction:
     Description: Name of the admin function, for `aws lambda invoke`.
     Value: !Ref AdminFunction
+  AdminFunctionArn:
+    Description: For `outbox --via`. Allow operators lambda:InvokeFunction on it.
+    Value: !GetAtt AdminFunction.Arn
   FailureQueue:
     Description: URL of the queue that records failed runs.
     Value: !Ref FailureQueue

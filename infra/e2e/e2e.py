@@ -18,6 +18,7 @@ from emulator import Emulator
 from messages import Destinations, all_dispatched, enqueue
 from postgres import HOST, NAME, Postgres, secret_string
 from steps import Failure, eventually, expect, step
+from via_checks import check_via
 from wake_checks import check_wake_ups
 from wake_stack import Build
 
@@ -62,6 +63,7 @@ def deployed(emulator, database, zips, architecture, outbox, run):
     step(f"{len(messages)} messages are enqueued, and one in a transaction that is rolled back")
     # The timer takes a minute to fire, which is enough for these.
     check_wake_ups(emulator, Build(zips, architecture, outbox))
+    check_via(emulator, Build(zips, architecture, outbox))
     received = destinations.receive_all(messages)
     step("The timer has started the relay: each message arrived, through SNS or directly, as it was enqueued")
     destinations.check(messages, received)

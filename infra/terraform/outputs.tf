@@ -18,6 +18,11 @@ output "admin_function_name" {
   value       = module.admin.name
 }
 
+output "admin_function_arn" {
+  description = "For `outbox --via`. Allow operators lambda:InvokeFunction on it."
+  value       = module.admin.arn
+}
+
 output "function_arns" {
   description = "ARN of each function."
   value       = { relay = module.relay.arn, purge = module.purge.arn, admin = module.admin.arn }

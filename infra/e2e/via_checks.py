@@ -1,0 +1,58 @@
+"""The check of `outbox --via` in `make e2e`: an operator whose role may invoke the admin function and nothing else."""
+
+import json
+import subprocess
+
+from emulator import Emulator
+from steps import expect, step
+from wake_stack import Build, WakeStack, deployed
+
+
+def check_via(emulator: Emulator, build: Build) -> None:
+    with deployed(emulator, build, "operated") as stack:
+        an_operator_redrives(stack, build.migrator)
+
+
+def an_operator_redrives(stack: WakeStack, program: str) -> None:
+    arn = stack.outputs["AdminFunctionArn"]
+    operator = assume_role(stack.emulator, "operator", arn)
+
+    def outbox(credentials: dict[str, str], args: str, code: int, text: str) -> None:
+        # No region and no database setting.
+        settings = {"AWS_ENDPOINT_URL": stack.emulator.endpoint, "AWS_EC2_METADATA_DISABLED": "true", "USER": "ada"}
+        command = [program, "--via", arn, *args.split()]
+        done = subprocess.run(command, env=settings | credentials, capture_output=True, text=True, timeout=90)
+        said = done.stdout + done.stderr
+        expect(done.returncode == code and text in said, f"outbox --via {args} exited {done.returncode}: {said}")
+
+    stack.enqueue()
+    row = stack.sql("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' RETURNING id")
+    outbox(assume_role(stack.emulator, "stranger", f"{arn}-other"), "status", 3, "you may not invoke")
+    outbox(operator, "status", 1, "not healthy")
+    outbox(operator, "list --status dead", 0, "e2e.v1")
+    outbox(operator, f"show {row} --payload-only", 0, "{}")
+    outbox(operator, "redrive --all --reason repaired --yes", 0, "redrove 1 message")
+    # The timer is hourly, so the admin function has woken the relay.
+    stack.arrival()
+    actor = stack.sql("SELECT actor FROM outbox.audit")
+    expect(actor.startswith("ada@"), f"the audit names {actor}.")
+    step("With --via, a role that may only invoke the admin function redrives a message; another role is denied")
+
+
+def assume_role(emulator: Emulator, name: str, function_arn: str) -> dict[str, str]:
+    """Creates a role that may invoke only that function. Returns its credentials as environment variables."""
+    iam, account = emulator.client("iam"), function_arn.split(":")[4]
+    trust = policy(Action="sts:AssumeRole", Principal={"AWS": f"arn:aws:iam::{account}:root"})
+    role = iam.create_role(RoleName=name, AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    invoke = policy(Action="lambda:InvokeFunction", Resource=function_arn)
+    iam.put_role_policy(RoleName=name, PolicyName="invoke", PolicyDocument=invoke)
+    keys = emulator.client("sts").assume_role(RoleArn=role, RoleSessionName="ada")["Credentials"]
+    return {
+        "AWS_ACCESS_KEY_ID": keys["AccessKeyId"],
+        "AWS_SECRET_ACCESS_KEY": keys["SecretAccessKey"],
+        "AWS_SESSION_TOKEN": keys["SessionToken"],
+    }
+
+
+def policy(**statement: object) -> str:
+    return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]})
