@@ -1,0 +1,58 @@
+// The pieces that several pages use.
+
+import { html, useState } from "./libraries.js";
+import { count, link, sentence, time } from "./words.js";
+
+/** Shows the data, or why there is none. @template T @param {Live<T>} live @param {(data: T) => View} view */
+export function loaded({ data, error, at }, view) {
+  return html`
+    ${error && html`<p class="box bad" role="alert">${sentence(error)} ${at && `What follows is from ${time(at)}.`}</p>`}
+    ${data ? view(data) : !error && html`<p class="empty" role="status">Loading…</p>`}`;
+}
+
+/** Limits a long list. Returns the part to show, and a button for more. @template T @param {T[]} all @param {number} first
+ * @returns {[T[], View]} */
+export function useFirst(all, first) {
+  const [n, setN] = useState(first);
+  const more = html`<p><button onClick=${() => setN(n + 100)}>Show more (${count(all.length - n)} left)</button></p>`;
+  return [all.slice(0, n), all.length > n && more];
+}
+
+/** @template T @param {string} name @param {T[]} rows @param {Column<T>[]} columns @param {(row: T) => unknown} [key] */
+export const table = (name, rows, columns, key) => html`
+  <table aria-label=${name}>
+    <thead><tr>${columns.map(([heading, , kind]) => html`<th scope="col" class=${kind}>${heading}</th>`)}</tr></thead>
+    <tbody>${rows.map(
+      (row) => html`<tr key=${key?.(row)}>
+        ${columns.map(([heading, cell, kind]) => html`<td class=${kind} data-label=${heading}>${cell(row) || null}</td>`)}
+      </tr>`,
+    )}</tbody>
+  </table>`;
+
+/** @param {string} text @param {string} tone */
+export const badge = (text, tone = { dead: "bad", dispatched: "good" }[text] ?? "") => html`<span class="badge ${tone}">${text}</span>`;
+
+/** @param {string} text */
+export const empty = (text) => html`<p class="empty" role="status">${text}</p>`;
+
+/** @param {string} label @param {string} name @param {object} attributes */
+export const field = (label, name, attributes = {}) =>
+  html`<label>${label}<input name=${name} autocomplete="off" ...${attributes} /></label>`;
+
+/** Reads a submitted form's trimmed, non-empty values. @param {Event} event @returns {Query} */
+export function submitted(event) {
+  event.preventDefault();
+  const entries = [...new FormData(/** @type {HTMLFormElement} */ (event.target))];
+  return Object.fromEntries(entries.map(([name, value]) => [name, String(value).trim()]).filter(([, value]) => value));
+}
+
+/** A form that puts its values in the address, so that the view can be shared. @param {string} page @param {View} fields */
+export function filters(page, fields, label = "Filter") {
+  /** @param {Event} event */
+  const apply = (event) => {
+    const before = location.href;
+    location.hash = link(page, submitted(event));
+    if (location.href === before) dispatchEvent(new Event("hashchange"));
+  };
+  return html`<form class="filters" role="search" onSubmit=${apply}>${fields}<button class="primary">${label}</button></form>`;
+}

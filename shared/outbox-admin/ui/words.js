@@ -1,0 +1,28 @@
+// Formats numbers, times and links.
+
+const numbers = new Intl.NumberFormat("en");
+
+/** @param {number} n @param {boolean} isLowerBound */
+export const count = (n = 0, isLowerBound = false) => numbers.format(n) + (isLowerBound && n ? "+" : "");
+
+/** @param {number} n @param {string} noun */
+export const counted = (n, noun = "message") => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+
+/** @param {number} seconds */
+export function age(seconds) {
+  if (seconds < 120) return `${Math.round(seconds)} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`;
+}
+
+/** In UTC, like the logs and the command line. @param {string} at */
+export const time = (at) => `${at.slice(0, 19).replace("T", " ")} UTC`;
+
+/** @param {string} text */
+export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/\.?$/, ".");
+
+/** @param {string} page @param {Record<string, unknown>} query Empty values are left out. */
+export function link(page, query = {}) {
+  const given = Object.entries(query).flatMap(([name, value]) => (value ? [[name, String(value)]] : []));
+  return `#/${page}${given.length ? "?" : ""}${new URLSearchParams(given)}`;
+}
