@@ -7,12 +7,12 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ## See all of it work, on this machine (installs, builds and starts what it needs)
+demo: ## See all of it work, on this machine (installs, builds and starts what it needs; UI=1 ends in the console)
 	@# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
-	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
+	@CARGO_INCREMENTAL=0 cargo build --jobs $$(($$(nproc) + 1)) --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
 		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up --demo; infra/local/cargo-lambda; wait $$build
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		exec "$${CARGO_TARGET_DIR:-target}/debug/demo"
+		exec "$${CARGO_TARGET_DIR:-target}/debug/demo" $(if $(UI),--ui)
 
 .PHONY: setup
 setup: ## Install the tools that the demo needs
@@ -60,8 +60,8 @@ check-terraform: ## The module of infra/terraform: lints, tests, and that it mak
 	@infra/terraform/check
 
 .PHONY: check-scripts
-check-scripts: ## shellcheck on the release scripts
-	@source infra/terraform/tests/tools.sh; ensure_tools; shellcheck --external-sources infra/release/{release,try} infra/check/semver
+check-scripts: ## shellcheck on the release and browser scripts
+	@source infra/terraform/tests/tools.sh; ensure_tools; shellcheck --external-sources infra/release/{release,try} infra/check/semver tests/browser/check
 
 .PHONY: check-semver
 check-semver: ## That the crates still offer everything that the last release offered
@@ -71,6 +71,12 @@ check-semver: ## That the crates still offer everything that the last release of
 check-consumers: ## The consumers in Python and TypeScript on a real Postgres, and the example's template
 	@infra/local/up
 	@set -a; source .local/env; examples/consumer/check
+
+.PHONY: check-console
+check-console: setup ## The pages of outbox ui: lints, and tests in Chromium (UPDATE=1 formats them and takes the manual's pictures)
+	@infra/local/up
+	@cargo build --workspace --all-targets
+	@set -a; source .local/env; tests/browser/check
 
 .PHONY: test
 test: ## All tests, against a real Postgres and LocalStack (PG_VERSION=14..18)

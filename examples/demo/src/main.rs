@@ -28,6 +28,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use crate::console::Console;
+use crate::operator::Operator;
 use crate::stage::{Scratch, Stage};
 
 #[tokio::main(flavor = "current_thread")]
@@ -73,14 +74,19 @@ async fn tell_unless_stopped(scratch: &Scratch, console: &mut Console) -> Result
         told = tell(scratch, console) => told,
     };
     // A Ctrl-C stops the children too, and one of them may be seen to end first.
-    let stopped_too = match told {
-        Ok(()) => None,
-        Err(_) => timeout(Duration::from_millis(100), stopped).await.ok(),
-    };
-    stopped_too.map_or(told, |stopped| Err(stopped.into()))
+    let grace = Duration::from_millis(100);
+    let mut arguments = std::env::args().skip(1);
+    match told {
+        Ok(operator) if arguments.next().as_deref() == Some("--ui") => tokio::select! {
+            _ = &mut stopped => Ok(()),
+            failed = operator.serve_ui(arguments) => timeout(grace, stopped).await.map_or(failed, |_| Ok(())),
+        },
+        Ok(_) => Ok(()),
+        Err(error) => Err(timeout(grace, stopped).await.map_or(error, Into::into)),
+    }
 }
 
-async fn tell(scratch: &Scratch, console: &mut Console) -> Result<()> {
+async fn tell(scratch: &Scratch, console: &mut Console) -> Result<Operator> {
     let mut stage = Stage::set(scratch, console).await?;
     let orders = steps::orders::are_placed_with_their_events(&mut stage, console).await?;
     steps::orders::are_enqueued_once(&mut stage, &orders, console).await?;
@@ -88,7 +94,8 @@ async fn tell(scratch: &Scratch, console: &mut Console) -> Result<()> {
     steps::relay::messages_arrive(&mut stage, &orders, console).await?;
     steps::dead_letter::is_redriven(&mut stage, &waiting, console).await?;
     steps::inbox::takes_copies_once(&mut stage, &orders, console).await?;
-    steps::purge::deletes_what_is_old_and_sent(&mut stage, console).await
+    steps::purge::deletes_what_is_old_and_sent(&mut stage, console).await?;
+    Ok(stage.operator)
 }
 
 /// Somebody wants this to stop.

@@ -40,6 +40,13 @@ impl Operator {
         answer["redriven"].as_i64().with_context(|| format!("outbox redrive answered {answer}"))
     }
 
+    /// Runs `outbox ui` until it is stopped.
+    pub(crate) async fn serve_ui(&self, options: impl Iterator<Item = String>) -> Result<()> {
+        let mut outbox = programs::own("outbox")?;
+        outbox.arg("ui").args(options).env("OUTBOX_DATABASE_URL", &self.database_url);
+        bail!("outbox ui ended ({})", outbox.status().await?)
+    }
+
     async fn ask(&self, arguments: &[&str]) -> Result<Value> {
         let answer = self.run(&[arguments, &["--output", "json"]].concat()).await?;
         serde_json::from_str(&answer).with_context(|| format!("outbox answered {answer:?}"))

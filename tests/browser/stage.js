@@ -1,0 +1,112 @@
+// Gives each test its own database, queues, programs and browser profile.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { after } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+const { CHROMIUM, PROGRAMS, DATABASE_URL, AWS_ENDPOINT_URL } = process.env;
+const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("OUTBOX_")));
+
+// No other name resolves, so the pages can't depend on a network.
+const hosts = "--host-resolver-rules=MAP hostile.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1";
+const browser = await chromium.launch({ executablePath: CHROMIUM, args: [hosts, "--no-proxy-server", "--disable-gpu"] });
+after(() => browser.close());
+
+const psql = (url, input) => execFileSync("psql", [url, "-XqAt", "-v", "ON_ERROR_STOP=1"], { input, encoding: "utf8" }).trim();
+
+export function outbox(t) {
+  const name = `shop_${randomUUID().slice(0, 8)}`;
+  const url = Object.assign(new URL(DATABASE_URL), { pathname: name }).href;
+  psql(DATABASE_URL, `CREATE DATABASE ${name}`);
+  t.after(() => psql(DATABASE_URL, `DROP DATABASE ${name} WITH (FORCE)`));
+  const env = { ...inherited, OUTBOX_DATABASE_URL: url };
+  execFileSync(`${PROGRAMS}/outbox`, ["migrate"], { env });
+  return {
+    sql: (text) => psql(url, text),
+    ui: (...options) => start(t, "outbox", ["ui", "--port", "0", "--operator", "ada", ...options], { ...env, OUTBOX_LOG_LEVEL: "debug" }),
+    relay: (destinations, ...options) =>
+      start(t, "outbox", ["relay", ...options], { ...env, OUTBOX_DESTINATIONS: JSON.stringify(destinations) }),
+  };
+}
+
+export function start(t, program, args, env = inherited) {
+  const child = spawn(`${PROGRAMS}/${program}`, args, { env });
+  const running = {
+    output: "",
+    ended: once(child, "close"),
+    stop: () => child.kill() && running.ended,
+    async link() {
+      for (;;) {
+        const link = running.output.match(/http\S+#token=\w+/)?.[0];
+        if (link) return link;
+        assert.equal(child.exitCode ?? child.signalCode, null, running.output);
+        await setTimeout(20);
+      }
+    },
+  };
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (running.output += text));
+  t.after(running.stop);
+  return running;
+}
+
+export async function queue(t) {
+  const sqs = async (action, body) => {
+    const headers = { "content-type": "application/x-amz-json-1.0", "x-amz-target": `AmazonSQS.${action}`, connection: "close" };
+    const response = await fetch(AWS_ENDPOINT_URL, { method: "POST", headers, body: JSON.stringify(body) });
+    assert.equal(response.status, 200);
+    return response.json();
+  };
+  const { QueueUrl } = await sqs("CreateQueue", { QueueName: randomUUID() });
+  t.after(() => sqs("DeleteQueue", { QueueUrl }));
+  const attributes = () => sqs("GetQueueAttributes", { QueueUrl, AttributeNames: ["All"] });
+  return { url: QueueUrl, size: async () => Number((await attributes()).Attributes.ApproximateNumberOfMessages) };
+}
+
+/** Opens the link in a new profile. */
+export async function visit(t, link, width = 1280) {
+  const context = await browser.newContext({ viewport: { width, height: 892 } });
+  t.after(() => context.close());
+  context.setDefaultTimeout(120_000);
+  const page = await context.newPage();
+  const errors = [];
+  page.on("pageerror", (error) => errors.push(error.stack));
+  page.on("console", (line) => /Content Security Policy|Trusted/.test(line.text()) && errors.push(line.text()));
+  await page.goto(link);
+  const user = {
+    page,
+    sees: (text) => page.getByText(text).first().waitFor(),
+    follows: (name) => page.getByRole("link", { name, exact: true }).click(),
+    presses: (name) => page.getByRole("button", { name, exact: true }).click(),
+    types: (label, text) => page.getByLabel(label).fill(text),
+    async confirms(verb, reason) {
+      await user.types("Reason", reason);
+      await user.presses(verb);
+      await page.getByRole("dialog").waitFor({ state: "detached" });
+    },
+    /** Checks for script errors, sideways scrolling, and axe's rules in both colour schemes. Keeps a picture. */
+    async inspects(name) {
+      await page.getByText("Loading…").first().waitFor({ state: "detached" });
+      if (!(await page.evaluate("Boolean(window.axe)"))) await page.evaluate(axe.source);
+      await page.screenshot({ path: `${PROGRAMS}/../console/${name}-${width}.png`, fullPage: true, caret: "initial" });
+      for (const [colorScheme, rules] of [
+        ["dark", { runOnly: ["color-contrast"] }],
+        ["light", {}],
+      ]) {
+        await page.emulateMedia({ colorScheme });
+        const violations = await page.evaluate(async (rules) => (await window.axe.run(rules)).violations, rules);
+        assert.deepEqual(
+          violations.map(({ id, nodes }) => `${name}, ${colorScheme}, ${id}: ${nodes[0].html}`),
+          [],
+        );
+      }
+      assert.equal(await page.evaluate("document.documentElement.scrollWidth"), width, name);
+      assert.deepEqual(errors, []);
+    },
+  };
+  return user;
+}
