@@ -50,10 +50,10 @@ fn tables(results: &[Results], plot: &str) -> String {
         let command = if results.quick { "make bench QUICK=1" } else { "make bench" };
         _ = writeln!(text, "### {}\n", results.title);
         _ = writeln!(text, "`{command}`, commit {}.\n", results.commit);
-        _ = writeln!(text, "| {} |", results.head.join(" | "));
-        _ = writeln!(text, "| --- {}|", "| ---: ".repeat(results.head.len().saturating_sub(1)));
+        _ = writeln!(text, "|{}|", results.head.join("|"));
+        _ = writeln!(text, "|---{}|", "|---:".repeat(results.head.len().saturating_sub(1)));
         for row in &results.rows {
-            _ = writeln!(text, "| {} |", row.join(" | "));
+            _ = writeln!(text, "|{}|", row.join("|"));
         }
         text.push('\n');
         for note in &results.notes {

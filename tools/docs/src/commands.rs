@@ -15,20 +15,31 @@ pub(crate) fn page() -> String {
     program.build();
     let mut blocks = vec![INTRO.to_owned()];
     blocks.extend(program.get_after_help().map(ToString::to_string));
-    blocks.extend(arguments(&program, Arg::is_global_set));
+    blocks.extend(arguments(rows(&program, Arg::is_global_set)));
+    let mut explained = Vec::new();
     for verb in program.get_subcommands() {
         blocks.push(format!("## outbox {}", verb.get_name()));
         blocks.extend(verb.get_about().map(|about| format!("{about}.")));
-        blocks.extend(arguments(verb, |arg| !arg.is_global_set() && arg.get_id() != "help"));
+        let own = rows(verb, |arg| !arg.is_global_set() && arg.get_id() != "help");
+        let (known, new): (Vec<_>, Vec<_>) =
+            own.into_iter().partition(|row| explained.contains(row));
+        if !known.is_empty() {
+            let names: Vec<_> = known.into_iter().map(|[name, _]| name).collect();
+            blocks.push(format!("Takes {} as above.", names.join(", ")));
+        }
+        explained.extend(new.clone());
+        blocks.extend(arguments(new));
     }
     markdown::page("shared/outbox-admin/src/bin/outbox/args.rs", &blocks)
 }
 
-/// A table of the wanted arguments, if there are any.
-fn arguments(command: &Command, is_wanted: fn(&Arg) -> bool) -> Option<String> {
+fn rows(command: &Command, is_wanted: fn(&Arg) -> bool) -> Vec<[String; 2]> {
     let wanted = command.get_arguments().filter(|arg| is_wanted(arg) && !arg.is_hide_set());
-    let mut rows = wanted.map(|arg| [code(&arg.to_string()), help(arg)]).peekable();
-    rows.peek().is_some().then(|| table(["Argument", "Meaning"], rows))
+    wanted.map(|arg| [code(&arg.to_string()), help(arg)]).collect()
+}
+
+fn arguments(rows: Vec<[String; 2]>) -> Option<String> {
+    (!rows.is_empty()).then(|| table(["Argument", "Meaning"], rows.into_iter()))
 }
 
 fn help(arg: &Arg) -> String {
