@@ -9,7 +9,7 @@ help: ## Show this list
 .PHONY: demo
 demo: ## See all of it work, on this machine (installs, builds and starts what it needs; UI=1 ends in the console)
 	@# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
-	@CARGO_INCREMENTAL=0 cargo build --jobs $$(($$(nproc) + 1)) --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
+	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
 		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up --demo; infra/local/cargo-lambda; wait $$build
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
 		exec "$${CARGO_TARGET_DIR:-target}/debug/demo" $(if $(UI),--ui)
