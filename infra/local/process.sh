@@ -44,7 +44,7 @@ find_process() {
     local file pid argument arguments
     for file in $(grep -lsF -- "$2" /proc/[0-9]*/cmdline); do
         { mapfile -d '' -t arguments <"$file"; } 2>/dev/null || continue
-        [[ ${arguments[0]##*/} == "$1" ]] || continue
+        [[ ${#arguments[@]} -gt 0 && ${arguments[0]##*/} == "$1" ]] || continue
         for argument in "${arguments[@]:1}"; do
             if [[ $argument == "$2" ]]; then
                 pid=${file#/proc/}
