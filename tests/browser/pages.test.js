@@ -117,6 +117,9 @@ test("an action takes all that match, beyond the page", async (t) => {
   await ada.types("Message id", "61");
   await ada.presses("Search");
   await ada.sees("t #61 to d61");
+  await ada.types("Destination", "d1");
+  await ada.presses("Search");
+  await ada.sees("can't be combined with other filters");
   await ada.follows("Dead letters");
   await ada.sees("41 left");
   await ada.types("Error code", "no_route");
@@ -130,6 +133,41 @@ test("an action takes all that match, beyond the page", async (t) => {
   await ada.sees("matches 62 messages");
   await ada.confirms("Discard", "obsolete");
   assert.equal(shop.sql("SELECT id FROM outbox.message"), "61");
+});
+
+test("a new cause is found behind too many dead letters, and is counted before a discard", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`${dead("'orders'", 100_003)} UPDATE outbox.message SET last_error_code = 'too_large' WHERE id > 100001`);
+  const ada = await visit(t, await shop.ui().link());
+  await ada.follows("Dead letters");
+  await ada.sees("At least 100,001 messages, 1 cause");
+  await ada.types("Error code", "too_large");
+  await ada.presses("Filter");
+  await ada.presses("Discard all dead letters with too_large");
+  assert.ok(await ada.page.getByRole("button", { name: "Discard", exact: true }).isDisabled());
+  await ada.presses("Count them");
+  await ada.sees("matches 2 messages");
+  await ada.presses("Cancel");
+  await ada.inspects("too-many");
+  await ada.follows("List the newest");
+  await ada.sees("t #100003");
+});
+
+test("a change says if the relay was not woken, or if its reply was lost", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`${dead("'d' || n", 2)} SELECT outbox.record_run('relay', 'hourly', 1, NULL, '{"interval_seconds": 3600}')`);
+  const ui = shop.ui();
+  const ada = await visit(t, await ui.link());
+  await ada.follows("Dead letters");
+  await ada.presses("Redrive all dead letters of d1 with no_route");
+  await ada.confirms("Redrive", "routed");
+  await ada.sees(/Redrove 1 message. Note: the relay may not run for up to/);
+  await ada.presses("Redrive all dead letters of d2 with no_route");
+  await ada.sees("matches 1 message");
+  await ui.stop();
+  await ada.types("Reason", "routed");
+  await ada.presses("Redrive");
+  await ada.sees("part of this change may have been made");
 });
 
 test("a search that ends early goes on by itself", async (t) => {

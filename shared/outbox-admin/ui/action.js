@@ -13,6 +13,8 @@ const VERBS = /** @type {const} */ ({
   Resume: { command: "resume", past: "Resumed", effect: "The relay will send the waiting messages." },
 });
 
+const UNANSWERED = ". Then check the audit, because part of this change may have been made";
+
 /** Buttons that open the dialog. @param {Verb[]} verbs @param {string} what @param {Selected} selected */
 export function buttons(verbs, what, selected, { suffix = "", isLarge = false } = {}) {
   if (session().read_only) return null;
@@ -45,7 +47,7 @@ function Dialog({ verb, what, selected, isLarge, onResult, onClose }) {
   const [{ busy, error }, setState] = useState({ busy: "", error: "" });
   const [tried, setTried] = useState(false);
   const selection = tried ? { ...selected, tried } : selected;
-  // If even `status` gave up counting, the dry run waits for a click.
+  // If even `status` gave up counting, the dry run waits for a click. Nothing is discarded without one.
   const [isCounted, setCounted] = useState(!isLarge);
   const warned = useRef("");
   useEvent("hashchange", onClose);
@@ -64,7 +66,8 @@ function Dialog({ verb, what, selected, isLarge, onResult, onClose }) {
       }
       if (!dialog.current?.open) return onResult("Cancelled. Nothing changed.");
       setState({ busy: "Working… This goes on if you close the dialog.", error: "" });
-      onResult(describe(verb, what, await send(command, { ...selection, ...terms, rate: rate && Number(rate) })));
+      const outcome = await send(command, { ...selection, ...terms, rate: rate && Number(rate) }, UNANSWERED);
+      onResult(describe(verb, what, outcome));
       dialog.current?.close();
     } catch (failure) {
       const error = sentence(/** @type {Error} */ (failure).message);
@@ -92,13 +95,14 @@ function Dialog({ verb, what, selected, isLarge, onResult, onClose }) {
         <p id="effect">
           ${selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : effect}
           ${selected.pending && !selected.ids && " This includes scheduled messages, and those that arrive meanwhile."}
+          ${selected.pending && verb === "Re-route" && " A message moves only if all earlier ones of its group move too."}
         </p>
         ${verb === "Re-route" && field("New destination", "to", { required: true })}
         ${command === "redrive" && !selected.pending && !selected.ids && field("Messages a second, per destination", "rate", rate)}
         ${field("Reason, for the audit", "reason", { required: true })}
         ${selected.pending && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
-        ${!isCounted && html`<p>These are many messages. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
-        ${hasDryRun ? html`<${DryRun} selection=${selection} choices=${choices} />` : choices(true)}
+        ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
+        ${hasDryRun ? html`<${DryRun} selection=${selection} choices=${choices} />` : choices(verb !== "Discard")}
       </form>
     </dialog>`;
 }

@@ -14,8 +14,12 @@ export async function signIn() {
   if (signedIn) localStorage.setItem("outbox", JSON.stringify(signedIn));
 }
 
-/** @template {keyof Replies} C @param {C} command @param {object} options @returns {Promise<Replies[C]>} */
-export const send = (command, options) => post("/command", { ...options, command });
+/**
+ * @template {keyof Replies} C @param {C} command @param {object} options
+ * @param {string} [advice] Added to the error if there is no reply.
+ * @returns {Promise<Replies[C]>}
+ */
+export const send = (command, options, advice) => post("/command", { ...options, command }, advice);
 
 /** Makes all live data load again now. */
 export const refresh = () => dispatchEvent(new Event("refresh"));
@@ -73,10 +77,10 @@ export function useEvent(name, listener) {
 }
 
 /** @param {string} path @param {object} body */
-async function post(path, body) {
+async function post(path, body, advice = "") {
   const headers = { "content-type": "application/json", "outbox-key": session().key ?? "" };
   const response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) }).catch(() => {
-    throw new Error("the program outbox ui does not answer. Start it again, and open the link that it prints");
+    throw new Error(`the program outbox ui does not answer. Start it again, and open the link that it prints${advice}`);
   });
   const reply = await response.json();
   // The examples of JSON commands are no help with a form.

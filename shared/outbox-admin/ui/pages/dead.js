@@ -6,6 +6,8 @@ import { html } from "../libraries.js";
 import { badge, empty, field, filters, loaded, useFirst } from "../parts.js";
 import { age, count, counted, link, sentence } from "../words.js";
 
+const PARTIAL = "There are too many dead letters to count, so newer causes may be missing here.";
+
 /** @param {{query: Query}} props */
 export function Dead({ query }) {
   const [destination, code] = [query.destination || undefined, query.code || undefined];
@@ -20,9 +22,10 @@ export function Dead({ query }) {
       if (!total && !is_partial) return empty(destination || code ? "No dead letter matches." : "There are no dead letters.");
       return html`
         <div class="heading">
-          <p>${is_partial && "Too many to count. At least"} ${counted(total)}, ${counted(groups.length, "cause")}</p>
+          <p>${total > 0 && `${is_partial ? "At least " : ""}${counted(total)}, ${counted(groups.length, "cause")}`}</p>
           <p class="actions">${(groups.length > 1 || is_partial) && actions(["Redrive", "Discard"], destination, code, is_partial, "all")}</p>
         </div>
+        ${is_partial && html`<p class="box warn">${PARTIAL} <a href=${link("search", { status: "dead", destination, code })}>List the newest</a></p>`}
         ${shown.map((group) => card(group, meanings[group.code ?? ""], is_partial))}
         ${more}`;
     })}`;

@@ -38,7 +38,11 @@ export function Search({ query }) {
     ${FIELDS.map(([label, name, placeholder]) => field(label, name, { defaultValue: query[name], placeholder }))}
     <label>Status<select name="status"><option value="">any</option>${states}</select></label>`;
   const id = query.message_id?.match(/^#?(\d{1,18})$/)?.[1];
-  return html`${filters("search", fields, "Search")}<${id ? MessagePage : Results} query=${id ? { id } : query} />`;
+  const isCombined = id && Object.entries(query).some(([name, value]) => value && name !== "message_id");
+  const refusal = html`<p class="box bad" role="alert">A message id can't be combined with other filters.</p>`;
+  return html`
+    ${filters("search", fields, "Search")}
+    ${isCombined ? refusal : html`<${id ? MessagePage : Results} query=${id ? { id } : query} />`}`;
 }
 
 /** @param {{query: Query}} props */

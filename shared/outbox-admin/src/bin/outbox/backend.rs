@@ -11,13 +11,13 @@ use outbox_admin::{
 use outbox_lambda::{Program, describe};
 use outbox_store::{Interrupted, Progress, Store};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
 
 use crate::args::Who;
 use crate::context::{Context, actor};
 use crate::exit::Failure;
-use crate::wake::wake_or_warn;
+use crate::wake::{wake_or_check_timer, warn};
 pub(crate) use errors::Failed;
 pub(crate) use function::{Effect, Function};
 
@@ -48,13 +48,16 @@ impl Backend {
         }
     }
 
-    /// Runs any JSON command except `migrate`.
+    /// Runs any JSON command except `migrate`. A warning about the wake is added to the reply's `note`.
     pub(crate) async fn call(&self, request: Value, who: &Who) -> Result<Box<RawValue>, Failure> {
         let reply = if Lookup::from_json(&request).map_err(|error| usage(&error))?.is_some() {
             to_raw_value(&self.look_up::<Value>(request).await?)
         } else {
             let command = FullCommand::from_json(request).map_err(|error| usage(&error))?;
-            to_raw_value(&self.execute(command, who, &ProgressBar::hidden()).await?)
+            match self.run(command, who, &ProgressBar::hidden()).await? {
+                (reply, None) => to_raw_value(&reply),
+                (reply, Some(warning)) => to_raw_value(&with_note(json!(reply), warning)),
+            }
         };
         Ok(reply.expect("a reply has string keys"))
     }
@@ -85,10 +88,20 @@ impl Backend {
     /// Runs a command to its end and wakes the relay. A redrive or a discard moves the bar after each step.
     pub(crate) async fn execute(
         &self,
-        mut command: FullCommand,
+        command: FullCommand,
         who: &Who,
         bar: &ProgressBar,
     ) -> Result<FullReply, Failure> {
+        Ok(self.run(command, who, bar).await?.0)
+    }
+
+    /// Also returns the warning about the wake, if it printed one.
+    async fn run(
+        &self,
+        mut command: FullCommand,
+        who: &Who,
+        bar: &ProgressBar,
+    ) -> Result<(FullReply, Option<String>), Failure> {
         let action = match &command.command {
             Command::Redrive(operation) if !operation.dry_run => Some(Action::Redrive),
             Command::Discard(operation) if !operation.dry_run => Some(Action::Discard),
@@ -114,10 +127,12 @@ impl Backend {
             command.progress = Some(progress);
         };
         bar.finish_and_clear();
-        if let (Self::Database { store, .. }, true) = (self, needs_wake) {
-            wake_or_warn(store).await;
-        }
-        ended.map_err(|failure| match (action, &command.progress) {
+        let warning = match self {
+            Self::Database { store, .. } if needs_wake => wake_or_check_timer(store).await,
+            _ => None,
+        };
+        warn(warning.as_deref());
+        ended.map(|reply| (reply, warning)).map_err(|failure| match (action, &command.progress) {
             (Some(action), Some(progress)) => with_earlier_steps(failure, action, progress),
             _ => failure,
         })
@@ -132,6 +147,14 @@ fn with_earlier_steps(failure: Failure, action: Action, progress: &Progress) -> 
     }
     let source = outbox_store::Error::OutOfTime;
     failure.and(&so_far(action, &Interrupted { operation, n_messages, source }))
+}
+
+fn with_note(mut reply: Value, warning: String) -> Value {
+    reply["note"] = match reply["note"].as_str() {
+        Some(note) => format!("{note}; {warning}").into(),
+        None => warning.into(),
+    };
+    reply
 }
 
 fn usage(error: &Error) -> Failure {

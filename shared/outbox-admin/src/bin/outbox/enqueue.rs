@@ -21,7 +21,7 @@ use crate::args::Enqueue;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, messages};
-use crate::wake::wake_relay;
+use crate::wake::{wake_relay, warn};
 
 use chunks::{BadLine, Chunk, Chunks};
 use given::Written;
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: Enqueue, output: Output) -> Result<Exit, Failure> 
     let end = enqueue(&context, chunks, &progress, &mut enqueued).await;
     progress.finish_and_clear();
     if enqueued.n_messages > 0 || enqueued.in_doubt.is_some() {
-        wake_relay().await;
+        warn(wake_relay().await.as_deref());
     }
     end.map_err(|failure| failure.and(&how_to_go_on(enqueued)))?;
     output.show(&enqueued, || {
