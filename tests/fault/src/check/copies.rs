@@ -2,7 +2,7 @@
 //!
 //! A copy is explained by a fault that hit whoever sent the message before, or all, between that moment and the copy; never
 //! by the mere fact that there were faults. A message that was marked dispatched before it was claimed for the copy is
-//! explained by an operator's redrive only.
+//! explained by an operator's redrive only. Either arrival may also be a request that a fault delayed: see `arrived_late`.
 //!
 //! Windows open without a fault, too, where the machine is slow, but only near the end of a relay's lease or of its invocation. It
 //! then gives up what has not answered yet, which counts if it wrote that down; and what was accepted last may stay without a mark.
@@ -54,6 +54,9 @@ const LEASE_TIME: i64 = 10_000_000;
 /// A relay writes its marks four times a second. A fault that begins later than this after an acceptance kept nobody from it.
 const MARKED_WITHIN: i64 = 3_000_000;
 
+/// How long a delayed request may take to arrive once its fault is over.
+const ARRIVES_WITHIN: i64 = 1_000_000;
+
 /// How long after its acceptance a message may be received where the endpoint tells only that.
 const RECEIVED_WITHIN: i64 = 20_000_000;
 
@@ -74,12 +77,34 @@ pub(super) fn check(
                 *findings.copies_by_window.entry(window).or_default() += 1;
             } else {
                 findings.copies_unexplained += 1;
-                let (id, first, second) = (&copy.message_id, &before.sender, &copy.sender);
-                let text = format!("{id}: {first} at {}, {second} at {}", before.at, copy.at);
+                let text = timeline(history, &of_it.changes, before, copy);
                 findings.example("copies_unexplained", text);
             }
         }
     }
+}
+
+/// Lists what happened to a message and its two senders. A CI run keeps only its output, so this must be enough to find the cause.
+fn timeline(history: &History, changes: &[&Change], before: &Receipt, copy: &Receipt) -> String {
+    let receipts = [before, copy].map(|it| (it.at, format!("accepted from {}", it.sender)));
+    let changes = changes.iter().map(|Change { at, kind, who, error_code, lease_left, .. }| {
+        (*at, format!("{kind:?} by {who}, lease left {} ms {error_code}", lease_left / 1000))
+    });
+    let faults = (history.faults.iter())
+        .filter(|it| it.from <= copy.at && it.until >= before.at - LEASE_TIME)
+        .filter(|it| [&*before.sender, &*copy.sender, "*"].contains(&&*it.whom))
+        .filter(|it| opens(&it.kind).is_some())
+        .map(|Fault { kind, whom, from, until }| match *until {
+            i64::MAX => (*from, format!("{whom} {kind}")),
+            _ => (*from, format!("{whom} {kind} for {} ms", (until - from) / 1000)),
+        });
+    let mut events: Vec<_> = changes.chain(receipts).chain(faults).collect();
+    events.sort();
+    let mut lines = vec![format!("{}, counted from {}:", copy.message_id, before.at)];
+    for (at, text) in events {
+        lines.push(format!("{:>+8} ms  {}", (at - before.at) / 1000, text.trim_end()));
+    }
+    lines.join("\n")
 }
 
 /// The times in which the machine itself stood still, as a virtual one does now and then: its pulse has a gap. Leases ran out
@@ -147,7 +172,33 @@ fn window(
     // A frozen sender of the copy may have had its request under way before the other one's.
     let was_frozen = |fault: &&Fault| opens(&fault.kind) == Some(LEASE);
     let by_stall = || meanwhile(&copy.sender).any(was_frozen).then_some(LEASE);
-    hit(&before.sender).or_else(|| hit("*")).or_else(by_stall).or_else(near_its_end)
+    let by_delay = || [before, copy].into_iter().find_map(|it| arrived_late(faults, changes, it));
+    let by_fault = hit(&before.sender).or_else(|| hit("*")).or_else(by_stall);
+    by_fault.or_else(near_its_end).or_else(by_delay)
+}
+
+/// The window of a request that a fault delayed until its sender had timed out or lost its lease.
+///
+/// A relay can't take back a request that it has started. Another relay may send the message before or after that request arrives.
+fn arrived_late(
+    faults: &HashMap<&str, Vec<&Fault>>,
+    changes: &[&Change],
+    receipt: &Receipt,
+) -> Option<&'static str> {
+    let own = changes.iter().filter(|it| it.who == receipt.sender && it.at <= receipt.at);
+    let claimed_at = own.clone().rfind(|it| it.kind == ChangeKind::Claimed)?.at;
+    let lease_end = claimed_at + LEASE_TIME;
+    let held_until = match own.filter(|it| it.at > claimed_at).find(|it| !it.is_leased) {
+        Some(change) if change.error_code == "timeout" => change.at.min(lease_end),
+        _ => lease_end,
+    };
+    let mut delays = faults.get(&*receipt.sender)?.iter().filter(|it| {
+        matches!(&*it.kind, "endpoint_silent" | "endpoint_slow") || opens(&it.kind) == Some(LEASE)
+    });
+    // One fault may catch the request, and the next one let it go.
+    let was_caught = delays.clone().any(|it| it.from < held_until && it.until > claimed_at);
+    let last = delays.find(|it| (it.from..it.until + ARRIVES_WITHIN).contains(&receipt.at))?;
+    opens(&last.kind).filter(|_| was_caught && receipt.at >= held_until)
 }
 
 fn between<'a>(

@@ -318,6 +318,47 @@ fn a_copy_is_explained_if_its_sender_gave_up_near_its_own_end_and_not_earlier() 
     assert_eq!(unexplained(given_up("timeout", 5 * S), Some(6 * S)), 1, "an earlier invocation");
 }
 
+/// The message is accepted from `relay_2`, and also at `at` from `relay_1`, which claimed it at the start.
+fn unexplained_late(at: i64, gave_up: Option<&str>, fault: (&str, &str, i64, i64)) -> usize {
+    const S: i64 = 1_000_000;
+    let mut history = whole();
+    history.receipts[0].at = at * S;
+    history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 12 * S) });
+    history.receipts.sort_by_key(|receipt| receipt.at);
+    let gave_up = gave_up.map(|code| Change {
+        error_code: code.into(),
+        is_leased: false,
+        ..change("a", 3 * S, ChangeKind::Changed, "relay_1")
+    });
+    let claimed_at = if gave_up.is_some() { 4 * S } else { 10 * S + S / 2 };
+    let again = change("a", claimed_at, ChangeKind::Claimed, "relay_2");
+    let marked = change("a", 12 * S + S / 4, ChangeKind::Dispatched, "relay_2");
+    history.journal.splice(1..2, gave_up.into_iter().chain([again, marked]));
+    let (kind, whom, from, until) = fault;
+    let (from, until) = (from * S, until * S - 1);
+    history.faults.push(Fault { kind: kind.into(), whom: whom.into(), from, until });
+    check(&history).unwrap().copies_unexplained
+}
+
+#[test]
+fn a_request_that_the_network_held_past_its_timeout_explains_a_copy() {
+    let silence = |whom, from, until| ("endpoint_silent", whom, from, until);
+    let timeout = Some("timeout");
+    assert_eq!(unexplained_late(13, timeout, silence("relay_1", 1, 13)), 0);
+    assert_eq!(unexplained_late(13, timeout, silence("relay_3", 1, 13)), 1);
+    assert_eq!(unexplained_late(13, timeout, silence("relay_1", 4, 13)), 1, "after the timeout");
+    assert_eq!(unexplained_late(13, timeout, silence("relay_1", 1, 11)), 1, "long over");
+    assert_eq!(unexplained_late(13, timeout, ("database_slow", "relay_1", 1, 13)), 1);
+    assert_eq!(unexplained_late(6, Some(""), silence("relay_1", 1, 6)), 1, "released, then sent");
+}
+
+#[test]
+fn a_request_that_was_frozen_with_its_sender_explains_a_copy() {
+    let freeze = |from, until| ("stalled_past_lease", "relay_1", from, until);
+    assert_eq!(unexplained_late(11, None, freeze(1, 11)), 0);
+    assert_eq!(unexplained_late(11, None, freeze(1, 9)), 1, "sent long after it resumed");
+}
+
 #[test]
 fn a_copy_of_what_was_claimed_after_it_was_dispatched_is_never_explained() {
     let mut history = whole();

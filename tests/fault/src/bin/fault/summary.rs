@@ -132,7 +132,9 @@ impl Summary {
             println!("{name:>20}  {}", self.number(name));
         }
         for (of, examples) in self.0["examples"].as_object().into_iter().flatten() {
-            println!("examples of {of}: {examples}");
+            for example in examples.as_array().into_iter().flatten().filter_map(Value::as_str) {
+                println!("examples of {of}: {example}");
+            }
         }
         println!(
             "{}",

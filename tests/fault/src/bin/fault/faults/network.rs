@@ -47,7 +47,7 @@ pub(super) async fn cut(world: &World, slot: &Slot, side: Side) {
     world.log.fault(&side.fault("cut"), &login, from, now() + AFTERMATH_US);
 }
 
-/// A black hole; what waits in it is lost at its end.
+/// A black hole. What waits in it is lost at its end, but arrives late if another fault opens the way first.
 pub(super) async fn silence(world: &World, slot: &Slot, side: Side, time: Duration) {
     let Some(login) = login(slot).await else { return };
     let from = now();
