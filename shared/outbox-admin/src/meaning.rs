@@ -36,7 +36,7 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "too_large",
                 meaning: "payload and attributes exceed the destination's max_bytes",
-                advice: "raise max_bytes if the target takes more (see outbox doctor), or set a claim_check (not for \
+                advice: "in OUTBOX_DESTINATIONS, raise max_bytes if the target takes more (see outbox doctor), or set a claim_check (not for \
                          a bus), then redrive. Otherwise enqueue a smaller message and discard this one",
             },
             Row {
