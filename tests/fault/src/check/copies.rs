@@ -192,9 +192,10 @@ fn arrived_late(
         Some(change) if change.error_code == "timeout" => change.at.min(lease_end),
         _ => lease_end,
     };
-    let mut delays = faults.get(&*receipt.sender)?.iter().filter(|it| {
-        matches!(&*it.kind, "endpoint_silent" | "endpoint_slow") || opens(&it.kind) == Some(LEASE)
-    });
+    let mut delays = faults
+        .get(&*receipt.sender)?
+        .iter()
+        .filter(|it| it.kind == "endpoint_silent" || opens(&it.kind) == Some(LEASE));
     // One fault may catch the request, and the next one let it go.
     let was_caught = delays.clone().any(|it| it.from < held_until && it.until > claimed_at);
     let last = delays.find(|it| (it.from..it.until + ARRIVES_WITHIN).contains(&receipt.at))?;

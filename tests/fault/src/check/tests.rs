@@ -348,7 +348,7 @@ fn a_request_that_the_network_held_past_its_timeout_explains_a_copy() {
     assert_eq!(unexplained_late(13, timeout, silence("relay_3", 1, 13)), 1);
     assert_eq!(unexplained_late(13, timeout, silence("relay_1", 4, 13)), 1, "after the timeout");
     assert_eq!(unexplained_late(13, timeout, silence("relay_1", 1, 11)), 1, "long over");
-    assert_eq!(unexplained_late(13, timeout, ("database_slow", "relay_1", 1, 13)), 1);
+    assert_eq!(unexplained_late(13, timeout, ("endpoint_slow", "relay_1", 1, 13)), 1);
     assert_eq!(unexplained_late(6, Some(""), silence("relay_1", 1, 6)), 1, "released, then sent");
 }
 
