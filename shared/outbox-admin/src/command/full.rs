@@ -112,6 +112,11 @@ impl FullCommand {
     /// As [`Command::from_json`].
     pub fn from_json(mut value: Value) -> Result<Self, Error> {
         let names: &[&str] = match value["command"].as_str() {
+            // Once it is read, an empty list looks like no list, and the other filters would select everything.
+            Some("redrive" | "discard") if value["ids"] == json!([]) && value["all"] != true => {
+                let advice = "name at least one id, or leave ids out to select by filter";
+                return Err(Error::Usage(format!("ids is empty: {advice}")));
+            }
             Some("redrive" | "discard") => &["pending", "tried", "to", "progress"],
             Some("doctor") => &["as"],
             _ => &[],
@@ -230,6 +235,7 @@ mod tests {
         for wrong in [
             json!({"command": "status", "pending": true}),
             json!({"command": "discard", "pending": "yes"}),
+            json!({"command": "discard", "ids": [], "destination": "orders"}),
             json!({"command": "doctor", "as": "owner"}),
             json!(null),
         ] {
