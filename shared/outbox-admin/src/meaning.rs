@@ -51,6 +51,12 @@ pub const CLASSES: &[Class] = &[
                          one",
             },
             Row {
+                codes: "empty_payload",
+                meaning: "the payload is empty, or its row in outbox.payload is missing",
+                advice: "if outbox.message was copied or restored without outbox.payload, restore that too and redrive. \
+                         Otherwise fix the producer, enqueue a valid message and discard this one",
+            },
+            Row {
                 codes: BEYOND_REPAIR,
                 meaning: "the message breaks a rule of SQS and SNS (docs/limits.md), usually because a plain INSERT \
                           bypassed outbox.enqueue",
@@ -319,7 +325,8 @@ pub const RUN_FAILURES: &[Row] = &[
 ];
 
 /// Codes of messages that no change of settings can make sendable.
-const BEYOND_REPAIR: &str = "empty_payload invalid_character invalid_headers invalid_attribute_name invalid_attribute_value";
+const BEYOND_REPAIR: &str =
+    "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value";
 
 /// Whether a message that died with this code may be accepted after a redrive.
 pub(crate) fn can_be_redriven(code: &str) -> bool {

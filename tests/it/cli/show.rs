@@ -60,6 +60,22 @@ async fn payload_and_header_values_are_shown_on_request_only() {
 }
 
 #[tokio::test]
+async fn a_missing_payload_is_named_and_its_message_can_be_redriven() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    db.run(
+        "DELETE FROM outbox.payload;
+         UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', last_error_code = 'empty_payload'",
+    )
+    .await;
+    let shown = outbox(&db.url(), &["show", "1"]).await.stdout;
+    assert!(shown.contains("outbox.payload") && shown.contains("outbox redrive 1"), "{shown}");
+    let ended = outbox(&db.url(), &["show", "1", "--payload-only"]).await;
+    assert!(ended.output.contains("missing from outbox.payload"), "{}", ended.output);
+    assert_eq!(ended.code, Some(1));
+}
+
+#[tokio::test]
 async fn a_message_id_shows_the_message_at_each_of_its_destinations() {
     let db = Database::fresh().await;
     db.insert(2, "CASE i WHEN 1 THEN 'orders' ELSE 'events' END", "NULL").await;

@@ -26,17 +26,17 @@ async fn dead_letters_are_grouped_largest_first_and_explained() {
     let (db, store) = set_up().await;
     let values =
         "now() - i * interval '1 hour', 'defect', CASE WHEN i <= 2 THEN 'events' ELSE 'orders' END,
-                  CASE WHEN i <= 2 THEN 'empty_payload' WHEN i <= 5 THEN 'too_large' END";
+                  CASE WHEN i <= 2 THEN 'invalid_headers' WHEN i <= 5 THEN 'too_large' END";
     db.fill_with_old_rows(6, DEAD, values).await;
     db.pending(2).await;
     let dead = query(&store, json!({"command": "dead"})).await;
     let (groups, meanings) = (&dead["groups"], &dead["meanings"]);
     assert_eq!(column(groups, "messages"), [3, 2, 1]);
     assert_eq!(column(groups, "destination"), ["orders", "events", "orders"]);
-    assert_eq!(json!(column(groups, "code")), json!(["too_large", "empty_payload", null]));
+    assert_eq!(json!(column(groups, "code")), json!(["too_large", "invalid_headers", null]));
     assert!(groups[0]["oldest_dead_seconds"].as_f64() >= Some(18_000.0));
     assert!(meanings["too_large"]["advice"].as_str().unwrap().contains("max_bytes"));
-    assert_eq!(meanings["empty_payload"]["can_redrive"], false);
+    assert_eq!(meanings["invalid_headers"]["can_redrive"], false);
     assert_eq!(meanings[""]["can_redrive"], true);
     assert_eq!(dead["is_partial"], false);
     let of_one = query(&store, json!({"command": "dead", "destination": "events"})).await;

@@ -192,7 +192,7 @@ mod tests {
         let of = |code: &str| Message { last_error_code: Some(code.into()), ..message("dead") };
         let (_, next) = judge(&of("no_route"));
         assert!(next[0].contains("OUTBOX_DESTINATIONS") && next[1].contains(" --to "), "{next:?}");
-        let (_, next) = judge(&of("empty_payload"));
+        let (_, next) = judge(&of("invalid_character"));
         assert_eq!(next, ["outbox discard 7 --yes --reason \"...\""], "it would die again");
         let (_, next) = judge(&Message { holds_group: true, ..message("dead") });
         assert_eq!(next[2], "outbox resume orders --group 'customer 7' --reason \"...\"");

@@ -34,6 +34,9 @@ pub(crate) async fn run(
 fn write_payload(shown: &Shown) -> Result<Exit, Failure> {
     let payload = match shown.messages.as_slice() {
         [ShownMessage { payload: Some(payload), .. }] => payload,
+        [_] => {
+            return Err(Failure::problem("the payload is missing from outbox.payload".to_owned()));
+        }
         [] => return Err(Failure::problem(format!("no such message: {}", advice(shown)))),
         several => {
             let ids: Vec<_> = several.iter().map(|message| message.id.to_string()).collect();
