@@ -114,7 +114,8 @@ impl FullCommand {
         let names: &[&str] = match value["command"].as_str() {
             // Once it is read, an empty list looks like no list, and the other filters would select everything.
             Some("redrive" | "discard") if value["ids"] == json!([]) && value["all"] != true => {
-                let advice = "name at least one id, or leave ids out to select by filter";
+                let advice =
+                    "name at least one, for example [7], or leave ids out to select by filter";
                 return Err(Error::Usage(format!("ids is empty: {advice}")));
             }
             Some("redrive" | "discard") => &["pending", "tried", "to", "progress"],
