@@ -3,8 +3,8 @@
 //! Requests are refused with a code that the SDK does not try again: one call is one request.
 
 use outbox::RunPolicy;
+use outbox_engine::{Relay, RunReport};
 use outbox_publish::AwsPublisher;
-use outbox_relay::{Relay, RunReport};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::{Database, Process, destinations, eventually, queue_at, relay};
 use tokio_util::sync::CancellationToken;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use outbox::{ClaimCheck, Destination, NewMessage, RunPolicy};
-use outbox_relay::Relay;
+use outbox_engine::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{
     Bucket, Database, Queue, ScriptedS3, consumer, destinations, eventually, queue_at, relay,
@@ -140,7 +140,7 @@ impl Scene {
         Self { db, endpoint, s3, relay }
     }
 
-    async fn run(&self) -> outbox_relay::RunReport {
+    async fn run(&self) -> outbox_engine::RunReport {
         self.relay.run(None, &CancellationToken::new()).await.unwrap()
     }
 }
@@ -254,7 +254,7 @@ async fn with_more_bodies_than_go_at_once() -> Scene {
 }
 
 /// Nothing was sent, no attempt is lost, and the next run sends it all.
-async fn all_were_handed_back(scene: &Scene, report: &outbox_relay::RunReport) {
+async fn all_were_handed_back(scene: &Scene, report: &outbox_engine::RunReport) {
     assert_eq!((report.released, report.retried, report.dispatched), (12, 0, 0));
     let untouched =
         "SELECT count(*) FROM outbox.message WHERE attempts = 0 AND locked_until IS NULL";

@@ -7,8 +7,8 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use outbox::RunPolicy;
+use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
-use outbox_relay::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received};
 use outbox_tests::{Database, Ended, Function, Process, destinations, eventually, queue_at, relay};
 use serde_json::{Value, json};

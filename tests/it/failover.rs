@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use outbox::RunPolicy;
+use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
-use outbox_relay::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received};
 use outbox_tests::{Database, Function, destinations, queue_at, relay};
 use serde_json::json;

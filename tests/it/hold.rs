@@ -1,8 +1,8 @@
 //! A dead message and the rest of its group: it goes on without it, or waits for a person.
 
 use outbox::{DeadReason, Destination, Mark, NewMessage, OnDead, RunPolicy};
+use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
-use outbox_relay::Relay;
 use outbox_store::{Discard, Marks, Store};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};

@@ -24,7 +24,7 @@ const ONLY_IN: [(&str, &[&str]); 19] = [
     ("opentelemetry_sdk", &["outbox-lambda"]),
     ("opentelemetry-otlp", &["outbox-lambda"]),
     ("outbox-archive", &["outbox-admin", "purge"]),
-    ("outbox-publish", &["outbox-relay", "relay", "outbox-admin"]),
+    ("outbox-publish", &["outbox-engine", "relay", "outbox-admin"]),
 ];
 
 /// Package name -> names of its dependencies, of `shared/` and `functions/`.
@@ -47,7 +47,7 @@ fn manifests() -> BTreeMap<String, Vec<String>> {
 #[test]
 fn each_crate_names_only_what_its_layer_may_know() {
     let manifests = manifests();
-    assert_eq!(manifests.len(), 14, "eleven shared crates and three functions: {manifests:?}");
+    assert_eq!(manifests.len(), 15, "twelve shared crates and three functions: {manifests:?}");
     for (package, dependencies) in &manifests {
         for (dependency, allowed) in ONLY_IN {
             let names_it = dependencies.iter().any(|d| d == dependency);
@@ -104,7 +104,7 @@ fn the_crates_require_each_other_in_the_version_of_the_workspace() {
 fn the_purge_has_no_publisher_in_its_whole_tree() {
     let tree = tree("purge");
     for forbidden in
-        ["aws-sdk-sqs", "aws-sdk-sns", "aws-sdk-eventbridge", "outbox-publish", "outbox-relay"]
+        ["aws-sdk-sqs", "aws-sdk-sns", "aws-sdk-eventbridge", "outbox-publish", "outbox-engine"]
     {
         assert!(!tree.contains(forbidden), "purge depends on {forbidden}");
     }

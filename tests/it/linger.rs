@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use outbox::RunPolicy;
+use outbox_engine::{Relay, RunReport};
 use outbox_publish::AwsPublisher;
-use outbox_relay::{Relay, RunReport};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::{Database, destinations, eventually, queue_at, relay};
 use tokio_util::sync::CancellationToken;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures_util::future;
 use outbox::RunPolicy;
+use outbox_engine::Relay;
 use outbox_lambda::{Asked, Credentials, Login, Program, Settings, explain, pool, pool_with};
 use outbox_publish::AwsPublisher;
-use outbox_relay::Relay;
 use outbox_store::queries::BEGIN_GUARDED;
 use outbox_store::{Schema, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Received};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use outbox::{Backoff, NewMessage, RunPolicy};
-use outbox_relay::{Error, RunReport};
+use outbox_engine::{Error, RunReport};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;

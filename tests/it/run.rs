@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use outbox::{NewMessage, RunPolicy};
+use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
-use outbox_relay::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;

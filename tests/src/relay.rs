@@ -2,8 +2,8 @@
 
 use aws_config::SdkConfig;
 use outbox::{Destination, Destinations, RunPolicy, Target};
+use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
-use outbox_relay::Relay;
 
 use crate::database::Database;
 

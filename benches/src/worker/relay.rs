@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
+use outbox_engine::Relay;
 use outbox_lambda::Program;
 use outbox_publish::{AwsPublisher, Publish};
-use outbox_relay::Relay;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;

@@ -1,8 +1,8 @@
 //! A run that failed.
 
 use lambda_runtime::Diagnostic;
+use outbox_engine::Error;
 use outbox_lambda::{Database, describe};
-use outbox_relay::Error;
 
 /// What the invoker is told, and the log.
 pub(crate) fn failure(database: &Database, error: &Error) -> Diagnostic {

@@ -16,10 +16,10 @@ use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
 use outbox_admin::Diagnosis;
+use outbox_engine::{Error, FullReport, Relay};
 use outbox_lambda::settings::{run_interval, wake_queue};
 use outbox_lambda::{Invocation, Metrics, Program, SdkConfig, Settings, Traces, claimed_by, logs};
 use outbox_publish::AwsPublisher;
-use outbox_relay::{Error, FullReport, Relay};
 use outbox_store::{Schema, Store};
 use outbox_wake::WakeQueue;
 use serde::Serialize;

@@ -3,8 +3,8 @@
 //! The age of the whole backlog includes destinations that the settings don't have. Only those that they have get a metric of
 //! their own: each name is one that `CloudWatch` charges for.
 
+use outbox_engine::RunReport;
 use outbox_lambda::{DestinationMetrics, RunMetrics};
-use outbox_relay::RunReport;
 
 /// What a run measured, with the destinations that the settings know. One of them that has nothing due has the age 0, unless
 /// nobody knows.

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use outbox_engine::RunReport;
 use outbox_lambda::Metrics;
-use outbox_relay::RunReport;
 use outbox_store::{Error, Store};
 use outbox_wake::WakeQueue;
 

@@ -161,9 +161,9 @@ mod tests {
     fn a_program_that_exports_no_spans_makes_none() {
         let logs = Logs { level: LevelFilter::TRACE, format: LogFormat::Json };
         tracing::subscriber::with_default(subscriber(&logs, io::sink), || {
-            let span = tracing::info_span!(target: "outbox_relay::span", "outbox run");
+            let span = tracing::info_span!(target: "outbox_engine::span", "outbox run");
             assert!(span.is_disabled());
-            assert!(tracing::enabled!(target: "outbox_relay", tracing::Level::INFO), "events are");
+            assert!(tracing::enabled!(target: "outbox_engine", tracing::Level::INFO), "events are");
         });
     }
 

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_sqs::config::{AsyncSleep, SharedAsyncSleep, Sleep};
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, RunPolicy, StoredBody};
+use outbox_engine::{Relay, RunReport};
 use outbox_publish::{AwsPublisher, Publish};
-use outbox_relay::{Relay, RunReport};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, eventually, queue_at};
 use tokio_util::sync::CancellationToken;

@@ -1,7 +1,7 @@
 //! Limits of SQS and SNS through the whole relay: what is over one is never sent, and never lost without a word.
 
 use outbox::{Destination, NewMessage, RunPolicy, Target};
-use outbox_relay::RunReport;
+use outbox_engine::RunReport;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use serde_json::json;

@@ -14,7 +14,7 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_relay::FullReport;
+use outbox_engine::FullReport;
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use outbox::{ClaimCheck, Destination, Entry, Failure as Refusal, Outcome, RunPolicy, StoredBody};
+use outbox_engine::Error;
 use outbox_publish::{AwsPublisher, Publish};
-use outbox_relay::Error;
 use outbox_store::Store;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -16,7 +16,7 @@ use crate::aws::sign_in_for;
 use crate::context::{Context, process_name};
 use crate::exit::{Exit, Failure};
 
-pub(crate) type Engine = outbox_relay::Relay<Counted<AwsPublisher>>;
+pub(crate) type Engine = outbox_engine::Relay<Counted<AwsPublisher>>;
 
 /// Builds the engine from the settings, with `linger` overridden.
 pub(crate) async fn engine(
@@ -29,7 +29,7 @@ pub(crate) async fn engine(
     let aws = sign_in_for(&destinations).await?;
     let publisher = Counted { publisher: AwsPublisher::new(&aws), progress };
     let policy = RunPolicy { linger, ..context.settings.relay.policy.clone() };
-    Ok(outbox_relay::Relay::new(store, publisher, destinations, policy, process_name()))
+    Ok(outbox_engine::Relay::new(store, publisher, destinations, policy, process_name()))
 }
 
 /// A publisher that moves a progress bar.

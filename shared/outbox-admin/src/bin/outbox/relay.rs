@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use outbox_engine::{Error, FullReport};
 use outbox_lambda::{Program, describe};
-use outbox_relay::{Error, FullReport};
 use tokio_util::sync::CancellationToken;
 use tracing::level_filters::LevelFilter;
 

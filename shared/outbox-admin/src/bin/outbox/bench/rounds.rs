@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy, Target};
-use outbox_relay::Relay;
+use outbox_engine::Relay;
 use outbox_store::{Bench, Error, Store, Written};
 use tokio_util::sync::CancellationToken;
 
@@ -56,7 +56,7 @@ pub(crate) struct Drained {
 #[derive(Debug)]
 pub(crate) enum Ended {
     Store(Error),
-    Relay(outbox_relay::Error),
+    Relay(outbox_engine::Error),
     /// By a signal.
     Stopped,
     /// Messages are not where they should be, so the figures mean nothing.

@@ -1,0 +1,39 @@
+//! The engine: claim, send and mark messages until nothing is due or time runs out.
+//!
+//! A run is one loop with one queue per destination. The loop claims what the queues have room for. Whenever it waits,
+//! the sender empties the queues. Only network calls run concurrently, and they share no state.
+//!
+//! ```text
+//! relay.rs             Relay::run: starts a run and reports it
+//!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
+//!     run/suspects.rs  the phase for messages whose relays died
+//!   sender.rs          starts requests, uploads and marks, and handles their results
+//!   destinations.rs    divides a claim among the destinations
+//!     destination.rs   all that a run knows of one destination
+//!   calls.rs, mark.rs  the network calls, each with its time limit (cutoff.rs)
+//! ```
+//!
+//! Start at [`Relay::run`]. ARCHITECTURE.md lists the rules that the engine must keep.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
+
+mod batch_size;
+mod calls;
+mod cutoff;
+mod destination;
+mod destinations;
+mod error;
+mod logs;
+mod mark;
+mod pace;
+mod relay;
+mod report;
+mod run;
+mod sender;
+mod span;
+#[cfg(test)]
+mod tests;
+
+pub use error::Error;
+pub use relay::Relay;
+pub use report::{FullReport, RunReport};
