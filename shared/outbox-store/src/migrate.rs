@@ -14,7 +14,7 @@ use crate::schema::Schema;
 
 macro_rules! migration {
     ($name:literal) => {
-        ($name, include_str!(concat!("../sql/migrations/", $name, ".sql")))
+        ($name, include_str!(concat!(env!("OUTBOX_SQL"), "/migrations/", $name, ".sql")))
     };
 }
 
@@ -37,8 +37,8 @@ const FILES: &[(&str, &str)] = &[
     migration!("V15__serializable_upsert"),
 ];
 
-const LOCK_TABLES: &str = include_str!("../sql/upgrade/lock.sql");
-const INDEX_STATEMENTS: &str = include_str!("../sql/upgrade/index.sql");
+const LOCK_TABLES: &str = include_str!(concat!(env!("OUTBOX_SQL"), "/upgrade/lock.sql"));
+const INDEX_STATEMENTS: &str = include_str!(concat!(env!("OUTBOX_SQL"), "/upgrade/index.sql"));
 
 /// Two programs must not migrate at once: refinery takes no lock. The number is arbitrary, ours alone.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
