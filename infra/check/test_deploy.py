@@ -85,6 +85,11 @@ class Deploy(unittest.TestCase):
         self.config.write_text(filled({}, 'DestinationsFile = "/opt/destinations.json"'))
         self.assertNotIn("QueueArns", self.deployed("--parameter-overrides", 'Destinations=""'))
 
+    def test_a_claim_check_without_its_permission_gets_a_warning(self) -> None:
+        self.config.write_text(filled({"orders": {"target": QUEUE, "claim_check": "s3://bodies"}}))
+        self.assertIn("Set ClaimCheckLocation", self.run_script().stderr)
+        self.assertEqual(self.run_script("--parameter-overrides", "ClaimCheckLocation=s3://bodies").stderr, "")
+
     def test_an_older_config_keeps_its_values(self) -> None:
         guided = rf'Destinations="{{\"orders\": \"{QUEUE}\"}}" QueueArns="{QUEUE}" VpcId="" Schedule="rate(1 minute)"'
         by_hand = [f"""Destinations='{{"orders": "{QUEUE}"}}'""", r"Schedule=rate(1\ hour)", "ParameterKey=PollMs,ParameterValue=50"]
