@@ -35,7 +35,8 @@ export class Relay {
   #run(...args: string[]): Promise<string> {
     return new Promise((resolve, reject) => {
       execFile('outbox', args, { env: this.#env }, (error, stdout) => {
-        if (error) reject(new Error(error.message + stdout));
+        if (error?.code === 'ENOENT') reject(new Error('outbox is not on the PATH'));
+        else if (error) reject(new Error(error.message + stdout));
         else resolve(stdout);
       });
     });
