@@ -3,6 +3,9 @@
 import json
 import os
 import socket
+import subprocess
+import sys
+import time
 import uuid
 from pathlib import Path
 from typing import Any
@@ -57,6 +60,35 @@ def test_an_endpoint_that_is_not_an_emulator_is_refused(url: str) -> None:
 def test_aws_settings_are_refused() -> None:
     with pytest.raises(ValueError, match="AWS_PROFILE"):
         relay_to("unused", settings={"AWS_PROFILE": "other"})
+
+
+def test_settings_may_be_numbers_or_in_upper_case(queue_url: str) -> None:
+    with relay_to(queue_url, settings={"OUTBOX_LOG_LEVEL": "WARN", "OUTBOX_MAX_ATTEMPTS": 1}, timeout_seconds=20) as relay:
+        relay.drain()
+
+
+def test_the_relay_stops_when_its_test_process_is_killed(queue_url: str) -> None:
+    script = """
+import sys, outbox_relay
+with outbox_relay.Relay(database_url=sys.argv[1], endpoint_url=sys.argv[2], destinations={"orders": sys.argv[3]}):
+    print("started", flush=True)
+    input()
+"""
+    command = [sys.executable, "-c", script, DATABASE_URL, os.environ["AWS_ENDPOINT_URL"], queue_url]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as tests:
+        assert tests.stdout and tests.stdout.readline() == b"started\n"
+        wait_for_relay(is_connected=True)
+        tests.kill()
+    wait_for_relay(is_connected=False)
+
+
+def wait_for_relay(*, is_connected: bool) -> None:
+    query = "SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'outbox%'"
+    deadline = time.monotonic() + 30
+    with psycopg.connect(DATABASE_URL, autocommit=True) as db:
+        while db.execute(query).fetchone() != (is_connected,):
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
 
 
 def test_drain_reports_a_dead_message_once(queue_url: str) -> None:

@@ -37,9 +37,12 @@ class Relay:
         endpoint_url: str,
         destinations: Mapping[str, object],
         region: str = "us-east-1",
-        settings: Mapping[str, str] | None = None,
+        settings: Mapping[str, str | int] | None = None,
         timeout_seconds: float = 60,
     ) -> None:
+        __tracebackhide__ = True  # pytest would print the arguments, and with them the password.
+        if not database_url:
+            raise ValueError("database_url must be a Postgres URL")
         endpoint = urlsplit(endpoint_url)
         if endpoint.scheme not in ("http", "https") or not endpoint.hostname or _AWS_HOST.search(endpoint.hostname):
             raise ValueError("endpoint_url must be an emulator's URL, such as http://localhost:4566")
@@ -48,7 +51,7 @@ class Relay:
         self._environment = {
             "OUTBOX_LOG_FORMAT": "text",
             "OUTBOX_POLL_MS": "50",
-            **(settings or {}),
+            **{name: str(value) for name, value in (settings or {}).items()},
             "OUTBOX_DATABASE_URL": database_url,
             "OUTBOX_DESTINATIONS": json.dumps(dict(destinations)),
             "AWS_ENDPOINT_URL": endpoint_url,
@@ -104,7 +107,7 @@ class Relay:
             raise RelayError("the relay is already running")
         # The wait below needs an info line.
         environment = dict(self._environment)
-        if environment.get("OUTBOX_LOG_LEVEL") in ("warn", "error"):
+        if re.search("warn|error", environment.get("OUTBOX_LOG_LEVEL", ""), re.IGNORECASE):
             del environment["OUTBOX_LOG_LEVEL"]
         with ExitStack() as cleanup:
             # A pipe would fill up and block the relay.
@@ -112,6 +115,10 @@ class Relay:
             log = Path(file.name)
             process = subprocess.Popen([self._program, "relay"], env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
             cleanup.callback(self._terminate, process, log)
+            # If this process is killed, the pipe closes. A relay left behind would take later tests' messages.
+            watcher = subprocess.Popen(["/bin/sh", "-c", f"read _; kill {process.pid}"], env={}, stdin=subprocess.PIPE)
+            cleanup.enter_context(watcher)
+            cleanup.callback(watcher.kill)
             deadline = time.monotonic() + self._timeout
             while not re.search(b"relay started|OUTBOX_ENABLED is false", log.read_bytes()):
                 if process.poll() is not None or time.monotonic() > deadline:
