@@ -62,6 +62,22 @@ async fn a_relay_is_alive_without_its_database_and_ready_once_it_has_reached_it(
 }
 
 #[tokio::test]
+async fn a_relay_is_not_ready_while_its_database_is_read_only() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    db.pending(1).await;
+    let url = db.url_as("outbox_relay").await;
+    let login = Url::parse(&url).unwrap().username().to_owned();
+    db.run(&format!("ALTER ROLE {login} SET default_transaction_read_only = on")).await;
+    let (relay, port) = start(set_up("outbox", &url, &endpoint)).await;
+    let n_failed = || relay.output().matches("run failed, retrying").count();
+    eventually("two failed runs", || async { (n_failed() > 1).then_some(()) }).await;
+    assert_eq!(health(&port, &["--ready"]).await.code, Some(1));
+
+    db.run(&format!("ALTER ROLE {login} RESET default_transaction_read_only")).await;
+    wait_until_ready(&port).await;
+}
+
+#[tokio::test]
 async fn a_backlog_a_dead_message_and_an_open_breaker_do_not_fail_the_probe() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     endpoint.answer_always(|_| Answer::error(403, "AccessDenied", "not yours"));

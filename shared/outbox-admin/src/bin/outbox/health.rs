@@ -36,7 +36,7 @@ pub(crate) fn run(args: &args::Health, output: Output) -> Result<Exit, Failure> 
         kind => no_relay(&kind.to_string()),
     })?;
     let (healthy, meaning) = match state.as_str() {
-        "starting" => (!args.ready, "the relay has not reached its database yet"),
+        "starting" => (!args.ready, "the relay has not reached a writable database yet"),
         "running" => (true, "for the backlog and the database, see outbox status"),
         "disabled" => (true, "OUTBOX_ENABLED is false"),
         "stuck" => (false, "no run has ended for too long; restart the relay"),
@@ -102,7 +102,7 @@ impl Heartbeat {
 
     /// Makes the relay ready without waiting a minute for its first run. The runs log the errors.
     pub(crate) async fn wait_for_database(self, store: Store) {
-        while store.check_version().await.is_err() {
+        while store.check_version().await.is_err() || store.check_takes_writes().await.is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         self.progress().reached_database = true;
