@@ -90,9 +90,10 @@ class Deploy(unittest.TestCase):
         self.assertIn("Set ClaimCheckLocation", self.run_script().stderr)
         self.assertEqual(self.run_script("--parameter-overrides", "ClaimCheckLocation=s3://bodies").stderr, "")
 
-    def test_tags_and_tables_for_other_commands_are_accepted(self) -> None:
+    def test_tags_other_commands_and_repeated_global_parameters_are_accepted(self) -> None:
         others = '[default.deploy.parameters.tags]\nTeam = "shop"\n[default.delete.parameters]\nno_prompts = true'
-        self.config.write_text(filled({"a": QUEUE}, others))
+        repeated = '\n[default.global.parameters.parameter_overrides]\nDatabaseName = "given"'
+        self.config.write_text(filled({"a": QUEUE}, others + repeated))
         self.assertEqual(self.deployed()["QueueArns"], QUEUE)
 
     def test_an_older_config_keeps_its_values(self) -> None:
@@ -126,9 +127,11 @@ class Deploy(unittest.TestCase):
             (filled({"a": QUEUE}).replace("resolve_s3", "WakeUp"), "default.deploy.parameters.WakeUp would be ignored"),
             (filled({"a": QUEUE}).replace("stack_name", "Schema"), "default.global.parameters.Schema would be ignored"),
             (filled({"a": QUEUE}, "[default.deploy.parameter_overrides]\nWakeUp = true"), "deploy.parameter_overrides would be ignored"),
-            (filled({"a": QUEUE}).replace("parameter_overrides", "parameter_override"), "parameter_override.SubnetIds would be ignored"),
-            (filled({"a": QUEUE}).replace("deploy.parameters.param", "deplyo.parameters.param"), "Did you mean deploy?"),
-            (filled({"a": QUEUE}, "[default.global.parameters.parameter_overrides]\nWakeUp = true"), "Move its values"),
+            (filled({"a": QUEUE}).replace("parameter_overrides", "parameter_override"), "parameter_override would be ignored"),
+            (filled({"a": QUEUE}).replace("deploy.parameters.param", "deplyo.parameters.param"), "default.deplyo would be ignored"),
+            (filled({"a": QUEUE}).replace("deploy.parameters.param", "parameters.param"), "default.parameters would be ignored"),
+            (filled({"a": QUEUE}, "[parameter_overrides]\nWakeUp = true"), "deploy: parameter_overrides would be ignored"),
+            (filled({"a": QUEUE}, "[default.global.parameters.parameter_overrides]\nWakeUp = true"), "overrides.WakeUp would be ignored"),
             ("[[default.deploy.parameters]]", "default.deploy.parameters must be a table"),
             (filled([QUEUE]), "at least one name"),
             (filled({"a": QUEUE}).replace('"a"', "a"), "not valid JSON"),
