@@ -36,7 +36,7 @@ spec:
               command: [/outbox, health, --port, "8079"]
             periodSeconds: 30
             timeoutSeconds: 5
-          # A rollout keeps the old pod until the new one has reached the database.
+          # A rollout keeps the old pod until the new one has reached a writable database.
           readinessProbe:
             exec:
               command: [/outbox, health, --port, "8079", --ready]

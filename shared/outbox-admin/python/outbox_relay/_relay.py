@@ -115,7 +115,7 @@ class Relay:
             log = Path(file.name)
             process = subprocess.Popen([self._program, "relay"], env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
             cleanup.callback(self._terminate, process, log)
-            # If this process is killed, the pipe closes. A relay left behind would take later tests' messages.
+            # The pipe closes when this process and its forks have ended. A relay left behind would take later tests' messages.
             watcher = subprocess.Popen(["/bin/sh", "-c", f"read _; kill {process.pid}"], env={}, stdin=subprocess.PIPE)
             cleanup.enter_context(watcher)
             cleanup.callback(watcher.kill)
