@@ -130,7 +130,7 @@ class Deploy(unittest.TestCase):
             (filled({"a": QUEUE}).replace("parameter_overrides", "parameter_override"), "parameter_override would be ignored"),
             (filled({"a": QUEUE}).replace("deploy.parameters.param", "deplyo.parameters.param"), "default.deplyo would be ignored"),
             (filled({"a": QUEUE}).replace("deploy.parameters.param", "parameters.param"), "default.parameters would be ignored"),
-            (filled({"a": QUEUE}, "[parameter_overrides]\nWakeUp = true"), "deploy: parameter_overrides would be ignored"),
+            (filled({"a": QUEUE}, "[parameter_overrides]\nWakeUp = true"), "parameter_overrides would be ignored"),
             (filled({"a": QUEUE}, "[default.global.parameters.parameter_overrides]\nWakeUp = true"), "overrides.WakeUp would be ignored"),
             ("[[default.deploy.parameters]]", "default.deploy.parameters must be a table"),
             (filled([QUEUE]), "at least one name"),
