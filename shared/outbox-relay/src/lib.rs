@@ -1,3 +1,3 @@
-//! The old name of [`outbox_engine`], for dependencies by git or path. On crates.io, an unrelated project has this name.
+//! The old name of [`outbox_engine`], for dependencies by git or path. The published crate of this name is unrelated.
 
 pub use outbox_engine::*;
