@@ -4,7 +4,7 @@ SHELL := bash
 
 .PHONY: help
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
 demo: ## See all of it work, on this machine (installs, builds and starts what it needs; UI=1 ends in the console)
@@ -43,7 +43,7 @@ docs: ## Write the reference pages and .env.example from the code and the templa
 	@"$${CARGO_TARGET_DIR:-target}/debug/docs"
 
 .PHONY: schema
-schema: ## Write sql/schema.sql from the migrations
+schema: ## Write sql/schema.sql, the newest migration's copies and the expected catalog from sql/schema
 	@infra/local/up
 	@set -a; source .local/env; POSTGRES_BIN=$$(infra/local/postgres-bin); tools/schema/write
 
@@ -60,8 +60,9 @@ check-terraform: ## The module of infra/terraform: lints, tests, and that it mak
 	@infra/terraform/check
 
 .PHONY: check-scripts
-check-scripts: ## shellcheck on the release and browser scripts
-	@source infra/terraform/tests/tools.sh; ensure_tools; shellcheck --external-sources infra/release/{release,try} infra/check/semver tests/browser/check
+check-scripts: ## shellcheck on the release, browser and schema scripts
+	@source infra/terraform/tests/tools.sh; ensure_tools; shellcheck --external-sources infra/release/{release,try} infra/check/semver tests/browser/check \
+		tools/schema/write
 
 .PHONY: check-semver
 check-semver: ## That the crates still offer everything that the last release offered
@@ -71,6 +72,12 @@ check-semver: ## That the crates still offer everything that the last release of
 check-consumers: ## The consumers in Python and TypeScript on a real Postgres, and the example's template
 	@infra/local/up
 	@set -a; source .local/env; examples/consumer/check
+
+.PHONY: check-migrations
+check-migrations: ## Install and upgrade the outbox with psql, Alembic, Django and Drizzle, from the printed SQL
+	@infra/local/up
+	@cargo build --workspace --all-targets # As for the tests. `outbox` prints the SQL.
+	@set -a; source .local/env; examples/migrations/check
 
 .PHONY: check-console
 check-console: setup ## The pages of outbox ui: lints, and tests in Chromium (UPDATE=1 formats them and takes the manual's pictures)

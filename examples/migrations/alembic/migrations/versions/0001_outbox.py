@@ -1,0 +1,15 @@
+"""Install the outbox.
+
+Write the SQL next to this file: outbox migrate --print-sql > 0001_outbox.sql
+"""
+
+from pathlib import Path
+
+from alembic import op
+
+revision = "0001"
+down_revision = None
+
+
+def upgrade() -> None:
+    op.execute(Path(__file__).with_suffix(".sql").read_text(encoding="utf-8"))
