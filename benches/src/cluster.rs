@@ -63,6 +63,21 @@ impl Cluster {
         anyhow::bail!("Postgres does not start")
     }
 
+    /// Changes a setting of the server.
+    pub(crate) async fn set(&self, name: &str, value: &str) -> anyhow::Result<()> {
+        let server = self.client_of("postgres").await?;
+        server.batch_execute(&format!("ALTER SYSTEM SET {name} = {value}")).await?;
+        Ok(server.batch_execute("SELECT pg_reload_conf()").await?)
+    }
+
+    /// Keeps all later sessions on the first core.
+    pub(crate) async fn pin_to_first_core(&self) -> anyhow::Result<()> {
+        let lock_file = std::fs::read_to_string(self.directory.join("data/postmaster.pid"))?;
+        let pid = lock_file.lines().next().context("the server's process id")?;
+        output("taskset", &["--cpu-list", "--pid", "0", pid]).await;
+        Ok(())
+    }
+
     /// A database of that name with an empty outbox, in place of what there was.
     pub(crate) async fn fresh(&self, name: &str) -> anyhow::Result<Client> {
         self.empty(name).await?;

@@ -23,10 +23,14 @@ pub(crate) async fn fill(client: &Client, n: u64) -> anyhow::Result<()> {
 
 /// Calls `outbox.enqueue` `n` times, with a payload of `size` bytes that Postgres cannot compress.
 pub(crate) async fn enqueue(client: &Client, n: u64, size: u64) -> anyhow::Result<()> {
-    let payload: String = (0..size).map(|_| fastrand::alphanumeric()).collect();
+    let payload = incompressible(size);
     let sql = "SELECT count(outbox.enqueue($1, 'order.placed.v1', $2)) FROM generate_series(1, $3::bigint)";
     client.execute(sql, &[&DESTINATION, &payload, &i64::try_from(n)?]).await?;
     Ok(())
+}
+
+pub(crate) fn incompressible(size: u64) -> String {
+    (0..size).map(|_| fastrand::alphanumeric()).collect()
 }
 
 /// A group whose first message is refused each time, and so many behind it.
@@ -63,7 +67,7 @@ pub(crate) async fn fill_history(client: &Client, n: u64) -> anyhow::Result<()> 
     let of =
         "'bench', 'old', 'x', 1, now() - interval '1 hour' + i * interval '1 microsecond', 'x'";
     insert(client, n, &format!("outbox.message ({columns}) SELECT {of}")).await?;
-    client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 30)").await?;
+    client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 40)").await?;
     client.batch_execute("VACUUM (ANALYZE) outbox.message").await?;
     Ok(())
 }

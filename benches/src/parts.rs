@@ -3,6 +3,7 @@
 mod baseline;
 mod blocked;
 pub(crate) mod console;
+mod enqueue;
 mod history;
 mod linger;
 mod peers;
@@ -33,6 +34,8 @@ pub(crate) enum Part {
     Storage,
     /// Against an earlier commit, if one is given.
     Baseline,
+    /// What `outbox.enqueue` adds to a transaction.
+    Enqueue,
     /// Several relays at the same time.
     Relays,
     /// With a transaction that has been open all the while.
@@ -111,6 +114,7 @@ pub(crate) async fn run(
                 };
                 baseline::run(&bench, checkout).await?
             }
+            Part::Enqueue => enqueue::run(&bench, baseline).await?,
             Part::Relays => relays::run(&bench).await?,
             Part::Pinned => pinned::run(&bench).await?,
             Part::History => history::run(&bench).await?,

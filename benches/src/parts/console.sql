@@ -1,7 +1,7 @@
 -- Fills an empty outbox for the part `console`: a week of messages for 1,000 destinations, with runs and an audit.
 -- The setting bench.messages is the number of messages. One in 100 is dead, and a tenth of those belong to `orders`.
 -- One in 1,000 waits. As in the part `history`, the table keeps no room for updates.
-SET LOCAL session_replication_role = replica;
+ALTER TABLE outbox.message DISABLE TRIGGER message_inserted;
 ALTER TABLE outbox.message SET (fillfactor = 100);
 
 INSERT INTO outbox.message (id, message_id, created_at, destination, message_group, message_type, correlation_id, payload,
@@ -18,14 +18,14 @@ FROM (SELECT n, generate_series(1, n) AS i FROM CAST(current_setting('bench.mess
 CROSS JOIN LATERAL (SELECT now() - interval '168 hours' / n * (n - i) AS at, i % 100 = 0 AS is_dead) AS derived;
 
 SELECT setval('outbox.message_id_seq', max(id)) FROM outbox.message;
-ALTER TABLE outbox.message SET (fillfactor = 30);
+ALTER TABLE outbox.message SET (fillfactor = 40), ENABLE ALWAYS TRIGGER message_inserted;
 
 -- As many runs as the table keeps. Every fifth lingers.
 INSERT INTO outbox.run (function, run_by, started_at, ended_at, report)
 SELECT 'relay', 'relay/' || to_hex(i), at - duration_ms * interval '1 millisecond', at,
        jsonb_build_object('claimed', 200, 'dispatched', 198 - i % 7, 'retried', i % 7, 'dead', 2, 'fenced', 0, 'released', 0,
                           'drained', true, 'oldest_due_seconds', i % 50 * 0.123456, 'duration_ms', duration_ms,
-                          'unknown_destinations', '[]'::jsonb, 'interval_seconds', 60, 'payloads_apart', true)
+                          'unknown_destinations', '[]'::jsonb, 'interval_seconds', 60)
 FROM generate_series(1, 50000) AS i
 CROSS JOIN LATERAL (
     SELECT now() - (50000 - i) * interval '11 seconds' AS at, CASE i % 5 WHEN 0 THEN 55000 ELSE 200 END AS duration_ms

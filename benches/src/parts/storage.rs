@@ -1,20 +1,22 @@
 //! Disk and WAL per message, by payload size.
 
+use std::path::Path;
+
 use futures_util::future::try_join_all;
 
-use super::Bench;
+use super::{Bench, baseline};
 use crate::cluster::{Cluster, number, wal_bytes};
 use crate::figures::{Results, count};
 use crate::{child, load};
 
 /// The last is 1 MiB, less room for the attributes.
-const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];
+pub(super) const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];
 
-const DISK_BYTES: &str = "SELECT (pg_total_relation_size('outbox.message') + pg_total_relation_size('outbox.payload'))::float8";
+const DISK_BYTES: &str = "SELECT sum(pg_total_relation_size(oid))::float8 FROM pg_class
+                          WHERE relnamespace = 'outbox'::regnamespace AND relname IN ('message', 'payload')";
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
-    // WAL is counted for a whole server, so the other parts' databases must not be on it.
-    let (replica, logical) = (Cluster::start("replica").await?, Cluster::start("logical").await?);
+    let servers = Servers::start().await?;
     let head = [
         "payload",
         "disk",
@@ -25,14 +27,10 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         "WAL, logical, 4 relays",
     ];
     let mut results = Results::new("Disk and WAL", &head);
-    let most = bench.size(20_000, 10_000);
     for size in PAYLOAD_BYTES {
-        let n = most.min(most * 2_000 / size);
         let mut row = vec![count(size as f64)];
         for (n_relays, suffix) in [(1, ""), (4, "_relays_4")] {
-            let (disk, wal) = disk_and_wal(bench, &replica, size, n, n_relays).await?;
-            let (_, wal_logical) = disk_and_wal(bench, &logical, size, n, n_relays).await?;
-            for (name, bytes) in [("disk", disk), ("wal", wal), ("wal_logical", wal_logical)] {
+            for (name, bytes) in servers.measure(bench, None, size, n_relays).await? {
                 results.figure(&format!("{name}_{size}{suffix}"), bytes.round());
                 row.push(count(bytes));
             }
@@ -43,26 +41,60 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         "Bytes per message, after up to {} incompressible payloads were enqueued in bulk and relayed. Disk includes all indexes, \
          before any vacuum. \"Logical\" means `wal_level = logical`. While an older transaction stays open, a message \
          takes about 250 bytes more on disk.",
-        count(most as f64),
+        count(most_messages(bench) as f64),
     ));
     Ok(results)
+}
+
+/// WAL is counted for a whole server, so the other parts' databases must not be on these.
+pub(super) struct Servers {
+    replica: Cluster,
+    logical: Cluster,
+}
+
+impl Servers {
+    pub(super) async fn start() -> anyhow::Result<Self> {
+        let (replica, logical) =
+            (Cluster::start("replica").await?, Cluster::start("logical").await?);
+        for server in [&replica, &logical] {
+            server.set("autovacuum", "off").await?;
+        }
+        Ok(Self { replica, logical })
+    }
+
+    /// Bytes per message by name, with the checkout's schema and relay or with today's.
+    pub(super) async fn measure(
+        &self,
+        bench: &Bench,
+        checkout: Option<&Path>,
+        size: u64,
+        n_relays: usize,
+    ) -> anyhow::Result<[(&'static str, f64); 3]> {
+        let (disk, wal) = disk_and_wal(bench, &self.replica, checkout, size, n_relays).await?;
+        let (_, wal_logical) = disk_and_wal(bench, &self.logical, checkout, size, n_relays).await?;
+        Ok([("disk", disk), ("wal", wal), ("wal_logical", wal_logical)])
+    }
+}
+
+fn most_messages(bench: &Bench) -> u64 {
+    bench.size(20_000, 10_000)
 }
 
 async fn disk_and_wal(
     bench: &Bench,
     cluster: &Cluster,
+    checkout: Option<&Path>,
     size: u64,
-    n: u64,
     n_relays: usize,
 ) -> anyhow::Result<(f64, f64)> {
-    let client = cluster.fresh("storage").await?;
-    client.batch_execute("ALTER SYSTEM SET autovacuum = off").await?;
-    client.batch_execute("SELECT pg_reload_conf()").await?;
+    let n = most_messages(bench).min(most_messages(bench) * 2_000 / size);
+    let client = baseline::database(cluster, "storage", checkout).await?;
     let wal_before = wal_bytes(&client).await?;
     load::enqueue(&client, n, size).await?;
     let args = bench.worker_args("drain", &cluster.url("storage"), n);
-    let relays = try_join_all((0..n_relays).map(|_| child::worker(None, &args))).await?;
-    let n_sent: u64 = relays.iter().map(|figures| figures.messages).sum();
+    let program = checkout.map(baseline::program);
+    let relays = (0..n_relays).map(|_| child::worker(program.as_deref(), &args));
+    let n_sent: u64 = try_join_all(relays).await?.iter().map(|figures| figures.messages).sum();
     anyhow::ensure!(n_sent == n, "{n_sent} of {n} messages of {size} bytes were sent");
     let wal = wal_bytes(&client).await? - wal_before;
     Ok((number(&client, DISK_BYTES).await? / n as f64, wal / n as f64))
