@@ -7,6 +7,7 @@
 \set QUIET on
 SET client_min_messages = warning;
 SET statement_timeout = 0;
+SELECT count(set_config(name, '0', false)) AS is_set FROM pg_settings WHERE name = 'transaction_timeout' \gset
 
 DO $start$
 BEGIN
@@ -36,13 +37,12 @@ $start$;
 \set migration V15__serializable_upsert
 \ir upgrade/apply.sql
 
-SELECT to_regprocedure('outbox.finish_upgrade(boolean)') IS NOT NULL AS is_unfinished \gset
-\if :is_unfinished
-    SELECT coalesce(E'One step is left, which saves disk space. It has to wait:\n  - ' || string_agg(obstacle, E'\n  - ')
-                    || E'\nRun this file again afterwards.', 'finished the upgrade: new payloads are stored apart') AS outcome
-    FROM outbox.finish_upgrade() AS obstacle \gset
-    \echo :outcome
-\else
-    \echo up to date
+-- Later migrations take their own locks, and commit as they go.
+SELECT outbox.schema_version() < 16 AS is_pending \gset
+\if :is_pending
+    \ir migrations/V16__one_table.sql
 \endif
+
+SELECT CASE WHEN outbox.schema_version() >= 16 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+\echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

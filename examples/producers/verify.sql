@@ -5,7 +5,7 @@ WITH the_order AS (
     SELECT id, customer, cents FROM shop_order WHERE id = :'placed'
 ),
 the_message AS (
-    SELECT * FROM outbox.message_with_payload WHERE message_id = :'placed'
+    SELECT * FROM outbox.message WHERE message_id = :'placed'
 )
 SELECT problem
 FROM (
@@ -22,7 +22,7 @@ FROM (
         )),
         ('a declined order that is there', NOT EXISTS (SELECT FROM shop_order WHERE id = :'declined')),
         ('a message of the declined order', NOT EXISTS (
-            SELECT FROM outbox.message_with_payload WHERE message_id = :'declined' OR payload LIKE '%' || :'declined' || '%'
+            SELECT FROM outbox.message WHERE message_id = :'declined' OR payload LIKE '%' || :'declined' || '%'
         )),
         -- A number that was taken is not given back by a rollback.
         ('enqueue was not called three times', (SELECT last_value = :'n_numbers' + 3 FROM outbox.message_id_seq)),

@@ -387,7 +387,7 @@ REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA migrate_in FROM PUBLIC;
 -- Before schema version 12, a generated message id was a UUID of version 8 that began with its row's id.
 CREATE OR REPLACE VIEW migrate_in.message AS
 SELECT *
-FROM outbox.message_with_payload
+FROM outbox.message
 WHERE message_id_generated IS NOT TRUE
   AND NOT starts_with(encode(uuid_send(message_id), 'hex'), lpad(to_hex(id), 12, '0') || '8');
 COMMENT ON VIEW migrate_in.message IS 'Messages whose producer gave the message id. Only these can have come from an old table.';

@@ -141,7 +141,7 @@ DECLARE
 BEGIN
     FOR message IN
         SELECT m.*
-        FROM outbox.message_with_payload AS m
+        FROM outbox.message AS m
         WHERE m.id IN (
             SELECT id FROM outbox.message
             WHERE available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL

@@ -7,7 +7,7 @@ BEGIN
             -- This lock blocks no producer. Autovacuum gives way to it after deadlock_timeout.
             SET LOCAL lock_timeout = '3s';
             LOCK TABLE outbox.message, outbox.destination, outbox.audit IN SHARE UPDATE EXCLUSIVE MODE;
-            SET LOCAL lock_timeout = '700ms';
+            SET LOCAL lock_timeout = '500ms';
             LOCK TABLE outbox.message IN ACCESS EXCLUSIVE MODE;
             SET LOCAL lock_timeout = '30ms';
             LOCK TABLE outbox.destination, outbox.audit, outbox.dead_letter IN ACCESS EXCLUSIVE MODE;

@@ -77,7 +77,7 @@ async fn expire(db: &Database, killed: &[i32]) {
 
 /// Message id, group and body of all messages, in order of their ids.
 async fn enqueued(db: &Database) -> Vec<(String, String, String)> {
-    let sql = "SELECT message_id::text, message_group, payload FROM outbox.message_with_payload ORDER BY id";
+    let sql = "SELECT message_id::text, message_group, payload FROM outbox.message ORDER BY id";
     let rows = db.client.query(sql, &[]).await.unwrap();
     rows.iter().map(|row| (row.get(0), row.get(1), row.get(2))).collect()
 }

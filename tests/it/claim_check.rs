@@ -46,7 +46,7 @@ async fn the_extended_client_of_python_reads_three_megabytes() {
         let large = message(payload(LARGE)).in_group("customer-7");
         let digest: String = {
             db.enqueue([large.clone(), message("small".to_owned()).in_group("customer-7")]).await;
-            let sql = "SELECT encode(sha256(convert_to(payload, 'UTF8')), 'hex') FROM outbox.message_with_payload ORDER BY id LIMIT 1";
+            let sql = "SELECT encode(sha256(convert_to(payload, 'UTF8')), 'hex') FROM outbox.message ORDER BY id LIMIT 1";
             db.value(sql).await
         };
         let claim_check = ClaimCheck::parse(&bucket.archive_url(), 1_048_576).unwrap();

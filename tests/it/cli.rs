@@ -15,6 +15,7 @@ mod health;
 mod list;
 mod manual;
 mod operate;
+mod print_sql;
 mod relay;
 mod show;
 mod tail;
@@ -137,27 +138,6 @@ async fn migrate_says_what_is_missing_applies_it_and_is_then_up_to_date() {
     for args in [&["migrate"][..], &["migrate", "--check"]] {
         let ended = outbox(&db.url(), args).await;
         assert_eq!((ended.stdout.as_str(), ended.code), ("up to date\n", Some(0)));
-    }
-}
-
-#[tokio::test]
-async fn the_printed_sql_makes_the_same_outbox_and_needs_no_database_to_be_printed() {
-    let mut print = program("outbox");
-    print.args(["migrate", "--print-sql"]).env("OUTBOX_SCHEMA", "Mail Box");
-    let printed = Process::start(print).ended().await;
-    assert_eq!(printed.code, Some(0), "{}", printed.output);
-    let n_migrations = outbox_store::migrations(&outbox_store::Schema::default()).len();
-    let sql = printed.stdout.replace("SET LOCAL ", "SET ");
-    assert_eq!(sql.matches("\nSET lock_timeout = '3s';").count(), n_migrations);
-
-    let db = Database::empty().await;
-    db.run(&printed.stdout).await;
-    for (args, said) in [(&["migrate", "--check"][..], "up to date"), (&["status"], "nothing")] {
-        let mut command = command(&db.url(), args);
-        command.env("OUTBOX_SCHEMA", "Mail Box");
-        let ended = Process::start(command).ended().await;
-        assert_eq!(ended.code, Some(0), "{}", ended.output);
-        assert!(ended.stdout.starts_with(said), "{}", ended.output);
     }
 }
 

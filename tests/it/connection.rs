@@ -11,7 +11,7 @@ use crate::claim::{claim, claim_of, claim_ungrouped, ids, quota};
 
 /// Everything that the rows say.
 async fn rows(db: &Database) -> Vec<String> {
-    db.value("SELECT array_agg(m::text ORDER BY id) FROM outbox.message_with_payload AS m").await
+    db.value("SELECT array_agg(m::text ORDER BY id) FROM outbox.message AS m").await
 }
 
 /// The statements of a mark are sent at once; here one between the others fails.

@@ -110,10 +110,9 @@ async fn the_migrations_alone_give_all_rights_and_close_what_runs_with_its_owner
     let lacking = lacking_in(&db.client, &Schema::default()).await.unwrap();
     assert_eq!(lacking.all().collect::<Vec<_>>(), [] as [&outbox_store::Repair; 0]);
     let open =
-        "SELECT array_agg(proname::text) FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef
+        "SELECT count(*) FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef
                 AND has_function_privilege('public', oid, 'EXECUTE')";
-    // Every login that deletes messages calls this one. The tests in payload.rs show that it can do no harm.
-    assert_eq!(db.value::<Vec<String>>(open).await, ["delete_payloads"]);
+    assert_eq!(db.value::<i64>(open).await, 0);
 }
 
 #[tokio::test]
@@ -129,8 +128,7 @@ async fn a_full_dump_and_a_dump_of_the_data_both_restore_the_payloads() {
 /// Rows as a subscription copies them: no sequence is.
 async fn replicated(db: &Database) -> Database {
     let copy = Database::fresh().await;
-    let tables =
-        ["message", "payload", "audit", "run"].map(|table| format!("--table=outbox.{table}"));
+    let tables = ["message", "audit", "run"].map(|table| format!("--table=outbox.{table}"));
     let options: Vec<_> = ["--data-only"].into_iter().chain(tables.iter().map(|t| &**t)).collect();
     let rows = dump(db, &options).await;
     let rows = rows.lines().filter(|line| !line.contains("pg_catalog.setval"));

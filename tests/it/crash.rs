@@ -32,7 +32,7 @@ fn other_relay(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
 
 /// Everything that a row says.
 async fn rows(db: &Database) -> Vec<String> {
-    db.value("SELECT array_agg(m::text ORDER BY id) FROM outbox.message_with_payload AS m").await
+    db.value("SELECT array_agg(m::text ORDER BY id) FROM outbox.message AS m").await
 }
 
 /// A relay has died after ten messages were accepted and before they were marked: they wait for its lease, then go out

@@ -45,8 +45,7 @@ async fn enqueue_repeated_with_one_message_id_returns_the_first_id_and_inserts_n
     let again = db.enqueue([NewMessage { payload: "second".into(), ..message.clone() }]).await;
     assert_eq!(first, again);
     assert_eq!(
-        db.value::<String>("SELECT string_agg(payload, ',') FROM outbox.message_with_payload")
-            .await,
+        db.value::<String>("SELECT string_agg(payload, ',') FROM outbox.message").await,
         "first"
     );
 

@@ -154,6 +154,6 @@ async fn a_mark_that_is_repeated_does_not_hold_a_group_again_that_was_resumed() 
 #[tokio::test]
 async fn a_message_with_a_defect_holds_its_group_too() {
     let scene = Scene::of(OnDead::Hold).await;
-    scene.db.run("UPDATE outbox.payload SET payload = '' WHERE payload = 'g1'").await;
+    scene.db.run("UPDATE outbox.message SET payload = '' WHERE payload = 'g1'").await;
     scene.is_held().await;
 }

@@ -107,8 +107,7 @@ async fn a_repeated_mark_counts_the_same_and_changes_nothing() {
     let marks = marks(ids.iter().copied().zip(all));
 
     let first = store.mark(claim.token, &marks).await.unwrap();
-    let everything =
-        "SELECT md5(string_agg(m::text, ',' ORDER BY id)) FROM outbox.message_with_payload AS m";
+    let everything = "SELECT md5(string_agg(m::text, ',' ORDER BY id)) FROM outbox.message AS m";
     let before: String = db.value(everything).await;
     let second = store.mark(claim.token, &marks).await.unwrap();
     assert_eq!(first, second);

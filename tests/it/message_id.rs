@@ -215,16 +215,6 @@ async fn a_row_put_back_under_its_old_id_is_refused_where_its_message_was_enqueu
     assert_eq!(code_of(&db.connect().await, &put_back).await, SqlState::UNIQUE_VIOLATION);
 }
 
-/// As a replica applies changes: no trigger makes an id there.
-#[tokio::test]
-async fn without_the_trigger_no_row_is_stored_without_a_message_id() {
-    let db = Database::fresh().await;
-    let session = db.connect().await;
-    session.batch_execute("SET session_replication_role = replica").await.unwrap();
-    let insert = format!("{INSERT}) VALUES ('orders', 'a.v1', '{{}}')");
-    assert_eq!(code_of(&session, &insert).await, SqlState::CHECK_VIOLATION);
-}
-
 async fn code_of(session: &Client, sql: &str) -> SqlState {
     session.batch_execute(sql).await.unwrap_err().code().unwrap().clone()
 }

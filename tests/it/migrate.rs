@@ -98,7 +98,7 @@ async fn a_failed_migration_says_what_the_server_said() {
     let db = Database::empty().await;
     db.run("CREATE SCHEMA outbox; CREATE TABLE outbox.message (id int)").await;
     let error = migrate(&mut db.connect().await, &Schema::default()).await.unwrap_err().to_string();
-    assert!(error.contains("V1__outbox") && error.contains("42P07"), "{error}");
+    assert!(error.contains("installing") && error.contains("42P07"), "{error}");
 }
 
 #[tokio::test]

@@ -170,5 +170,5 @@ pub(crate) async fn failure(client: &tokio_postgres::Client, sql: &str) -> DbErr
 
 /// The numbers in the payloads of all messages, in the order in which they will be published.
 pub(crate) async fn numbers(db: &Database) -> Vec<i64> {
-    db.value("SELECT coalesce(array_agg((payload::jsonb ->> 'n')::bigint ORDER BY id), '{}') FROM outbox.message_with_payload").await
+    db.value("SELECT coalesce(array_agg((payload::jsonb ->> 'n')::bigint ORDER BY id), '{}') FROM outbox.message").await
 }

@@ -82,8 +82,8 @@ async fn every_documented_outbox_command_parses() {
     let is_span = |line: &str| outbox::telemetry::SPANS.iter().any(|span| span.name == line);
     for (path, line) in snippets(|line| line.starts_with("outbox ") && !is_span(line)) {
         let mut args = arguments(&line);
-        // `man` needs no settings and would write files.
-        args.extend((args[0] == "man").then_some("--help"));
+        // These need no settings and would write files.
+        args.extend((args[0] == "man" || args.contains(&"--into")).then_some("--help"));
         let mut command = program("outbox");
         command.args(&args);
         let output = Process::start(command).ended().await.output;

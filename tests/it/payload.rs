@@ -1,24 +1,21 @@
-//! Payloads: stored apart from their messages, read back unchanged, and deleted with them.
+//! Payloads: in their messages' rows, read back unchanged, and stored at little cost.
 
 use std::io::Cursor;
 use std::pin::pin;
 
 use futures_util::SinkExt;
 use outbox::{Mark, RunPolicy};
-use outbox_store::{Marks, Selection};
+use outbox_store::Marks;
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, destinations, eventually, queue_at, relay};
 use tokio_postgres::error::SqlState;
 use tokio_util::sync::CancellationToken;
 
 use crate::claim::{claim, claim_ungrouped, quota};
-use crate::discard::discard;
-use crate::purge::{WEEK, purge_once};
 use crate::roles::{connect_as, refused};
 
 const INSERT: &str = "INSERT INTO outbox.message (destination, message_type, payload";
 const MESSAGE_ID: &str = "'6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d'";
-const MAKE_PURGEABLE: &str = "UPDATE outbox.message SET dispatched_at = now() - interval '8 days'";
 const MAKE_DEAD: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";
 
 #[tokio::test]
@@ -43,7 +40,7 @@ async fn a_payload_from_insert_copy_or_enqueue_is_read_back_byte_for_byte() {
             written.extend(vec![payload.clone(); 3]);
         }
     }
-    assert_eq!(db.value::<i64>("SELECT count(payload) FROM outbox.message").await, 0);
+    assert_eq!(payloads(&db).await, written);
     let sizes: Vec<i32> =
         db.value("SELECT array_agg(payload_bytes ORDER BY id) FROM outbox.message").await;
     assert!(written.iter().map(|payload| i32::try_from(payload.len()).unwrap()).eq(sizes));
@@ -85,21 +82,19 @@ async fn an_insert_that_repeats_an_id_obeys_its_on_conflict_clause() {
                 .await;
                 assert_eq!(payloads(&db).await, [stored], "{isolation}, {key}");
             }
-            assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.payload").await, 0);
         }
     }
 }
 
 #[tokio::test]
-async fn a_serializable_producer_stores_its_payloads_apart() {
+async fn returning_and_an_update_from_the_old_value_see_the_payload() {
     let db = Database::fresh().await;
-    let producer = connect_as(&db, "outbox_producer").await;
-    let sql = format!(
-        "BEGIN ISOLATION LEVEL SERIALIZABLE; {INSERT}) VALUES ('orders', 't', 'a'); {}; COMMIT",
-        enqueue_with_same_id("b")
-    );
-    producer.batch_execute(&sql).await.unwrap();
-    assert_eq!(stored_ids(&db).await, [1, 2]);
+    let payload = incompressible(700);
+    let insert = format!("{INSERT}) VALUES ('orders', 't', '{payload}') RETURNING payload");
+    assert_eq!(db.value::<String>(&insert).await, payload);
+    let update = "UPDATE outbox.message SET id = 20, payload = payload || '!' RETURNING payload";
+    assert_eq!(db.value::<String>(update).await, payload.clone() + "!");
+    assert_eq!(claim(&db.store(), &[quota("orders", 9)]).await[0].payload, payload + "!");
 }
 
 #[tokio::test]
@@ -119,169 +114,43 @@ async fn a_null_payload_is_a_not_null_violation() {
     }
     refused(&producer, &format!("{INSERT}, payload_bytes) VALUES ('orders', 't', NULL, 1)")).await;
 
-    db.fill_with_old_rows(1, "destination", "'orders'").await;
+    db.pending(1).await;
     let error =
         db.client.batch_execute("UPDATE outbox.message SET payload = NULL").await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::NOT_NULL_VIOLATION));
 }
 
 #[tokio::test]
-async fn a_duplicate_leaves_no_payload() {
-    let db = Database::fresh().await;
-    db.run(&format!(
-        "{INSERT}, message_id) VALUES ('orders', 't', 'first', {MESSAGE_ID}), ('orders', 't', 'second', {MESSAGE_ID})
-         ON CONFLICT (message_id, destination) DO NOTHING"
-    ))
-    .await;
-    db.run(&enqueue_with_same_id("third")).await;
-    assert_eq!(payloads(&db).await, ["first"]);
-    assert_eq!(stored_ids(&db).await, [1]);
-}
-
-#[tokio::test]
-async fn the_purge_deletes_the_payload_of_a_duplicate_that_lost_a_race() {
-    let db = Database::fresh().await;
-    let (winner, loser) = (db.connect().await, db.connect().await);
-    winner.batch_execute(&format!("BEGIN; {}", enqueue_with_same_id("first"))).await.unwrap();
-    let second = enqueue_with_same_id("second");
-    let commit = async {
-        db.lock_waits(1).await;
-        winner.batch_execute("COMMIT").await
-    };
-    tokio::try_join!(loser.batch_execute(&second), commit).unwrap();
-    assert_eq!(payloads(&db).await, ["first"]);
-    assert_eq!(stored_ids(&db).await, [1, 2]);
-
-    db.run(MAKE_PURGEABLE).await;
-    let later = db.pending(1).await;
-    assert_eq!(purge_once(&db.store(), WEEK, 10).await, 1);
-    assert_eq!(stored_ids(&db).await, later);
-}
-
-#[tokio::test]
-async fn purge_discard_and_delete_remove_the_payloads_of_their_messages() {
-    let db = Database::fresh().await;
-    let store = db.store_as(&db.url_as("outbox_admin").await);
-    db.pending(6).await;
-    db.run(&format!("{MAKE_PURGEABLE} WHERE id IN (1, 2, 4); {MAKE_DEAD} WHERE id = 5")).await;
-    purge_once(&store, WEEK, 10).await;
-    assert_eq!(stored_ids(&db).await, [3, 5, 6]);
-    store.discard(&discard(Selection::default())).await.unwrap();
-    assert_eq!(stored_ids(&db).await, [3, 6]);
-    db.run("DELETE FROM outbox.message WHERE id = 6").await;
-    assert_eq!(stored_ids(&db).await, [3]);
-}
-
-#[tokio::test]
-async fn truncate_removes_all_payloads() {
-    let db = Database::fresh().await;
-    db.pending(2).await;
-    for rest in ["RESTART IDENTITY", "", "CASCADE", ", outbox.payload RESTART IDENTITY"] {
-        db.run(&format!("TRUNCATE outbox.message {rest}")).await;
-        let ids = db.pending(1).await;
-        assert_eq!(stored_ids(&db).await, ids, "{rest}");
-    }
-}
-
-#[tokio::test]
-async fn cleaning_the_table_with_triggers_off_still_removes_the_payloads() {
-    let db = Database::fresh().await;
-    for clean in ["DELETE FROM outbox.message", "TRUNCATE outbox.message"] {
-        db.pending(2).await;
-        db.run(&format!("SET LOCAL session_replication_role = replica; {clean}")).await;
-        assert!(stored_ids(&db).await.is_empty(), "{clean}");
-    }
-}
-
-#[tokio::test]
-async fn no_deletion_touches_the_payload_of_a_message_that_exists() {
-    let db = Database::fresh().await;
-    let delete = "DELETE FROM outbox.message WHERE id = ANY ($1)";
-    let insert =
-        format!("{INSERT}, id) SELECT 'orders', 't', id::text, id FROM unnest($1::bigint[]) AS id");
-    for seed in 0..50 {
-        let mut rng = fastrand::Rng::with_seed(seed);
-        let mut existing = random_ids(&mut rng);
-        existing.sort_unstable();
-        existing.dedup();
-        db.client.execute(&insert, &[&existing]).await.unwrap();
-        for _ in 0..4 {
-            let ids = random_ids(&mut rng);
-            db.client.execute(delete, &[&ids]).await.unwrap();
-            existing.retain(|id| !ids.contains(id));
-            assert_eq!(stored_ids(&db).await, existing, "seed {seed}, deleted {ids:?}");
-
-            let mut ids: Vec<_> = random_ids(&mut rng).into_iter().map(Some).collect();
-            ids.extend(rng.bool().then_some(None));
-            db.client.execute("SELECT outbox.delete_payloads($1)", &[&ids]).await.unwrap();
-            assert_eq!(stored_ids(&db).await, existing, "seed {seed}, called with {ids:?}");
-        }
-        db.run("DELETE FROM outbox.message").await;
-    }
-}
-
-#[tokio::test]
-async fn a_message_that_commits_after_its_neighbours_are_deleted_keeps_its_payload() {
-    let db = Database::fresh().await;
-    let late = db.connect().await;
-    db.pending(1).await;
-    late.batch_execute("BEGIN; SELECT outbox.enqueue('orders', 't', 'late')").await.unwrap();
-    db.pending(1).await;
-    db.run("DELETE FROM outbox.message").await;
-    late.batch_execute("COMMIT").await.unwrap();
-    assert_eq!(payloads(&db).await, ["late"]);
-}
-
-#[tokio::test]
-async fn the_owner_can_overwrite_a_payload_and_renumber_a_message() {
+async fn a_cleanup_without_triggers_and_a_users_trigger_mix_up_no_payloads() {
     let db = Database::fresh().await;
     db.pending(3).await;
-    db.run("UPDATE outbox.message SET payload = 'redacted' WHERE id = 1").await;
-    db.run("UPDATE outbox.message SET id = 20 WHERE id = 2").await;
-    db.run("UPDATE outbox.message SET id = 30, payload = 'both' WHERE id = 3").await;
-    let expected = ["redacted", r#"{"n": 2}"#, "both"];
-    assert_eq!(payloads(&db).await, expected);
-    assert_eq!(stored_ids(&db).await, [20], "overwritten payloads are deleted");
-    let claimed = claim(&db.store(), &[quota("orders", 9)]).await;
-    assert!(claimed.iter().map(|message| &message.payload).eq(expected));
-}
-
-#[tokio::test]
-async fn no_role_writes_payloads_and_only_the_relay_and_the_admin_read_them() {
-    let db = Database::fresh().await;
-    db.pending(1).await;
-    for (role, may_read) in
-        [("producer", false), ("consumer", false), ("relay", true), ("admin", true)]
-    {
-        let client = connect_as(&db, &format!("outbox_{role}")).await;
-        for sql in [
-            "INSERT INTO outbox.payload VALUES (2, 'other')",
-            "UPDATE outbox.payload SET payload = 'other'",
-            "DELETE FROM outbox.payload",
-            "TRUNCATE outbox.payload",
-            "UPDATE outbox.message SET id = 2",
-            "UPDATE outbox.message SET payload_bytes = 0",
-            "DELETE FROM outbox.message_with_payload",
-        ] {
-            refused(&client, sql).await;
-        }
-        for source in ["payload", "message_with_payload"] {
-            let sql = format!("SELECT payload FROM outbox.{source}");
-            if may_read {
-                client.query_one(&sql, &[]).await.unwrap();
-            } else {
-                refused(&client, &sql).await;
-            }
-        }
+    db.run(
+        "ALTER TABLE outbox.message DISABLE TRIGGER ALL;
+         TRUNCATE outbox.message RESTART IDENTITY;
+         ALTER TABLE outbox.message ENABLE TRIGGER ALL;
+         CREATE FUNCTION keep_latest() RETURNS trigger LANGUAGE plpgsql AS
+             $$ BEGIN DELETE FROM outbox.message WHERE message_group = NEW.message_group; RETURN NEW; END $$;
+         CREATE TRIGGER trg_keep_latest BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION keep_latest()",
+    )
+    .await;
+    for letter in ["a", "b"] {
+        db.run(&format!("SELECT outbox.enqueue('orders', 't', repeat('{letter}', 500), 'g')"))
+            .await;
     }
+    assert_eq!(payloads(&db).await, ["b".repeat(500)]);
 }
 
 #[tokio::test]
-async fn a_missing_payload_makes_only_its_own_message_dead() {
+async fn a_row_that_was_loaded_without_a_payload_makes_only_its_own_message_dead() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(6, "'orders'", "CASE WHEN i > 3 THEN 'g' || i END").await;
-    db.run("DELETE FROM outbox.payload WHERE id IN (2, 5)").await;
+    db.run(
+        "ALTER TABLE outbox.message DISABLE TRIGGER ALL;
+         UPDATE outbox.message SET payload = NULL WHERE id IN (2, 5);
+         ALTER TABLE outbox.message ENABLE TRIGGER ALL",
+    )
+    .await;
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
     let relay = relay(&db, &endpoint.sdk_config(), to, RunPolicy::default());
     relay.run(None, &CancellationToken::new()).await.unwrap();
@@ -290,20 +159,41 @@ async fn a_missing_payload_makes_only_its_own_message_dead() {
     assert_eq!(db.count("dispatched").await, 4);
 }
 
+/// A compressible payload must leave the row too, and the short columns must not.
+#[tokio::test]
+async fn toast_takes_a_sizeable_payload_and_nothing_else() {
+    let db = Database::fresh().await;
+    let toast: String =
+        db.value("SELECT reltoastrelid::regclass::text FROM pg_class WHERE oid = 'outbox.message'::regclass").await;
+    let enqueue = "SELECT outbox.enqueue('orders', 'shop.order.placed.by.phone.v1', $1::text, gen_random_uuid(),
+                       correlation_id => gen_random_uuid()::text, headers => '{\"t\": \"acme\"}',
+                       traceparent => '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01')";
+    for (payload, n_values) in
+        [(incompressible(100), 0), (incompressible(300), 1), (incompressible(300).repeat(30), 2)]
+    {
+        db.client.execute(enqueue, &[&payload]).await.unwrap();
+        assert_eq!(
+            db.value::<i64>(&format!("SELECT count(DISTINCT chunk_id) FROM {toast}")).await,
+            n_values
+        );
+    }
+    let shown =
+        "SELECT max(length(padding::text)) + max(pg_column_size(padding)) FROM outbox.message";
+    assert!(db.value::<i32>(shown).await < 130);
+}
+
 #[tokio::test]
 async fn a_dispatched_message_takes_little_more_disk_than_its_payload() {
     const N_MESSAGES: i64 = 4_000;
     let db = Database::fresh().await;
-    for table in ["message", "payload"] {
-        db.run(&format!("ALTER TABLE outbox.{table} SET (autovacuum_enabled = off)")).await;
-    }
+    db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     let store = db.store();
     let insert = format!(
         "{INSERT}) SELECT 'orders', 'order.placed.v1', $1 FROM generate_series(1, {N_MESSAGES})"
     );
-    let size = "SELECT pg_total_relation_size('outbox.message') + pg_total_relation_size('outbox.payload')";
+    let size = "SELECT pg_total_relation_size('outbox.message')";
     for (payload_bytes, max_bytes) in
-        [(300, 1_000), (700, 1_450), (1_200, 2_100), (1_900, 2_800), (5_000, 6_700)]
+        [(300, 1_150), (700, 1_550), (1_200, 2_200), (1_900, 2_900), (5_000, 6_800)]
     {
         db.run("TRUNCATE outbox.message").await;
         let empty_bytes: i64 = db.value(size).await;
@@ -330,26 +220,13 @@ async fn a_dispatched_message_takes_little_more_disk_than_its_payload() {
 
 /// The payloads of all messages, in the order of their ids.
 pub(crate) async fn payloads(db: &Database) -> Vec<String> {
-    db.value("SELECT ARRAY(SELECT payload FROM outbox.message_with_payload ORDER BY id)").await
-}
-
-async fn stored_ids(db: &Database) -> Vec<i64> {
-    db.value("SELECT ARRAY(SELECT id FROM outbox.payload ORDER BY id)").await
+    db.value("SELECT ARRAY(SELECT payload FROM outbox.message ORDER BY id)").await
 }
 
 async fn older_writes_end(db: &Database) {
     let now: String = db.value("SELECT pg_current_xact_id()::text").await;
     let ended = format!("SELECT pg_snapshot_xmin(pg_current_snapshot()) > '{now}'");
     eventually("older writes to end", async || db.value::<bool>(&ended).await.then_some(())).await;
-}
-
-fn enqueue_with_same_id(payload: &str) -> String {
-    format!("SELECT outbox.enqueue('orders', 't', '{payload}', message_id => {MESSAGE_ID})")
-}
-
-/// Unsorted ids with runs, gaps and repeats.
-fn random_ids(rng: &mut fastrand::Rng) -> Vec<i64> {
-    (0..rng.usize(..40)).map(|_| rng.i64(-5..30)).collect()
 }
 
 fn incompressible(n_bytes: usize) -> String {

@@ -200,7 +200,7 @@ fn unguarded() -> Vec<(&'static str, Vec<String>)> {
 async fn each_statement_uses_the_indexes_that_its_file_names() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
-    db.fill_with_old_rows(50_000, "destination", "'orders'").await;
+    db.fill(50_000, "destination", "'orders'").await;
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;
     db.run("UPDATE outbox.message SET dispatched_at = NULL, dead_at = now(), dead_reason = 'refused' WHERE id % 50 = 0")
         .await;

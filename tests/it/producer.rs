@@ -28,7 +28,7 @@ async fn every_builder_fills_its_column() {
     let row_id = enqueue(&db.client, &message).await.unwrap();
     assert_eq!(enqueue(&db.client, &message).await.unwrap(), row_id);
 
-    let row: Value = db.value("SELECT to_jsonb(m) FROM outbox.message_with_payload AS m").await;
+    let row: Value = db.value("SELECT to_jsonb(m) FROM outbox.message AS m").await;
     let expected = json!({
         "id": row_id, "destination": "orders", "message_type": "order.placed.v1", "payload": "private",
         "message_group": "customer-7", "message_id": id, "headers": { "tenant": "acme", "priority": 3 },

@@ -39,11 +39,11 @@ async fn every_column_table_view_and_function_has_a_comment() {
             SELECT c.relname || '.' || a.attname AS name
             FROM pg_class AS c JOIN pg_attribute AS a ON a.attrelid = c.oid
             WHERE c.relnamespace = 'outbox'::regnamespace AND c.relkind = 'r' AND a.attnum > 0
-              AND NOT a.attisdropped AND c.relname <> 'migration_history'
+              AND NOT a.attisdropped
               AND col_description(c.oid, a.attnum) IS NULL
             UNION ALL
             SELECT relname FROM pg_class
-            WHERE relnamespace = 'outbox'::regnamespace AND relkind IN ('r', 'v') AND relname <> 'migration_history'
+            WHERE relnamespace = 'outbox'::regnamespace AND relkind IN ('r', 'v')
               AND obj_description(oid, 'pg_class') IS NULL
             UNION ALL
             SELECT relname FROM pg_class

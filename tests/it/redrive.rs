@@ -65,7 +65,7 @@ async fn a_redriven_message_starts_anew_and_keeps_its_identity() {
     let of = dead_of(&db, 1, "orders", "'customer-7'", "x").await;
     let kept = "SELECT to_jsonb(m) - ARRAY['available_at', 'first_failed_at', 'last_error_code', 'last_error', 'attempts',
                        'lost_claims', 'locked_until', 'claim_token', 'claimed_by', 'dead_at', 'dead_reason', 'holds_group']
-                FROM outbox.message_with_payload AS m";
+                FROM outbox.message AS m";
     let before: serde_json::Value = db.value(kept).await;
 
     let store = db.store();
@@ -359,6 +359,7 @@ async fn a_dead_letter_carries_its_context() {
         "locked_until",
         "lost_claims",
         "message_id_generated",
+        "padding",
         "payload_bytes",
         "tracestate",
     ];

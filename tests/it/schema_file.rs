@@ -1,58 +1,115 @@
-//! `sql/schema.sql`, which `make schema` writes, is current and complete.
+//! The install file, the migrations and the expected catalog all describe the same schema.
 
-use outbox_tests::{Database, postgres_bin};
-use tokio::process::Command;
+use outbox_store::{SCHEMA_VERSION, Schema, install_sql, migrations};
+use outbox_tests::{Database, Process};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+use crate::pages::page;
+use crate::upgrade::{at_version, client_program};
+
+/// The last migration of a release, and a checksum of all up to it.
+const RELEASED: (usize, &str) = (15, "91954689bdeb039d145b07850df7add4");
+
+#[test]
+fn the_copies_of_the_source_files_are_current() {
+    let newest = migrations(&Schema::default()).pop().unwrap().name;
+    for path in ["sql/schema.sql".to_owned(), format!("sql/migrations/{newest}.sql")] {
+        for part in page(&path).split("\n-- begin ").skip(1) {
+            let (source, rest) = part.split_once('\n').unwrap();
+            let is_current = rest.starts_with(&format!("{}-- end {source}\n", page(source)));
+            assert!(is_current, "{path} has an old copy of {source}: run `make schema`");
+        }
+    }
+}
+
+#[test]
+fn no_released_migration_has_changed() {
+    let mut checksum = Sha256::new();
+    for migration in &migrations(&Schema::default())[..RELEASED.0] {
+        checksum.update(page(&format!("sql/migrations/{}.sql", migration.name)));
+    }
+    let checksum = uuid::Uuid::from_slice(&checksum.finalize()[..16]).unwrap().simple().to_string();
+    assert_eq!(checksum, RELEASED.1, "undo the change, and add a migration instead");
+}
 
 #[tokio::test]
-async fn the_schema_file_is_current() {
+async fn a_new_install_is_the_same_as_a_replay_of_every_migration() {
+    let replayed = at_version(migrations(&Schema::default()).len()).await;
+    assert_same_as_a_new_install(&replayed).await;
+}
+
+#[tokio::test]
+async fn a_second_install_does_nothing_and_one_over_an_older_outbox_is_refused() {
+    let (db, install) = (Database::fresh().await, install_sql(&Schema::default()));
+    assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, SCHEMA_VERSION);
+    db.pending(1).await;
+    db.run(&install).await;
+    assert_eq!(db.count("pending").await, 1);
+    let error = at_version(8).await.client.batch_execute(&install).await.unwrap_err();
+    assert!(error.as_db_error().unwrap().hint().unwrap().contains("--from 8"), "{error:?}");
+}
+
+#[tokio::test]
+async fn the_expected_catalog_is_current() {
     let db = Database::fresh().await;
-    let printed = run("psql", &db, &["--no-psqlrc", "--file=tools/schema/print.sql"]).await;
-    assert_same(&schema_file(), &printed, "sql/schema.sql is out of date: run `make schema`");
+    assert_eq!(db.store().differences().await.unwrap(), Some(vec![]), "run `make schema`");
+    let query = page("shared/outbox-store/src/sql/catalog.sql");
+    let n_objects = db.client.query(&query, &[&"outbox"]).await.unwrap().len();
+    let expected = page("shared/outbox-store/src/catalog/expected.ndjson");
+    let expected: Vec<Value> =
+        expected.lines().map(|it| serde_json::from_str(it).unwrap()).collect();
+    assert_eq!(expected.len(), n_objects, "run `make schema`");
 }
 
-#[tokio::test]
-async fn the_schema_file_creates_the_same_schema_as_the_migrations() {
-    let (migrated, loaded) = (Database::fresh().await, Database::empty().await);
-    loaded.run(&schema_file()).await;
-    let advice = "sql/schema.sql creates a different schema: run `make schema`. \
-                  If this test still fails, fix tools/schema/print.sql";
-    assert_same(&dump(&loaded).await, &dump(&migrated).await, advice);
+/// An upgrade differs in one thing only: its producers may still receive, because their logins may be consumers too.
+pub(crate) async fn assert_same_as_a_new_install(upgraded: &Database) {
+    let installed = Database::fresh().await;
+    installed
+        .run(
+            "GRANT INSERT ON outbox.inbox TO outbox_producer;
+             GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_producer",
+        )
+        .await;
+    let installed = dump(&installed).await.replace(" Not for producers.", "");
+    assert_same(&dump(upgraded).await, &installed);
 }
 
-fn schema_file() -> String {
-    std::fs::read_to_string(format!("{ROOT}/sql/schema.sql")).unwrap()
-}
-
-/// The schema without comments. Grants are sorted, because Postgres lists them in the order they were given.
-async fn dump(db: &Database) -> String {
-    let options = ["--schema-only", "--no-comments", "--exclude-table=outbox.migration_history"];
+/// The schema with its comments. Grants are sorted, because Postgres lists them in the order they were given.
+pub(crate) async fn dump(db: &Database) -> String {
+    let mut dump = client_program("pg_dump");
+    dump.args(["--schema-only", &db.url()]);
+    let ended = Process::start(dump).ended().await;
+    assert_eq!(ended.code, Some(0), "{}", ended.output);
     // `outbox migrate` quotes the schema's name, also inside function bodies.
-    let dump = run("pg_dump", db, &options).await.replace("\"outbox\".", "outbox.");
+    let dump = ended.stdout.replace("\"outbox\".", "outbox.");
     let (mut grants, definitions): (Vec<_>, Vec<_>) = dump
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\'))
         .partition(|line| line.starts_with("GRANT "));
     grants.sort_unstable();
-    [definitions, grants].concat().join("\n")
+    [definitions, grants]
+        .concat()
+        .into_iter()
+        .map(with_sorted_options)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
-/// Runs a Postgres program in the repository's root and returns its output.
-async fn run(program: &str, db: &Database, options: &[&str]) -> String {
-    // The Postgres from npm has no client programs, so those come from the PATH.
-    let bundled = postgres_bin().join(program);
-    let mut command = Command::new(if bundled.exists() { bundled } else { program.into() });
-    let ended =
-        command.current_dir(ROOT).args(options).arg(db.url()).output().await.expect(program);
-    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
-    String::from_utf8(ended.stdout).unwrap()
+/// Postgres also lists a table's options in the order they were set.
+fn with_sorted_options(line: &str) -> String {
+    let Some(options) = line.strip_prefix("WITH (").and_then(|rest| rest.strip_suffix(");")) else {
+        return line.to_owned();
+    };
+    let mut options: Vec<_> = options.split(", ").collect();
+    options.sort_unstable();
+    options.join(", ")
 }
 
 /// Shows only the first line that differs.
-fn assert_same(found: &str, expected: &str, advice: &str) {
+pub(crate) fn assert_same(found: &str, expected: &str) {
     for (found, expected) in found.lines().zip(expected.lines()) {
-        assert_eq!(found, expected, "{advice}");
+        assert_eq!(found, expected);
     }
-    assert_eq!(found.lines().count(), expected.lines().count(), "{advice}");
+    assert_eq!(found.lines().count(), expected.lines().count());
 }

@@ -1,28 +1,38 @@
-//! Upgrading an outbox that is in use from schema version 8, with the program and with psql.
+//! Upgrading an outbox that is in use, with the program, with psql and with the printed SQL.
 
-use outbox_store::{Schema, bring_up_to_date, migrations};
+use std::process::Stdio;
+
+use outbox_store::{SCHEMA_VERSION, Schema, bring_up_to_date, migrations, upgrade_sql};
 use outbox_tests::{Database, Ended, Process, postgres_bin};
+use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 mod afterwards;
-mod last_step;
 mod meanwhile;
+mod payloads;
+mod subscription;
 
+/// Those that build an index without blocking producers.
 const TOOLS: [Tool; 2] = [Tool::Program, Tool::Psql];
+pub(crate) const ALL_TOOLS: [Tool; 4] =
+    [Tool::Program, Tool::Psql, Tool::Printed, Tool::PrintedInTransaction];
 const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', 'p')";
-const NEW_RELAY_RAN: &str =
-    r#"SELECT outbox.record_run('relay', 'new', 1, NULL, '{"payloads_apart": true}')"#;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Tool {
     Program,
     Psql,
+    Printed,
+    PrintedInTransaction,
 }
 
 impl Tool {
     /// Returns what the tool reports, or its error.
     pub(crate) async fn upgrade(self, db: &Database) -> Result<String, String> {
+        let printed = upgrade_sql(&Schema::default(), version(db).await, SCHEMA_VERSION);
         match self {
+            Self::Printed => run_psql(&db.url(), &printed, &[]).await,
+            Self::PrintedInTransaction => run_psql(&db.url(), &printed, &["-1"]).await,
             Self::Program => {
                 let done = bring_up_to_date(&mut db.connect().await, &Schema::default()).await;
                 done.map(|done| format!("{done:?}")).map_err(|error| error.to_string())
@@ -38,11 +48,10 @@ impl Tool {
 #[test]
 fn the_psql_script_names_every_migration_after_version_8() {
     let script = include_str!("../../sql/upgrade.sql");
-    let named: Vec<_> =
-        script.lines().filter_map(|line| line.strip_prefix("\\set migration ")).collect();
-    let files: Vec<_> = migrations(&Schema::default()).iter().map(|file| file.name).collect();
-    assert_eq!(named, files[8..]);
-    assert_eq!(script.matches("\\ir upgrade/apply.sql").count(), named.len());
+    let names = migrations(&Schema::default()).into_iter().skip(8).map(|file| file.name);
+    let places: Vec<_> = names.map(|name| script.find(name).expect(name)).collect();
+    assert!(places.is_sorted());
+    assert_eq!(script.matches("\\ir ").count(), places.len());
 }
 
 /// An empty outbox of that schema version.
@@ -63,24 +72,29 @@ pub(crate) async fn psql(db: &Database, file: &str, options: &[&str]) -> Ended {
     Process::start(psql).ended().await
 }
 
-/// Takes the last step, as an operator does once the new relay runs.
-pub(crate) async fn finish(db: &Database, tool: Tool) {
-    db.run(NEW_RELAY_RAN).await;
-    let output = tool.upgrade(db).await.unwrap();
-    assert!(is_finished(db).await, "{output}");
+/// Pipes SQL into psql. Returns its output, or its errors.
+pub(crate) async fn run_psql(url: &str, sql: &str, options: &[&str]) -> Result<String, String> {
+    let mut psql = client_program("psql");
+    psql.args(["-X", "-q", "-v", "ON_ERROR_STOP=1", "-d", url, "-f", "-"]).args(options);
+    psql.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut psql = psql.spawn().unwrap();
+    psql.stdin.take().unwrap().write_all(sql.as_bytes()).await.unwrap();
+    let ended = psql.wait_with_output().await.unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if ended.status.success() { Ok(text(ended.stdout)) } else { Err(text(ended.stderr)) }
 }
 
 /// Some builds of Postgres have only the server. Their client programs come from the `PATH`.
-fn client_program(name: &str) -> Command {
+pub(crate) fn client_program(name: &str) -> Command {
     let beside_the_server = postgres_bin().join(name);
     Command::new(if beside_the_server.exists() { beside_the_server } else { name.into() })
 }
 
-async fn is_finished(db: &Database) -> bool {
-    db.value("SELECT outbox.serves_since() >= 12").await
+async fn version(db: &Database) -> i32 {
+    db.value("SELECT outbox.schema_version()").await
 }
 
-/// An outbox of version 8 with one message. An unused one would take the last step at once.
+/// An outbox of version 8 with one message.
 async fn in_use() -> Database {
     let db = at_version(8).await;
     db.run(ENQUEUE).await;

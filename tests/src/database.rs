@@ -1,4 +1,4 @@
-//! A database of a test's own: a clone of a template that has the migrations.
+//! A database of a test's own: a clone of a template that has the outbox.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -161,26 +161,21 @@ impl Database {
         rows.iter().map(|row| row.get("id")).collect()
     }
 
-    /// Quickly fills an empty outbox with `n` rows that hold their payloads, as rows from before version 12 do. `values` are SQL
-    /// expressions over `i` for `columns`, which must include the destination.
-    pub async fn fill_with_old_rows(&self, n: i64, columns: &str, values: &str) {
+    /// Quickly fills an empty outbox with `n` rows, past the trigger. `values` are SQL expressions over `i` for `columns`, which
+    /// must include the destination.
+    pub async fn fill(&self, n: i64, columns: &str, values: &str) {
         self.run(&format!(
-            "SET LOCAL session_replication_role = replica;
+            "ALTER TABLE outbox.message DISABLE TRIGGER message_inserted;
              INSERT INTO outbox.message (message_id, message_type, payload, {columns})
-             SELECT lpad(to_hex(i), 32, '0')::uuid, 'order.placed.v1', '{{}}', {values} FROM generate_series(1, {n}) AS i"
+             SELECT lpad(to_hex(i), 32, '0')::uuid, 'order.placed.v1', '{{}}', {values} FROM generate_series(1, {n}) AS i;
+             ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted"
         ))
         .await;
     }
 
-    /// Sets payloads to an SQL expression where a condition on `id` holds. Every third id keeps its payload in its row, so that
-    /// a test covers both layouts.
+    /// Sets payloads to an SQL expression where a condition holds.
     pub async fn set_payloads(&self, payload: &str, condition: &str) {
-        self.run(&format!(
-            "UPDATE outbox.message SET payload = {payload} WHERE id % 3 = 0 AND ({condition});
-             UPDATE outbox.payload SET payload = {payload} WHERE {condition};
-             UPDATE outbox.message AS m SET payload_bytes = octet_length(p.payload) FROM outbox.payload AS p WHERE p.id = m.id"
-        ))
-        .await;
+        self.run(&format!("UPDATE outbox.message SET payload = {payload} WHERE {condition}")).await;
     }
 
     /// The status of a message, as the view has it.
@@ -296,13 +291,14 @@ impl Drop for Database {
     }
 }
 
-/// The template's name, after making it if no test has yet. It is named by the migrations, so that a changed migration
-/// is a new one.
+/// The template's name, after making it if no test has yet. It is named by the SQL, so that a changed schema
+/// gets a new one.
 async fn template(server: &Config) -> String {
     let mut hasher = DefaultHasher::new();
     for migration in outbox_store::migrations(&Schema::default()) {
         migration.sql.hash(&mut hasher);
     }
+    outbox_store::install_sql(&Schema::default()).hash(&mut hasher);
     let name = format!("template_{:016x}", hasher.finish());
     let client = connect(server).await;
     // Tests are processes of their own: one makes it, the others wait here.

@@ -20,7 +20,7 @@ const DIRECT_HOST: &str =
 const OWNER: &str = "; the login in MigrationSecretArn must own the schema, and needs CREATE on \
     the database and the right to create and grant roles. On RDS, use a member of rds_superuser";
 const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished migrations are \
-    kept, and a running index build continues in the database. Run migrate again";
+    kept, and the running one continues in the database. Run migrate again";
 
 #[derive(Serialize)]
 pub(crate) struct Report {

@@ -9,6 +9,7 @@ mod destinations;
 mod finding;
 mod login;
 mod plans;
+mod schema;
 mod server;
 #[cfg(feature = "wake")]
 mod wake;
@@ -91,6 +92,9 @@ impl Doctor {
         let (mut backlog, mut allowed_bytes) = (Vec::new(), None);
         if version.is_some() {
             findings.push(server::outbox_is_there());
+            if let Some(differences) = told(store.differences().await, &mut findings)?.flatten() {
+                findings.extend(schema::judge(&differences));
+            }
         }
         if version.is_some() || is_closed {
             let (lacking, repairs) = (store.lacking(role).await?, store.repairs().await?);
@@ -109,6 +113,7 @@ impl Doctor {
                 backlog = told(store.backlog().await, &mut findings)?.unwrap_or_default();
             }
         }
+        findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
         findings.extend(checkup::judge(&store.checkup().await?, schema));
         findings.push(server::judge_pooler(&store.is_pooled().await));
         Ok(Examined { role: role.into(), findings, backlog, allowed_bytes })

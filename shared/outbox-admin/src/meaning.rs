@@ -52,9 +52,9 @@ pub const CLASSES: &[Class] = &[
             },
             Row {
                 codes: "empty_payload",
-                meaning: "the payload is empty, or its row in outbox.payload is missing",
-                advice: "if outbox.message was copied or restored without outbox.payload, restore that too and redrive. \
-                         Otherwise fix the producer, enqueue a valid message and discard this one",
+                meaning: "the payload is empty",
+                advice: "fix the producer, enqueue a valid message and discard this one. If a partial restore lost the \
+                         payload, set it again with an UPDATE and redrive",
             },
             Row {
                 codes: BEYOND_REPAIR,

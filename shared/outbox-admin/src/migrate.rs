@@ -3,7 +3,8 @@
 use std::fmt;
 
 use outbox_store::{
-    Client, Error, Repairs, Schema, UpToDate, bring_up_to_date, lacking_in, pending_migrations,
+    Client, Error, Repairs, SCHEMA_VERSION, Schema, UpToDate, bring_up_to_date, lacking_in,
+    pending_migrations,
 };
 use serde::{Deserialize, Serialize};
 
@@ -26,20 +27,26 @@ pub enum Migrated {
     Checked {
         /// Migrations to apply.
         pending: Vec<String>,
-        /// Statements that would repair a copied database.
+        /// Statements that would repair the database.
         missing: Vec<String>,
+        /// Differences that only a person can repair.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unrepaired: Vec<String>,
     },
-    /// All migrations are applied.
+    /// The migrations were run.
     #[non_exhaustive]
     Done {
         /// Migrations that this call applied.
         applied: Vec<String>,
-        /// Statements that repaired a copied database.
+        /// Statements that repaired the database.
         repaired: Vec<String>,
-        /// Whether this call took the last step of an upgrade.
+        /// Whether this call completed an upgrade.
         finished: bool,
-        /// Why that step has to wait.
+        /// Why the upgrade has to wait.
         unfinished: Vec<String>,
+        /// Differences that only a person can repair.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unrepaired: Vec<String>,
     },
 }
 
@@ -52,25 +59,29 @@ impl Migrate {
         if self.check {
             let pending = pending_migrations(client, schema).await?;
             let pending: Vec<_> = pending.into_iter().map(str::to_owned).collect();
-            let missing = if pending.is_empty() {
-                statements(&lacking_in(client, schema).await?)
+            let lacking = if pending.is_empty() {
+                lacking_in(client, schema).await?
             } else {
-                Vec::new()
+                Repairs::default()
             };
-            return Ok(Migrated::Checked { pending, missing });
+            let missing = statements(&lacking);
+            return Ok(Migrated::Checked { pending, missing, unrepaired: lacking.left });
         }
         let UpToDate { applied, repaired, finished, unfinished, .. } =
             bring_up_to_date(client, schema).await?;
-        Ok(Migrated::Done { applied, repaired: statements(&repaired), finished, unfinished })
+        let (repaired, unrepaired) = (statements(&repaired), repaired.left);
+        Ok(Migrated::Done { applied, repaired, finished, unfinished, unrepaired })
     }
 }
 
 impl Migrated {
-    /// Whether this release's programs can use the schema.
+    /// Whether nothing is pending or broken. A subscriber that waits for its publisher has done all it can, and fails only a check.
     pub fn is_ready(&self) -> bool {
         match self {
-            Self::Checked { pending, missing } => pending.is_empty() && missing.is_empty(),
-            Self::Done { .. } => true,
+            Self::Checked { pending, missing, unrepaired } => {
+                pending.is_empty() && missing.is_empty() && unrepaired.is_empty()
+            }
+            Self::Done { unrepaired, .. } => unrepaired.is_empty(),
         }
     }
 }
@@ -82,27 +93,27 @@ impl fmt::Display for Migrated {
             lines.extend(names.iter().map(|name| format!("{label} {name}")));
         };
         match self {
-            Self::Checked { pending, missing } => {
+            Self::Checked { pending, missing, unrepaired } => {
                 list("pending", pending);
                 list("missing", missing);
+                list("cannot repair:", unrepaired);
             }
-            Self::Done { applied, repaired, finished, unfinished } => {
-                list("applied", applied);
-                list("repaired", repaired);
-                if *finished {
-                    lines.push("finished the upgrade: new payloads are stored apart".to_owned());
+            Self::Done { applied, repaired, unfinished, unrepaired, .. } => {
+                if i32::try_from(applied.len()) == Ok(SCHEMA_VERSION) {
+                    list("installed the outbox, schema version", &[SCHEMA_VERSION.to_string()]);
+                } else {
+                    list("applied", applied);
                 }
+                list("repaired", repaired);
+                list("cannot repair:", unrepaired);
+                list("not finished:", unfinished);
                 if !unfinished.is_empty() {
-                    lines.push(format!(
-                        "\nOld and new programs both work now. One step is left, which saves disk space. It has to wait:\n  - {}\n\
-                         Run `outbox migrate` again afterwards.",
-                        unfinished.join("\n  - ")
-                    ));
+                    lines.push("Then run `outbox migrate` again.".to_owned());
                 }
             }
         }
         let text = lines.join("\n");
-        f.write_str(if text.is_empty() { "up to date" } else { text.trim_start() })
+        f.write_str(if text.is_empty() { "up to date" } else { &text })
     }
 }
 
@@ -115,13 +126,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schema_with_a_step_left_is_not_called_up_to_date() {
-        let text = |unfinished| {
-            Migrated::Done { applied: vec![], repaired: vec![], finished: false, unfinished }
-                .to_string()
+    fn a_schema_with_something_left_is_not_called_up_to_date() {
+        let done = |unfinished, unrepaired| {
+            let (applied, repaired) = (vec![], vec![]);
+            Migrated::Done { applied, repaired, finished: false, unfinished, unrepaired }
         };
-        assert_eq!(text(vec![]), "up to date");
-        let waiting = text(vec!["an old relay ran".to_owned()]);
-        assert!(waiting.starts_with("Old and new") && !waiting.contains("up to date"), "{waiting}");
+        assert_eq!(done(vec![], vec![]).to_string(), "up to date");
+        let left = || vec!["a reason".to_owned()];
+        for migrated in [done(left(), vec![]), done(vec![], left())] {
+            let text = migrated.to_string();
+            assert!(text.contains("a reason") && !text.contains("up to date"), "{text}");
+        }
+        assert!(!done(vec![], left()).is_ready());
     }
 }

@@ -1,6 +1,6 @@
-//! What a copy of the database has lost, in words: for `outbox doctor`, `status` and `migrate`.
+//! What a database has lost or hides, in words: for `outbox doctor`, `status` and `migrate`.
 
-use outbox_store::{EVERYBODY, Repair, Repairs};
+use outbox_store::{EVERYBODY, HiddenRows, Repair, Repairs};
 
 /// Who mends it, and how.
 pub(crate) const MIGRATE: &str = "outbox migrate as the schema's owner";
@@ -37,6 +37,24 @@ pub fn lost_ids(repairs: &Repairs) -> Option<(String, String)> {
         );
         (text, join(|repair| &repair.statement, "; "))
     })
+}
+
+/// What row security hides, and the statements that end it. A policy for a shared role usually covers the login too.
+pub(crate) fn hidden_rows(hidden: &[&HiddenRows]) -> Option<(String, String)> {
+    let is_covered = |of: &HiddenRows| {
+        let is_shared = |other: &&HiddenRows| !other.is_login && !other.is_owner;
+        let mut same_table = hidden.iter().filter(|other| other.table == of.table);
+        of.is_login && !of.is_owner && same_table.any(is_shared)
+    };
+    let (mut places, mut statements) = (Vec::new(), Vec::new());
+    for of in hidden.iter().filter(|of| !is_covered(of)) {
+        places.push(format!("{} from {}", of.table, of.role));
+        if !statements.contains(&of.statement) {
+            statements.push(of.statement.clone());
+        }
+    }
+    let text = format!("row security hides rows of {}", places.join(", of "));
+    (!places.is_empty()).then(|| (text, statements.join("; ")))
 }
 
 #[cfg(test)]

@@ -91,7 +91,13 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Err
         last_runs,
         database,
     };
-    Ok(Status::new(facts, &unknown, &store.repairs().await?, options))
+    let mut status = Status::new(facts, &unknown, &store.repairs().await?, options);
+    // It comes first, because every other figure may be wrong.
+    if let Some(problem) = verdict::row_security(&store.hidden_rows().await?) {
+        status.problems.insert(0, problem);
+        status.healthy = false;
+    }
+    Ok(status)
 }
 
 impl Status {

@@ -9,16 +9,16 @@ use crate::store::Store;
 /// A fact of the database; `sql/checkup.sql` says which there are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fact {
-    /// What kind of fact it is: `setting`, `index`, `trigger`.
+    /// What kind of fact it is: `setting`, `trigger`, `login`.
     pub aspect: String,
-    /// Whose it is: the name of a setting, an index, a trigger.
+    /// Whose it is: the name of a setting, a trigger, a login.
     pub name: String,
     /// The value.
     pub value: String,
 }
 
 impl Store {
-    /// Looks at settings, indexes, triggers and rights. It reads catalogs only, and works where there is no outbox too.
+    /// Looks at settings, users' triggers and rights. It reads catalogs only, and works where there is no outbox too.
     ///
     /// # Errors
     /// See [`Error`].

@@ -54,7 +54,7 @@ pub enum Error {
         /// The schema's name.
         schema: String,
     },
-    /// A migration failed; the database is as it was before it.
+    /// A migration failed; the schema's version is as it was before it.
     #[error("{0}{cause}", cause = cause(.0))]
     Migration(#[from] refinery::Error),
     /// The database can't hold every message: its encoding is not UTF8. Nothing was done.
@@ -126,6 +126,12 @@ impl Error {
     /// Whether the role that signed in lacks a right for it.
     pub fn is_forbidden(&self) -> bool {
         matches!(self, Self::Database(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
+    }
+
+    /// Whether a function or table that the statement needs does not exist.
+    pub(crate) fn is_undefined(&self) -> bool {
+        [SqlState::UNDEFINED_FUNCTION.code(), SqlState::UNDEFINED_TABLE.code()]
+            .contains(&self.code())
     }
 
     /// Whether the server gave the statement up, because it took too long.

@@ -28,6 +28,7 @@ mod audit;
 mod backlog;
 mod bench;
 mod breaker;
+mod catalog;
 mod checkup;
 mod claim;
 mod connection;
@@ -38,6 +39,7 @@ mod due;
 mod error;
 mod examine;
 mod groups;
+mod hidden;
 mod list;
 mod local_breaker;
 mod mark;
@@ -57,6 +59,7 @@ mod rights;
 mod role;
 mod run;
 mod schema;
+mod script;
 mod set_up;
 mod show;
 mod status;
@@ -71,6 +74,7 @@ pub use audit::AuditedOperation;
 pub use backlog::Backlog;
 pub use bench::{Bench, BenchServer, LeftOver, Written};
 pub use breaker::FailedRequests;
+pub use catalog::{Cure, Difference};
 pub use checkup::Fact;
 pub use claim::{Claim, GroupQuota, Quota, Terms, Wanted};
 pub use dead::{DeadCount, Selection};
@@ -79,12 +83,11 @@ pub use due::{Breaker, DueDestination};
 pub use error::Error;
 pub use examine::Examination;
 pub use groups::{GroupsFrom, Visited};
+pub use hidden::HiddenRows;
 pub use list::{Filter, Listed, ListedMessage, State, When};
 pub use local_breaker::LocalBreaker;
 pub use mark::{Marks, Tally};
-pub use migrate::{
-    Migration, UpToDate, bring_up_to_date, lacking_in, migrate, migrations, pending_migrations,
-};
+pub use migrate::{UpToDate, bring_up_to_date, lacking_in, migrate, pending_migrations};
 pub use not_sent::{NotSent, NotSentReason};
 pub use operation::{Done, Interrupted, Progress, Reach};
 #[cfg(feature = "wake")]
@@ -100,7 +103,8 @@ pub use rights::{Lacking, Login, Right};
 pub use role::Role;
 pub use run::{EndedRun, Function, LastRun, LastRuns};
 pub use schema::{SCHEMA_VERSION, Schema, SchemaError};
-pub use set_up::{LoginStep, end_session_when_idle, set_up_login};
+pub use script::{Migration, install_sql, migrations, roles_sql, upgrade_sql};
+pub use set_up::{LoginStep, end_session_when_idle, set_up_login, stop_with_client};
 pub use show::{AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent};
 pub use status::{
     ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,

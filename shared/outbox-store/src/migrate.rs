@@ -1,77 +1,45 @@
-//! Migrations: the files of `sql/migrations`, each applied in a transaction of its own. `sql/upgrade.sql` takes the same
-//! steps with psql.
+//! `migrate`: installs or upgrades the outbox with the scripts of `script.rs`, and then repairs it. `sql/upgrade.sql` takes
+//! the same steps of an upgrade with psql.
 
 use std::time::Duration;
 
 use refinery::error::WrapMigrationError;
-use refinery::{Runner, Target};
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 
 use crate::error::Error;
 use crate::queries::QUERIES;
 use crate::repair::{self, Repairs};
 use crate::schema::Schema;
+use crate::script::{FILES, INDEX_STATEMENTS, install_sql, upgrade_sql};
 
-macro_rules! migration {
-    ($name:literal) => {
-        ($name, include_str!(concat!(env!("OUTBOX_SQL"), "/migrations/", $name, ".sql")))
-    };
-}
-
-/// A new migration also raises `SCHEMA_VERSION` in `schema.rs`.
-const FILES: &[(&str, &str)] = &[
-    migration!("V1__outbox"),
-    migration!("V2__groups_and_breaker"),
-    migration!("V3__enqueue_refuses"),
-    migration!("V4__dead_letters"),
-    migration!("V5__runs"),
-    migration!("V6__enqueue_any_index"),
-    migration!("V7__lean_marks"),
-    migration!("V8__large_messages"),
-    migration!("V9__misspelt_destinations"),
-    migration!("V10__payloads_as_json"),
-    migration!("V11__rights_of_consumers"),
-    migration!("V12__payloads_apart"),
-    migration!("V13__wake_ups"),
-    migration!("V14__repeated_row_id"),
-    migration!("V15__serializable_upsert"),
-];
-
-const LOCK_TABLES: &str = include_str!(concat!(env!("OUTBOX_SQL"), "/upgrade/lock.sql"));
-const INDEX_STATEMENTS: &str = include_str!(concat!(env!("OUTBOX_SQL"), "/upgrade/index.sql"));
-
-/// Two programs must not migrate at once: refinery takes no lock. The number is arbitrary, ours alone.
+/// Keeps two programs from migrating at once. The number is arbitrary.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
 
-/// A migration, rendered for a schema.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Migration {
-    /// Name of its file, without the ending.
-    pub name: &'static str,
-    /// Its SQL.
-    pub sql: String,
-}
+/// Building an index or moving payloads blocks nobody and may take long. The steps that block producers set their own limits.
+/// `transaction_timeout` came with Postgres 17.
+const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', false) FROM pg_catalog.pg_settings
+                              WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')";
+const USUAL_TIME_LIMITS: &str = "SELECT set_config(name, NULL, false) FROM pg_catalog.pg_settings
+                                 WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')";
+
+/// The only reason for which a migration succeeds without raising the version.
+const SUBSCRIBER_WAITS: &str = "this database subscribes to the table outbox.payload, and has been prepared for \
+    the publisher's upgrade. Migrate the publisher. When this database has caught up, run ALTER \
+    SUBSCRIPTION ... REFRESH PUBLICATION here";
 
 /// What was done to bring an outbox up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UpToDate {
-    /// Names of the migrations that were applied.
+    /// Names of the migrations that were applied. A new install counts as all of them.
     pub applied: Vec<String>,
-    /// What a copy of the database had lost, and has again.
+    /// What the database had lost and has again, and what could not be repaired.
     pub repaired: Repairs,
-    /// Whether this call took the last step of an upgrade, after which older programs no longer run.
+    /// Whether this call completed the upgrade of an existing outbox.
     pub finished: bool,
-    /// Why that step has to wait. Old and new programs both work meanwhile.
+    /// Why the upgrade has to wait. Only a logical subscriber does, for its publisher.
     pub unfinished: Vec<String>,
-}
-
-/// All migrations for that schema, in order; what `outbox migrate --print-sql` prints.
-pub fn migrations(schema: &Schema) -> Vec<Migration> {
-    // Migration 11 names the schema in a RAISE, where a percent sign must be doubled.
-    let raised = schema.render("without a row in outbox.audit'");
-    let render = |sql| schema.render(sql).replace(&raised, &raised.replace('%', "%%"));
-    FILES.iter().map(|&(name, sql)| Migration { name, sql: render(sql) }).collect()
 }
 
 /// Applies what is missing and returns the names of the migrations that it applied: [`bring_up_to_date`] in short.
@@ -82,14 +50,15 @@ pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>
     Ok(bring_up_to_date(client, schema).await?.applied)
 }
 
-/// Applies the migrations that are missing, then mends what a restore or a replication has left behind: roles, rights and
-/// sequences. An outbox that psql made from the same files is taken over as it is.
+/// Installs the outbox, or applies the migrations that are missing. Then it repairs what it safely can: functions, views,
+/// triggers, indexes, owners, roles, rights and sequences. It takes over an outbox that another tool has installed. With nothing
+/// to do, it only reads.
 ///
 /// The client must be connected to the server itself, not through a transaction pooler: an advisory lock of the
 /// session keeps two migrations apart.
 ///
 /// # Errors
-/// [`Error::Migration`] with the failing migration's name; it has changed nothing, those before it stay. If another
+/// [`Error::Migration`] with the failing migration's name. Those before it stay, and so do payloads that it has moved. If another
 /// transaction keeps the tables locked through ten tries, the cause is `55P03`; repeat the call then.
 ///
 /// # Cancellation
@@ -100,70 +69,56 @@ pub async fn bring_up_to_date(client: &mut Client, schema: &Schema) -> Result<Up
     while !client.query_one(try_lock, &[&ADVISORY_LOCK]).await?.get::<_, bool>(0) {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // Building an index blocks nobody and may take long. The steps that block producers set their own limits.
-    client.batch_execute("SET lock_timeout = 0; SET statement_timeout = 0").await?;
+    client.batch_execute(NO_TIME_LIMITS).await?;
     let done = migrate_locked(client, schema).await;
-    client.batch_execute("RESET lock_timeout; RESET statement_timeout").await?;
+    let reset = client.batch_execute(USUAL_TIME_LIMITS).await;
     let unlocked = client.execute("SELECT pg_advisory_unlock($1)", &[&ADVISORY_LOCK]).await;
-    // A failed migration has more to say than the unlocking that failed after it.
+    // A failed migration has more to say than the cleanup that failed after it.
     let done = done?;
+    reset?;
     unlocked?;
     Ok(done)
 }
 
-async fn migrate_locked(client: &mut Client, schema: &Schema) -> Result<UpToDate, Error> {
+async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Error> {
     let found: String = client.query_one("SHOW server_encoding", &[]).await?.get(0);
     if found != "UTF8" {
         return Err(Error::Encoding { found });
     }
-    let found = version(client, schema).await?.unwrap_or(0);
-    if found == 0 {
-        client.batch_execute(&format!("CREATE SCHEMA IF NOT EXISTS {}", schema.quoted())).await?;
-    }
-    record_history(client, schema, found).await?;
+    let found = version(client, schema).await?;
     let mut done = UpToDate::default();
-    for (number, Migration { name, sql }) in (1..).zip(migrations(schema)) {
-        if number > found {
-            let applied = apply(client, schema, &sql, found > 0).await;
+    if found == 0 {
+        match client.batch_execute(&install_sql(schema)).await {
+            // Callers explain a missing right by its code.
+            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                return Err(error.into());
+            }
+            installed => installed.migration_err("error installing the outbox", None)?,
+        }
+        done.applied = pending(0).map(|(_, name)| name.to_owned()).collect();
+    } else {
+        for (number, name) in pending(found) {
+            let applied = apply(client, schema, number).await;
             applied.migration_err(&format!("error applying migration {name}"), None)?;
-            record_history(client, schema, number).await?;
+            if version(client, schema).await? < number {
+                done.unfinished.push(SUBSCRIBER_WAITS.to_owned());
+                return Ok(done);
+            }
             done.applied.push(name.to_owned());
         }
-    }
-    client.batch_execute("SET lock_timeout = '3s'").await?;
-    if found == 0 {
-        client.batch_execute(&QUERIES.keep_inbox_from_producers.render(schema)).await?;
+        done.finished = !done.applied.is_empty();
     }
     done.repaired = repair::repair(client, schema).await?;
-    if has_function(client, schema, "finish_upgrade(boolean)").await? {
-        let obstacles = client.query(&schema.render("SELECT outbox.finish_upgrade()"), &[]).await?;
-        done.unfinished = obstacles.iter().map(|row| row.get(0)).collect();
-        done.finished = obstacles.is_empty();
-    }
     Ok(done)
 }
 
-/// Applies one migration. An upgrade first builds its index and takes its locks, so that producers hardly wait.
-async fn apply(
-    client: &mut Client,
-    schema: &Schema,
-    sql: &str,
-    is_upgrade: bool,
-) -> Result<(), tokio_postgres::Error> {
-    if is_upgrade {
-        let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
-        for row in client.query(&statements, &[]).await? {
-            client.batch_execute(row.get("statement")).await?;
-        }
+/// Applies one migration. An index that it needs is built first, without blocking producers.
+async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), tokio_postgres::Error> {
+    let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
+    for row in client.query(&statements, &[]).await? {
+        client.batch_execute(row.get("statement")).await?;
     }
-    let transaction = client.transaction().await?;
-    if is_upgrade {
-        transaction.batch_execute(&schema.render(LOCK_TABLES)).await?;
-    }
-    transaction.batch_execute(sql).await?;
-    // Some migrations reset the limit to the login's default.
-    transaction.batch_execute("SET lock_timeout = 0").await?;
-    transaction.commit().await
+    client.batch_execute(&upgrade_sql(schema, number - 1, number)).await
 }
 
 /// The migrations that [`migrate`] would apply; nothing is changed.
@@ -174,8 +129,7 @@ pub async fn pending_migrations(
     client: &Client,
     schema: &Schema,
 ) -> Result<Vec<&'static str>, Error> {
-    let applied = usize::try_from(version(client, schema).await?.unwrap_or(0)).unwrap_or(0);
-    Ok(FILES.iter().skip(applied).map(|&(name, _)| name).collect())
+    Ok(pending(version(client, schema).await?).map(|(_, name)| name).collect())
 }
 
 /// What [`bring_up_to_date`] would mend in an outbox without pending migrations; nothing is changed.
@@ -183,31 +137,20 @@ pub async fn pending_migrations(
 /// # Errors
 /// See [`Error`].
 pub async fn lacking_in(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
-    repair::repairs(client, schema).await
+    repair::needed(client, schema).await
 }
 
-/// The version of the outbox that is there, however it was made.
-async fn version(client: &Client, schema: &Schema) -> Result<Option<i32>, Error> {
-    if !has_function(client, schema, "schema_version()").await? {
-        return Ok(None);
+/// The numbers and names of the migrations after that version.
+fn pending(version: i32) -> impl Iterator<Item = (i32, &'static str)> {
+    (1..).zip(FILES).map(|(number, (name, _))| (number, *name)).filter(move |(n, _)| *n > version)
+}
+
+/// The version of the outbox that is there, however it was made, or 0.
+pub(crate) async fn version(client: &Client, schema: &Schema) -> Result<i32, Error> {
+    let function = format!("{}.schema_version()", schema.quoted());
+    let exists = client.query_one("SELECT to_regprocedure($1) IS NOT NULL", &[&function]).await?;
+    if !exists.get::<_, bool>(0) {
+        return Ok(0);
     }
-    let row = client.query_one(&QUERIES.schema_version.render(schema), &[]).await?;
-    Ok(Some(row.get("version")))
-}
-
-async fn has_function(client: &Client, schema: &Schema, signature: &str) -> Result<bool, Error> {
-    let function = format!("{}.{signature}", schema.quoted());
-    Ok(client.query_one("SELECT to_regprocedure($1) IS NOT NULL", &[&function]).await?.get(0))
-}
-
-/// Records the migrations up to `version`, whoever applied them, and verifies the checksums of those recorded before.
-async fn record_history(client: &mut Client, schema: &Schema, version: i32) -> Result<(), Error> {
-    let migrations = FILES
-        .iter()
-        .map(|(name, sql)| refinery::Migration::unapplied(name, &schema.render(sql)))
-        .collect::<Result<Vec<_>, _>>()?;
-    let mut runner = Runner::new(&migrations).set_target(Target::FakeVersion(version));
-    runner.set_migration_table_name(format!("{}.migration_history", schema.quoted()));
-    runner.run_async(client).await?;
-    Ok(())
+    Ok(client.query_one(&QUERIES.schema_version.render(schema), &[]).await?.get("version"))
 }

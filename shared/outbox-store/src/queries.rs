@@ -160,7 +160,8 @@ queries! {
         role_name, grant_text, statement, is_member
     ];
     ids_behind() -> [table_name, statement];
-    keep_inbox_from_producers() -> [];
+    catalog(TEXT) -> [object];
+    hidden_rows(TEXT) -> [table_name, role_name, is_login, is_owner, statement];
     backend() -> [pid];
     takes_writes() -> [takes_writes];
     destination_status(INT8) -> [

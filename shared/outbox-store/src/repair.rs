@@ -1,16 +1,19 @@
-//! Repair: what a copy of the database lacks although no migration is missing.
+//! Repair: what a database lacks although no migration is missing.
 //!
-//! `pg_dump --no-acl` leaves the rights behind, another cluster has no roles, and logical replication copies no sequences.
-//! `outbox doctor` and `outbox status` find it, and `outbox migrate` carries the statements out.
+//! `pg_dump --no-acl` leaves the rights behind, another cluster has no roles, logical replication copies no sequences, and schema
+//! tools drop triggers. `outbox doctor` finds it, and `outbox migrate` carries the statements out.
 
 use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row};
 
+use crate::catalog::{self, Cure, Difference};
 use crate::connection;
 use crate::error::Error;
+use crate::migrate::version;
 use crate::queries::QUERIES;
 use crate::rights::Wanted;
-use crate::schema::Schema;
+use crate::schema::{SCHEMA_VERSION, Schema};
 use crate::store::Store;
 
 /// Something that is missing.
@@ -34,12 +37,17 @@ pub struct Repairs {
     pub rights: Vec<Repair>,
     /// Sequences that are behind the rows of their table.
     pub ids: Vec<Repair>,
+    /// Functions, views, triggers, indexes and owners. A statement that creates one is given without its body.
+    /// [`Store::repairs`] leaves this and the next field empty.
+    pub objects: Vec<Repair>,
+    /// Harmful differences that `migrate` can't repair, each with its advice.
+    pub left: Vec<String>,
 }
 
 impl Repairs {
     /// All of them, in the order in which they are carried out.
     pub fn all(&self) -> impl Iterator<Item = &Repair> {
-        self.rights.iter().chain(&self.ids)
+        self.objects.iter().chain(&self.rights).chain(&self.ids)
     }
 }
 
@@ -55,41 +63,108 @@ impl Store {
         let rights = connection::query(&self.pool, &self.sql.lacking, &params).await?;
         let rights = of_rows(&rights, "role_name");
         let ids = connection::query(&self.pool, &self.sql.ids_behind, &[]).await;
-        Ok(Repairs { rights, ids: of_ids(ids)? })
+        Ok(Repairs { rights, ids: of_ids(ids)?, ..Repairs::default() })
     }
 }
 
-/// The same on a connection.
-pub(crate) async fn repairs(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
-    let (name, wanted) = (schema.name(), Wanted::of_groups());
-    let sql = QUERIES.lacking.render(schema);
-    let rights = client.query_typed(&sql, &wanted.params(&name)).await?;
-    let rights = of_rows(&rights, "role_name");
-    let ids = client.query_typed(&QUERIES.ids_behind.render(schema), &[]).await;
-    Ok(Repairs { rights, ids: of_ids(ids.map_err(Error::from))? })
+/// Everything that [`repair`] would do or leave.
+pub(crate) async fn needed(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
+    let mut repairs = rights_and_ids(client, schema).await?;
+    for Difference { subject, text, is_harmful, cure } in differences(client, schema).await? {
+        match cure {
+            Cure::Migrate { summary, .. } => {
+                repairs.objects.push(Repair { of: subject.to_owned(), statement: summary });
+            }
+            Cure::ByHand(advice) if is_harmful => repairs.left.push(format!("{text}. {advice}")),
+            Cure::ByHand(_) => {}
+        }
+    }
+    Ok(repairs)
 }
 
-/// Carries them out, each by itself.
+/// Carries the repairs out, each by itself.
 pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
-    let repairs = repairs(client, schema).await?;
-    for Repair { statement, .. } in repairs.all() {
-        match client.batch_execute(statement).await {
+    let mut done = Repairs::default();
+    // What the first round creates may belong to the wrong role, which the second one changes.
+    for _ in 0..2 {
+        if !repair_objects(client, schema, &mut done).await? {
+            break;
+        }
+    }
+    let Repairs { rights, ids, .. } = rights_and_ids(client, schema).await?;
+    for Repair { statement, .. } in rights.iter().chain(&ids) {
+        match client.batch_execute(&format!("SET LOCAL lock_timeout = '3s'; {statement}")).await {
             // Roles belong to the cluster: another outbox of it has just made this one.
             Err(error) if is_there(&error) => {}
             done => done?,
         }
     }
-    Ok(repairs)
+    Ok(Repairs { rights, ids, ..done })
+}
+
+/// Returns whether it repaired anything. A repair that the server refuses is left, so that the others are still made.
+async fn repair_objects(
+    client: &Client,
+    schema: &Schema,
+    done: &mut Repairs,
+) -> Result<bool, Error> {
+    let n_before = done.objects.len();
+    done.left.clear();
+    for Difference { subject, text, is_harmful, cure } in differences(client, schema).await? {
+        let advice = match cure {
+            Cure::ByHand(advice) => advice,
+            Cure::Migrate { summary, parts } => match run_each(client, &parts).await {
+                Ok(()) => {
+                    done.objects.push(Repair { of: subject.to_owned(), statement: summary });
+                    continue;
+                }
+                Err(error) if error.as_db_error().is_some() && !client.is_closed() => {
+                    format!("`{summary}` failed with {}", Error::from(error))
+                }
+                Err(error) => return Err(error.into()),
+            },
+        };
+        done.left.extend(is_harmful.then(|| format!("{text}. {advice}")));
+    }
+    Ok(done.objects.len() > n_before)
+}
+
+async fn run_each(client: &Client, parts: &[String]) -> Result<(), tokio_postgres::Error> {
+    for sql in parts {
+        client.batch_execute(sql).await?;
+    }
+    Ok(())
+}
+
+/// None for an outbox of a later version, whose objects this program must not put back to its own.
+async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>, Error> {
+    if version(client, schema).await? != SCHEMA_VERSION {
+        return Ok(Vec::new());
+    }
+    let (sql, name) = (QUERIES.catalog.render(schema), schema.name());
+    let rows = client.query_typed(&sql, &[(&name, Type::TEXT)]).await?;
+    Ok(catalog::differences(&rows, schema))
+}
+
+/// As [`Store::repairs`], on a connection.
+async fn rights_and_ids(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
+    let (name, wanted) = (schema.name(), Wanted::of_groups());
+    let sql = QUERIES.lacking.render(schema);
+    let rights = client.query_typed(&sql, &wanted.params(&name)).await?;
+    let rights = of_rows(&rights, "role_name");
+    let ids = client.query_typed(&QUERIES.ids_behind.render(schema), &[]).await;
+    Ok(Repairs { rights, ids: of_ids(ids.map_err(Error::from))?, ..Repairs::default() })
 }
 
 fn is_there(error: &tokio_postgres::Error) -> bool {
     matches!(error.code(), Some(state) if [SqlState::DUPLICATE_OBJECT, SqlState::UNIQUE_VIOLATION].contains(state))
 }
 
-/// A login that may not look at the ids has no business with them; that it lacks the right is found by itself.
+/// A login that may not look at the ids has no business with them; that it lacks the right is found by itself. So is a
+/// missing function or table.
 fn of_ids(rows: Result<Vec<Row>, Error>) -> Result<Vec<Repair>, Error> {
     match rows {
-        Err(error) if error.is_forbidden() => Ok(Vec::new()),
+        Err(error) if error.is_forbidden() || error.is_undefined() => Ok(Vec::new()),
         rows => Ok(of_rows(&rows?, "table_name")),
     }
 }

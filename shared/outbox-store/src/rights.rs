@@ -2,8 +2,8 @@
 //!
 //! These tables are the one source: `outbox doctor` and `outbox status` compare the database with them, and `outbox migrate`
 //! gives back what is missing (`repair.rs`). A new table, view or function gets a row here for each role that needs it, without
-//! its arguments: the row covers every overload. Its migration grants the same, for those who have `psql` alone, and takes
-//! EXECUTE from PUBLIC; a test compares the two.
+//! its arguments: the row covers every overload. `sql/schema/grants.sql` and its migration grant the same, and take
+//! EXECUTE from PUBLIC. Tests compare all three.
 
 use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
@@ -33,10 +33,18 @@ pub enum Login {
 pub type Right = (&'static str, &'static str, &'static str);
 
 const USAGE: Right = ("USAGE", "", "");
+const VERSION: Right = ("EXECUTE", "schema_version", "");
+const SERVES_SINCE: Right = ("EXECUTE", "serves_since", "");
+
+/// The triggers call these two with the rights of the login that writes a message.
+const BROKEN_RULE: Right = ("EXECUTE", "broken_rule", "");
+const REFUSE_ROW: Right = ("EXECUTE", "refuse_row", "");
 
 #[rustfmt::skip]
 const RELAY: &[Right] = &[
     USAGE,
+    VERSION,
+    SERVES_SINCE,
     ("SELECT", "message", ""),
     ("SELECT", "payload", ""),
     ("UPDATE", "message",
@@ -51,6 +59,8 @@ const RELAY: &[Right] = &[
     ("SELECT", "wake", ""),
     ("INSERT", "wake", ""),
     ("DELETE", "wake", ""),
+    BROKEN_RULE,
+    REFUSE_ROW,
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "next_ids", ""),
 ];
@@ -59,8 +69,9 @@ const RELAY: &[Right] = &[
 #[rustfmt::skip]
 const PURGE: &[Right] = &[
     USAGE,
+    VERSION,
+    SERVES_SINCE,
     ("SELECT", "message", ""),
-    ("SELECT", "payload", ""),
     ("UPDATE", "message", "locked_until"),
     ("DELETE", "message", ""),
     ("EXECUTE", "record_run", ""),
@@ -69,6 +80,8 @@ const PURGE: &[Right] = &[
 #[rustfmt::skip]
 const ADMIN: &[Right] = &[
     USAGE,
+    VERSION,
+    SERVES_SINCE,
     ("SELECT", "message", ""),
     ("SELECT", "payload", ""),
     ("UPDATE", "message",
@@ -87,6 +100,8 @@ const ADMIN: &[Right] = &[
     ("SELECT", "message_with_payload", ""),
     ("SELECT", "backlog", ""),
     ("SELECT", "run", ""),
+    BROKEN_RULE,
+    REFUSE_ROW,
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "oldest_transaction", ""),
     ("EXECUTE", "next_ids", ""),
@@ -99,10 +114,14 @@ const ADMIN: &[Right] = &[
 #[rustfmt::skip]
 const PRODUCER: &[Right] = &[
     USAGE,
+    VERSION,
+    SERVES_SINCE,
     ("INSERT", "message",
      "destination, message_type, payload, message_group, message_id, headers, available_at, correlation_id, \
       traceparent, tracestate, content_type"),
     ("SELECT", "message", "id, message_id, destination"),
+    BROKEN_RULE,
+    REFUSE_ROW,
     ("EXECUTE", "enqueue", ""),
     ("EXECUTE", "length_problem", ""),
     ("EXECUTE", "character_problem", ""),
@@ -117,16 +136,18 @@ const PRODUCER: &[Right] = &[
 #[rustfmt::skip]
 const CONSUMER: &[Right] = &[
     USAGE,
+    VERSION,
+    SERVES_SINCE,
     ("INSERT", "inbox", ""),
     ("EXECUTE", "receive", ""),
     ("EXECUTE", "next_ids", ""),
 ];
 
 /// Functions of the tables above that everybody may call.
-const OPEN: &[&str] = &["ids_of"];
+const OPEN: &[&str] = &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row"];
 
 /// Functions that only the owner may use.
-const PRIVATE: [&str; 2] = ["store_message", "finish_upgrade"];
+const PRIVATE: [&str; 2] = ["demand_audit", "finish_upgrade"];
 
 /// The logins that the database has a role for.
 pub(crate) const GROUPS: [Login; 4] =

@@ -1,4 +1,4 @@
-//! What a function needs to set up a database without psql: logins, and a session that ends by itself.
+//! What a program needs to set up a database without psql: logins, and a session that ends by itself.
 
 use tokio_postgres::Client;
 
@@ -62,7 +62,7 @@ async fn plan_login(
 }
 
 /// Has the server end this session after five idle seconds, because a frozen function can't release its locks. A running
-/// statement still finishes, so an index build may take longer than the function.
+/// statement still finishes, so an index build or a move of payloads may take longer than the function.
 ///
 /// # Errors
 /// See [`Error`].
@@ -71,4 +71,11 @@ pub async fn end_session_when_idle(client: &Client) -> Result<(), Error> {
                   SET idle_in_transaction_session_timeout = '5s';
                   SET client_connection_check_interval = 0";
     Ok(client.batch_execute(limits).await?)
+}
+
+/// Has the server stop a running statement when the client is gone, so that Ctrl-C ends a long migration. Servers on some systems
+/// refuse the setting, and finish the statement.
+#[doc(hidden)]
+pub async fn stop_with_client(client: &Client) {
+    _ = client.batch_execute("SET client_connection_check_interval = '1s'").await;
 }

@@ -19,7 +19,7 @@ async fn what_is_archived_can_be_enqueued_again_as_it_is() {
     )
     .await;
     let what_is_sent = "SELECT array_agg(format('%s', (destination, message_id, message_type, payload, message_group,
-        headers, correlation_id, traceparent, tracestate, content_type)) ORDER BY id) FROM outbox.message_with_payload";
+        headers, correlation_id, traceparent, tracestate, content_type)) ORDER BY id) FROM outbox.message";
     let before: Vec<String> = db.value(what_is_sent).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '8 days'").await;
 

@@ -210,13 +210,9 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
     let queue = Queue::of_at_most(1_024).await;
     let destinations = json!({ "orders": { "target": queue.url(), "max_bytes": 1_024 } });
     let (found, _) = findings(&url, &destinations).await;
-    for subject in ["indexes", "settings", "connection"] {
+    for subject in ["schema", "settings", "connection"] {
         assert_eq!(severities(&found, subject), ["ok"], "{found:?}");
     }
-    let n_indexes = "SELECT count(*) FROM pg_index WHERE indrelid = 'outbox.message'::regclass";
-    let n_indexes = db.value::<i64>(n_indexes).await;
-    let said = format!(" {n_indexes} indexes");
-    assert!(found.iter().any(|[_, _, advice]| advice.contains(&said)), "{found:?}");
 
     for sql in [
         "DROP INDEX outbox.message_fresh_idx",
@@ -234,15 +230,15 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
     assert_eq!(code, Some(1), "{found:?}");
     for (subject, said) in [
         ("indexes", "message_fresh_idx is missing"),
-        ("row security", "DISABLE ROW LEVEL SECURITY"),
+        ("row security", "CREATE POLICY"),
         ("autovacuum", "RESET (autovacuum_enabled)"),
-        ("triggers", "ENABLE TRIGGER message_updated"),
+        ("triggers", "message_updated is disabled"),
         ("rules", "DROP RULE swallow"),
         ("settings", "synchronous_commit is off"),
     ] {
         assert!(problem(&found, subject).contains(said), "{found:?}");
     }
-    assert_eq!(severities(&found, "rights"), ["note"], "{found:?}");
+    assert_eq!(severities(&found, "rights"), ["note", "note"], "{found:?}");
 
     let (found, _) = findings(&db.url(), &destinations).await;
     assert_eq!(severities(&found, "login"), ["note"], "{found:?}");

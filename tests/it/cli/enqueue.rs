@@ -37,7 +37,7 @@ fn lines(numbers: std::ops::RangeInclusive<u32>) -> String {
 }
 
 async fn payloads(db: &Database) -> Vec<String> {
-    db.value("SELECT array_agg(payload ORDER BY id) FROM outbox.message_with_payload").await
+    db.value("SELECT array_agg(payload ORDER BY id) FROM outbox.message").await
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn every_field_of_a_line_reaches_its_column() {
     let row: Value = db
         .value(
             "SELECT to_jsonb(m) || jsonb_build_object('available_at', to_char(available_at AT TIME ZONE 'UTC',
-                'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"')) FROM outbox.message_with_payload AS m",
+                'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"')) FROM outbox.message AS m",
         )
         .await;
     for (name, value) in line.as_object().unwrap() {

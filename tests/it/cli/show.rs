@@ -60,19 +60,13 @@ async fn payload_and_header_values_are_shown_on_request_only() {
 }
 
 #[tokio::test]
-async fn a_missing_payload_is_named_and_its_message_can_be_redriven() {
+async fn a_lost_payload_is_explained_and_its_message_can_be_redriven() {
     let db = Database::fresh().await;
     db.pending(1).await;
-    db.run(
-        "DELETE FROM outbox.payload;
-         UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', last_error_code = 'empty_payload'",
-    )
-    .await;
+    db.run("UPDATE outbox.message SET payload = '', dead_at = now(), dead_reason = 'defect', last_error_code = 'empty_payload'")
+        .await;
     let shown = outbox(&db.url(), &["show", "1"]).await.stdout;
-    assert!(shown.contains("outbox.payload") && shown.contains("outbox redrive 1"), "{shown}");
-    let ended = outbox(&db.url(), &["show", "1", "--payload-only"]).await;
-    assert!(ended.output.contains("missing from outbox.payload"), "{}", ended.output);
-    assert_eq!(ended.code, Some(1));
+    assert!(shown.contains("partial restore") && shown.contains("outbox redrive 1"), "{shown}");
 }
 
 #[tokio::test]

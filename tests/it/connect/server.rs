@@ -17,19 +17,19 @@ use tokio_postgres::{Config, NoTls};
 use super::PASSWORD;
 
 /// An authority that no one trusts who has not been given its file.
-pub(super) struct Authority {
+pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
 /// A server's certificate and key, as PEM.
-pub(super) struct Certificate {
+pub(crate) struct Certificate {
     pub(super) certificate: String,
     pub(super) key: String,
 }
 
 impl Authority {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::signing_with(&rcgen::PKCS_ECDSA_P256_SHA256)
     }
 
@@ -42,7 +42,7 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), pem }
     }
 
-    pub(super) fn certify(
+    pub(crate) fn certify(
         &self,
         host: &str,
         algorithm: &'static SignatureAlgorithm,
@@ -66,7 +66,7 @@ impl Authority {
 }
 
 /// A running server; it is stopped and its data removed when dropped.
-pub(super) struct Server {
+pub(crate) struct Server {
     directory: PathBuf,
     pub(super) port: u16,
     process: Child,
@@ -79,7 +79,7 @@ impl Server {
     }
 
     /// The same with further settings, which win.
-    pub(super) async fn start_with(
+    pub(crate) async fn start_with(
         authority: &Authority,
         certificate: &Certificate,
         settings: &[&str],
@@ -127,7 +127,7 @@ impl Server {
     }
 
     /// The superuser's address of it, by this name of this machine.
-    pub(super) fn url(&self, host: &str) -> String {
+    pub(crate) fn url(&self, host: &str) -> String {
         format!("postgres://postgres:{PASSWORD}@{host}:{}/postgres", self.port)
     }
 
@@ -145,7 +145,7 @@ impl Server {
     }
 
     /// The file of the authority that signed its certificate.
-    pub(super) fn ca_file(&self) -> String {
+    pub(crate) fn ca_file(&self) -> String {
         self.directory.join("ca.pem").to_str().unwrap().to_owned()
     }
 }

@@ -25,12 +25,7 @@ async fn pages(n: i64, operation: &str) -> Vec<Vec<Value>> {
 #[tokio::test]
 async fn the_rows_of_one_operation_are_one_entry_without_details() {
     let (db, store) = set_up().await;
-    db.fill_with_old_rows(
-        9,
-        "destination, dead_at, dead_reason",
-        "'queue-' || i % 3, now(), 'refused'",
-    )
-    .await;
+    db.fill(9, "destination, dead_at, dead_reason", "'queue-' || i % 3, now(), 'refused'").await;
     for request in [
         json!({"command": "redrive", "destination": "queue-0", "to": "orders", "all": true, "reason": "moved"}),
         json!({"command": "discard", "all": true, "reason": "void"}),

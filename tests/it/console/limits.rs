@@ -8,7 +8,7 @@ use super::set_up;
 async fn status_counts_behind_only_some_of_very_many_held_groups_and_says_so() {
     let (db, store) = set_up().await;
     let columns = "destination, message_group, dead_at, dead_reason, holds_group";
-    db.fill_with_old_rows(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
+    db.fill(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
     db.insert(120, "'queue-0'", "(i * 100)::text").await;
     let first = store.destination_status(COUNTED_ROWS).await.unwrap().remove(0);
     assert_eq!((first.backlog.held_groups, first.backlog.held, first.is_bounded), (120, 101, true));

@@ -27,7 +27,7 @@ async fn dead_letters_are_grouped_largest_first_and_explained() {
     let values =
         "now() - i * interval '1 hour', 'defect', CASE WHEN i <= 2 THEN 'events' ELSE 'orders' END,
                   CASE WHEN i <= 2 THEN 'invalid_headers' WHEN i <= 5 THEN 'too_large' END";
-    db.fill_with_old_rows(6, DEAD, values).await;
+    db.fill(6, DEAD, values).await;
     db.pending(2).await;
     let dead = query(&store, json!({"command": "dead"})).await;
     let (groups, meanings) = (&dead["groups"], &dead["meanings"]);
@@ -47,7 +47,7 @@ async fn dead_letters_are_grouped_largest_first_and_explained() {
 async fn too_many_dead_letters_to_count_hide_no_destination_and_can_be_searched() {
     let (db, store) = set_up().await;
     let values = "now(), 'refused', CASE WHEN i <= 2 THEN 'orders' ELSE 'events' END, CASE WHEN i <= 2 THEN 'rare' END";
-    db.fill_with_old_rows(100_500, DEAD, values).await;
+    db.fill(100_500, DEAD, values).await;
     let dead = query(&store, json!({"command": "dead"})).await;
     assert_eq!(column(&dead["groups"], "messages"), [100_001, 2]);
     assert_eq!(dead["is_partial"], true);
@@ -59,7 +59,7 @@ async fn a_search_finds_messages_by_each_field() {
     let (db, store) = set_up().await;
     let columns = "destination, message_group, correlation_id, created_at";
     let values = "'queue-' || i % 2, 'customer-' || i % 3, 'order-' || i, now() - (5 - i) * interval '1 hour'";
-    db.fill_with_old_rows(4, columns, values).await;
+    db.fill(4, columns, values).await;
     db.run(
         "UPDATE outbox.message SET dispatched_at = now() WHERE id = 1;
          UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', last_error_code = 'too_large' WHERE id = 2",
@@ -85,12 +85,7 @@ async fn a_search_finds_messages_by_each_field() {
 #[tokio::test]
 async fn a_slow_search_ends_early_and_continues_without_a_gap() {
     let (db, store) = set_up().await;
-    db.fill_with_old_rows(
-        2_010,
-        "destination",
-        "CASE WHEN i IN (10, 11) THEN 'orders' ELSE 'events' END",
-    )
-    .await;
+    db.fill(2_010, "destination", "CASE WHEN i IN (10, 11) THEN 'orders' ELSE 'events' END").await;
     // Reading this row uses up the search's time.
     db.run(
         "ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY;

@@ -9,7 +9,7 @@ use crate::roles::connect_as;
 async fn enqueued(db: &Database, arguments: &str) -> String {
     let call = format!("SELECT outbox.enqueue({arguments})");
     let id: i64 = db.client.query_one(&call, &[]).await.expect(&call).get(0);
-    let row = "SELECT concat_ws(' of ', payload, message_group) FROM outbox.message_with_payload WHERE id =";
+    let row = "SELECT concat_ws(' of ', payload, message_group) FROM outbox.message WHERE id =";
     db.value(&format!("{row} {id}")).await
 }
 

@@ -12,9 +12,9 @@ async fn what_was_not_published_is_in_the_table_again_in_order_and_producers_wri
         db.run(&shape.insert(4, 7)).await;
         let n_of = |n: i64| format!("(payload::jsonb ->> 'n')::int = {n}");
         db.run(&format!(
-            "UPDATE outbox.message_with_payload SET dispatched_at = now() WHERE {};
-             UPDATE outbox.message_with_payload SET dead_at = now(), dead_reason = 'refused' WHERE {};
-             UPDATE outbox.message_with_payload SET available_at = now() + interval '1 minute' WHERE {}",
+            "UPDATE outbox.message SET dispatched_at = now() WHERE {};
+             UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE {};
+             UPDATE outbox.message SET available_at = now() + interval '1 minute' WHERE {}",
             n_of(1),
             n_of(2),
             n_of(5)
@@ -36,7 +36,7 @@ async fn what_a_relay_has_claimed_is_not_taken_from_it() {
     for shape in ALL {
         let db = shape.switched().await;
         db.run(&shape.insert(1, 2)).await;
-        let lease = "UPDATE outbox.message_with_payload SET locked_until = now() + make_interval(secs => {}) WHERE payload LIKE '%2%'";
+        let lease = "UPDATE outbox.message SET locked_until = now() + make_interval(secs => {}) WHERE payload LIKE '%2%'";
         db.run(&lease.replace("{}", "60")).await;
         let error = failure(&db.client, &shape.sql("-back")).await;
         assert!(error.message().contains("is claimed until"), "{error:?}");

@@ -139,7 +139,7 @@ async fn a_text_is_kept_byte_for_byte_and_jsonb_as_postgres_prints_it() {
         );
         db.client.execute(&insert, &[&written]).await.unwrap();
         assert_eq!(
-            db.value::<String>("SELECT payload FROM outbox.message_with_payload").await,
+            db.value::<String>("SELECT payload FROM outbox.message").await,
             kept,
             "{of_type}"
         );

@@ -28,7 +28,7 @@ async fn what_ef_core_saves_is_a_message_of_the_same_transaction() {
         }
     }
     let row = "SELECT format('%s|%s|%s|%s|%s', message_id, destination, message_group, message_type, payload)
-               FROM outbox.message_with_payload";
+               FROM outbox.message";
     let expected = format!("{id}|orders|all|OrderPlaced|{payload}");
     assert_eq!(db.value::<String>(row).await, expected, "the payload byte for byte");
 }
@@ -61,9 +61,9 @@ async fn what_was_inserted_is_read_as_unprocessed_until_it_is_published() {
         assert_eq!(db.value::<String>(&unprocessed).await, "1 2 3 4");
         // One is dead, one waits for a retry: neither is published.
         db.run(
-            "UPDATE outbox.message_with_payload SET dispatched_at = now() WHERE payload LIKE '%1%';
-             UPDATE outbox.message_with_payload SET dead_at = now(), dead_reason = 'refused' WHERE payload LIKE '%2%';
-             UPDATE outbox.message_with_payload SET available_at = now() WHERE payload LIKE '%3%'",
+            "UPDATE outbox.message SET dispatched_at = now() WHERE payload LIKE '%1%';
+             UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE payload LIKE '%2%';
+             UPDATE outbox.message SET available_at = now() WHERE payload LIKE '%3%'",
         )
         .await;
         assert_eq!(db.value::<String>(&unprocessed).await, "2 3 4");

@@ -3,7 +3,7 @@
 use outbox_tests::Database;
 
 use super::{SNAKE_CASE, file, numbers};
-use crate::upgrade::{Tool, at_version, finish};
+use crate::upgrade::{ALL_TOOLS, Tool, at_version};
 
 /// A switched table with a backlog of two rows.
 async fn switched_at_version_8() -> Database {
@@ -20,17 +20,14 @@ async fn switched_at_version_8() -> Database {
 }
 
 #[tokio::test]
-async fn the_view_the_import_and_the_way_back_work_before_and_after_the_last_step() {
+async fn the_view_the_import_and_the_way_back_work_after_the_upgrade() {
     let with_generated_id = r#"SELECT outbox.enqueue('orders', 't', '{"n":0}')"#;
     let rows = "SELECT string_agg(payload ->> 'n', ' ' ORDER BY created_at) FROM outbox_messages";
-    for finishes in [false, true] {
+    for tool in ALL_TOOLS {
         let db = switched_at_version_8().await;
         db.run(&SNAKE_CASE.insert(3, 3)).await;
         db.run(with_generated_id).await;
-        Tool::Program.upgrade(&db).await.unwrap();
-        if finishes {
-            finish(&db, Tool::Program).await;
-        }
+        tool.upgrade(&db).await.unwrap();
         db.run(&SNAKE_CASE.insert(4, 4)).await;
         db.run(with_generated_id).await;
         SNAKE_CASE.import(&db, 10).await;
@@ -43,14 +40,14 @@ async fn the_view_the_import_and_the_way_back_work_before_and_after_the_last_ste
 }
 
 #[tokio::test]
-async fn a_view_that_is_in_use_delays_the_last_step() {
+async fn a_view_that_is_in_use_is_named_and_the_upgrade_can_be_repeated() {
     let db = switched_at_version_8().await;
     // This locks the view, but not the message table behind it.
     db.run("BEGIN; COMMENT ON VIEW outbox_messages IS 'in use'").await;
-    let output = Tool::Program.upgrade(&db).await.unwrap();
+    let output = Tool::Program.upgrade(&db).await.unwrap_err();
     assert!(output.contains("could not update view public.outbox_messages"), "{output}");
     db.run("COMMIT").await;
-    finish(&db, Tool::Program).await;
+    Tool::Program.upgrade(&db).await.unwrap();
 }
 
 #[tokio::test]
@@ -58,5 +55,4 @@ async fn functions_that_outlived_their_view_do_not_stop_the_upgrade() {
     let db = switched_at_version_8().await;
     db.run("DROP VIEW outbox_messages").await;
     Tool::Program.upgrade(&db).await.unwrap();
-    finish(&db, Tool::Program).await;
 }

@@ -33,7 +33,7 @@ async fn pages_beside_blocked(destination: &str) -> Vec<u64> {
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     // Their ids come first, and the name of their group: they stand in the way, if anything does.
     let values = format!("'{destination}', 'blocked'");
-    db.fill_with_old_rows(100_000, "destination, message_group", &values).await;
+    db.fill(100_000, "destination, message_group", &values).await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 hour' WHERE id = 1").await;
     db.insert(10_000, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 500 + 1 END").await;
     let mut pages = Vec::new();

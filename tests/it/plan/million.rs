@@ -12,7 +12,7 @@ async fn no_statement_reads_a_million_dispatched_messages() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off, fillfactor = 100)").await;
     let values = "'orders', 1, now() - i * interval '1 second'";
-    db.fill_with_old_rows(1_000_000, "destination, attempts, dispatched_at", values).await;
+    db.fill(1_000_000, "destination, attempts, dispatched_at", values).await;
     db.insert(100, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
     for statistics in ["SELECT", "ANALYZE outbox.message"] {
         db.run(statistics).await;

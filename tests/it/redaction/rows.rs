@@ -56,8 +56,6 @@ async fn what_a_database_says_of_a_row_that_it_refuses_is_told_without_the_row()
     )
     .await;
     messages(&db, 2, "orders").await;
-    // The server can quote a payload only if it is in the row, as in messages from before version 12.
-    db.run("UPDATE outbox.message AS m SET payload = p.payload FROM outbox.payload AS p WHERE p.id = m.id").await;
     let mut said = Said::default();
     let relay = Function::start(on("relay", &db.url(), &endpoint)).await;
     let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
@@ -105,8 +103,8 @@ async fn a_line_that_is_no_message_is_named_by_its_number_alone() {
     let producer = db.url_as("outbox_producer").await;
     let nobody = db.url_as("pg_monitor").await;
     messages(&db, 1, "orders").await;
-    db.run("CREATE UNIQUE INDEX ON outbox.payload (payload)").await;
-    let there: String = db.value("SELECT payload FROM outbox.message_with_payload").await;
+    db.run("CREATE UNIQUE INDEX ON outbox.message (payload)").await;
+    let there: String = db.value("SELECT payload FROM outbox.message").await;
     let line = |more: &str| {
         format!(r#"{{"destination":"orders","message_type":"t","payload":"{PAYLOAD}"{more}}}"#)
     };

@@ -1,15 +1,14 @@
 //! After the upgrade: stored messages, rights and the schema itself.
 
-use outbox_store::{Schema, bring_up_to_date, migrations};
+use outbox_store::{Repairs, Schema, bring_up_to_date, lacking_in, migrations, upgrade_sql};
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Process, ScriptedS3};
 use serde_json::Value;
 
-use super::{
-    ENQUEUE, NEW_RELAY_RAN, TOOLS, Tool, at_version, client_program, finish, grow_beyond, in_use,
-};
+use super::{ALL_TOOLS, ENQUEUE, Tool, at_version, grow_beyond, in_use};
 use crate::function::set_up;
 use crate::roles::{connect_as, refused};
+use crate::schema_file::assert_same_as_a_new_install;
 
 #[tokio::test]
 async fn a_stored_id_of_version_8_still_deduplicates() {
@@ -18,8 +17,6 @@ async fn a_stored_id_of_version_8_still_deduplicates() {
     assert_eq!(id.get_version_num(), 8);
     let enqueue = format!("SELECT outbox.enqueue('orders', 't', 'again', message_id => '{id}')");
     Tool::Program.upgrade(&db).await.unwrap();
-    assert_eq!(db.value::<i64>(&enqueue).await, 1);
-    finish(&db, Tool::Program).await;
     assert_eq!(db.value::<i64>(&enqueue).await, 1);
     let insert = "INSERT INTO outbox.message (destination, message_type, payload, message_id)
                   VALUES ($1, 't', 'again', $2) ON CONFLICT (message_id, destination) DO NOTHING";
@@ -39,9 +36,10 @@ async fn old_and_new_messages_are_listed_shown_redriven_relayed_archived_and_pur
         .await;
     };
     enqueue("before").await;
-    Tool::Psql.upgrade(&db).await.unwrap();
+    db.run(&upgrade_sql(&Schema::default(), 8, 15)).await;
+    db.run("SELECT outbox.finish_upgrade(force => true)").await;
     enqueue("between").await;
-    finish(&db, Tool::Psql).await;
+    Tool::Psql.upgrade(&db).await.unwrap();
     enqueue("after").await;
     let grouped = ["grouped before", "grouped between", "grouped after"];
     let dead = ["dead after", "dead before", "dead between"];
@@ -75,22 +73,18 @@ async fn old_and_new_messages_are_listed_shown_redriven_relayed_archived_and_pur
         lines.map(|line| serde_json::from_str::<Value>(&line).unwrap()["payload"].take()).collect();
     archived.sort_by_key(Value::to_string);
     assert_eq!(archived, sent);
-    let left = "SELECT count(*) FROM outbox.message FULL JOIN outbox.payload USING (id)";
+    let left = "SELECT count(*) FROM outbox.message";
     assert_eq!(db.value::<i64>(left).await, 0);
 }
 
 #[tokio::test]
 async fn an_upgraded_schema_is_the_same_as_a_fresh_one() {
-    // Made from the files, because the program gives producers fewer rights in a new outbox.
-    let fresh = dump(&at_version(migrations(&Schema::default()).len()).await).await;
-    for tool in TOOLS {
+    for tool in ALL_TOOLS {
         let db = in_use().await;
         grow_beyond(&db, 4).await;
+        db.run("CREATE TABLE outbox.migration_history (version integer PRIMARY KEY)").await;
         tool.upgrade(&db).await.unwrap();
-        finish(&db, tool).await;
-        let upgraded = dump(&db).await;
-        assert_eq!(upgraded.iter().zip(&fresh).find(|(a, b)| a != b), None, "{tool:?}");
-        assert_eq!(upgraded.len(), fresh.len(), "{tool:?}");
+        assert_same_as_a_new_install(&db).await;
     }
 }
 
@@ -122,7 +116,6 @@ async fn logins_with_direct_grants_can_do_what_they_could_before() {
     };
     let (writer, cleaner) = (login_with("INSERT").await, login_with("SELECT, DELETE").await);
     Tool::Psql.upgrade(&db).await.unwrap();
-    finish(&db, Tool::Psql).await;
 
     let insert = "INSERT INTO outbox.message (destination, message_type, payload) VALUES ('orders', 't', 'p')";
     writer.batch_execute(insert).await.unwrap();
@@ -146,19 +139,8 @@ async fn a_schema_whose_name_needs_quotes_is_upgraded() {
                        SELECT 'orders', 't', repeat('x', 1500) FROM generate_series(1, 3000)";
     db.run(&renamed(beyond_4_mb)).await;
     let mut client = db.connect().await;
-    assert!(!bring_up_to_date(&mut client, &schema).await.unwrap().finished);
-    db.run(&renamed(NEW_RELAY_RAN)).await;
     assert!(bring_up_to_date(&mut client, &schema).await.unwrap().finished);
+    assert_eq!(lacking_in(&client, &schema).await.unwrap(), Repairs::default());
     db.run(&renamed(ENQUEUE)).await;
-    assert_eq!(db.value::<String>(&renamed("SELECT payload FROM outbox.payload")).await, "p");
-}
-
-/// The lines of the schema's dump. Only the program keeps a history table, and psql commands hold a random key.
-async fn dump(db: &Database) -> Vec<String> {
-    let mut dump = client_program("pg_dump");
-    dump.args(["--schema-only", "--exclude-table=outbox.migration_history", &db.url()]);
-    let ended = Process::start(dump).ended().await;
-    assert_eq!(ended.code, Some(0), "{}", ended.output);
-    let unquoted = ended.stdout.replace("\"outbox\"", "outbox"); // Only the program quotes the name.
-    unquoted.lines().filter(|line| !line.starts_with('\\')).map(str::to_owned).collect()
+    assert_eq!(db.value::<i64>(&renamed("SELECT count(payload) FROM outbox.message")).await, 3_001);
 }

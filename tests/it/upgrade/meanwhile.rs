@@ -1,10 +1,10 @@
 //! During the migration: producers, interruptions and a second migrator.
 
-use outbox_store::SCHEMA_VERSION;
+use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Database, eventually};
 use tokio_postgres::Client;
 
-use super::{ENQUEUE, TOOLS, Tool, at_version, finish, grow_beyond, in_use, psql};
+use super::{ENQUEUE, TOOLS, Tool, at_version, grow_beyond, in_use, psql};
 
 #[tokio::test]
 async fn producers_get_through_while_the_index_build_waits() {
@@ -64,8 +64,6 @@ async fn the_program_keeps_an_index_that_psql_has_built() {
     let built: u32 = db.value("SELECT 'outbox.message_identity_new'::regclass::oid").await;
     Tool::Program.upgrade(&db).await.unwrap();
     assert_eq!(db.value::<u32>("SELECT 'outbox.message_identity_idx'::regclass::oid").await, built);
-    let history = "SELECT count(*)::integer FROM outbox.migration_history";
-    assert_eq!(db.value::<i32>(history).await, SCHEMA_VERSION);
 }
 
 /// The index build waits for every older statement, so a migrator must not wait for its turn in one transaction.
@@ -90,7 +88,34 @@ async fn migration_12_alone_refuses_a_large_table() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_began_before_the_migration_can_enqueue_after_each_step() {
+async fn the_printed_upgrade_of_a_large_table_asks_for_its_index_and_then_uses_it() {
+    let db = in_use().await;
+    grow_beyond(&db, 100).await;
+    let error = Tool::PrintedInTransaction.upgrade(&db).await.unwrap_err();
+    let statement = &error[error.find("CREATE UNIQUE INDEX CONCURRENTLY").expect(&error)..];
+    db.run(statement.lines().next().unwrap()).await;
+    Tool::PrintedInTransaction.upgrade(&db).await.unwrap();
+    assert_migrated(&db).await;
+}
+
+/// The old function goes on after the commit, when the schema is eight versions further.
+#[tokio::test]
+async fn an_enqueue_of_version_8_that_waits_for_the_whole_upgrade_succeeds() {
+    let db = in_use().await;
+    let (producer, migrator) = (db.connect().await, db.connect().await);
+    let enqueue = "SELECT outbox.enqueue('orders', 't', 'p', message_id => md5('once')::uuid)";
+    producer.batch_execute(enqueue).await.unwrap();
+    let upgrade = upgrade_sql(&Schema::default(), 8, SCHEMA_VERSION);
+    migrator.batch_execute("BEGIN; LOCK TABLE outbox.message").await.unwrap();
+    let (enqueued, ()) = tokio::join!(producer.query_one(enqueue, &[]), async {
+        db.lock_waits(1).await;
+        migrator.batch_execute(&format!("{upgrade} COMMIT")).await.unwrap();
+    });
+    assert_eq!(enqueued.unwrap().get::<_, i64>(0), 2);
+}
+
+#[tokio::test]
+async fn a_transaction_that_began_before_the_migration_can_enqueue_after_it() {
     for (tool, isolation) in [(Tool::Program, "READ COMMITTED"), (Tool::Psql, "REPEATABLE READ")] {
         let db = in_use().await;
         let producer = db.connect().await;
@@ -99,11 +124,9 @@ async fn a_transaction_that_began_before_the_migration_can_enqueue_after_each_st
         producer.batch_execute(&begin).await.unwrap();
         tool.upgrade(&db).await.unwrap();
         enqueue_one_id_twice(&producer).await;
-        finish(&db, tool).await;
-        enqueue_one_id_twice(&producer).await;
         producer.batch_execute(&format!("{ENQUEUE}; COMMIT")).await.unwrap();
-        let intact = "SELECT count(*) FROM outbox.message_with_payload WHERE payload = 'p'";
-        assert_eq!(db.value::<i64>(intact).await, 5, "{isolation}");
+        let intact = "SELECT count(*) FROM outbox.message WHERE payload = 'p'";
+        assert_eq!(db.value::<i64>(intact).await, 4, "{isolation}");
     }
 }
 

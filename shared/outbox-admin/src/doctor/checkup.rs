@@ -1,4 +1,4 @@
-//! What is found of settings, indexes, triggers and rights: what can harm though every statement works.
+//! What is found of settings, users' triggers and rights: what can harm though every statement works.
 
 use outbox_store::Fact;
 
@@ -13,13 +13,6 @@ const NO_WRITES_SOON: u64 = 1_500_000_000;
 /// What the facts mean. A group of facts without anything to tell has one finding that says so.
 pub(super) fn judge(facts: &[Fact], schema: &str) -> Vec<Finding> {
     let mut findings: Vec<_> = facts.iter().filter_map(|fact| finding(fact, schema)).collect();
-    let n_valid =
-        facts.iter().filter(|fact| fact.aspect == "index" && fact.value == "valid").count();
-    let n_indexes = facts.iter().filter(|fact| fact.aspect == "index").count();
-    if n_indexes > 0 && n_valid == n_indexes {
-        let said = format!("all {n_indexes} indexes of the message table are valid");
-        findings.insert(0, Finding::ok("indexes", said));
-    }
     if !findings.iter().any(|finding| finding.subject == "settings") {
         findings.push(Finding::ok("settings", "no harmful server setting found"));
     }
@@ -30,14 +23,6 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
     let Fact { aspect, name, value } = fact;
     match aspect.as_str() {
         "setting" => setting(name, value),
-        "index" => index(name, value, schema),
-        "trigger" if value == "disabled" => Some(Finding::problem(
-            "triggers",
-            format!(
-                "trigger {name} is disabled. Run `ALTER TABLE {schema}.message ENABLE TRIGGER \
-                 {name}`"
-            ),
-        )),
         "trigger" => Some(Finding::note(
             "triggers",
             format!(
@@ -53,13 +38,6 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
                  {schema}.message`"
             ),
         )),
-        "row_security" => Some(Finding::problem(
-            "row security",
-            format!(
-                "enabled on table {name}, which hides rows from the relay. Run `ALTER TABLE \
-                 {schema}.{name} DISABLE ROW LEVEL SECURITY`"
-            ),
-        )),
         "autovacuum" => Some(Finding::problem(
             "autovacuum",
             format!(
@@ -73,11 +51,6 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
                 "this login has {name} on {value}, which the relay doesn't need. Find the grant \
                  with `\\dp {schema}.{value}`, and revoke it"
             ),
-        )),
-        "upgrade" => Some(Finding::note(
-            "upgrade",
-            "not finished, so messages still take several times their size on disk. Deploy the \
-             functions, then run `outbox migrate` again",
         )),
         "tls" => Some(Finding::ok("connection", tls(name, value))),
         "login" => Some(Finding::note(
@@ -121,15 +94,6 @@ fn setting(name: &str, value: &str) -> Option<Finding> {
     Some(Finding::problem("settings", advice))
 }
 
-fn index(name: &str, value: &str, schema: &str) -> Option<Finding> {
-    let mend = match value {
-        "invalid" => format!("run `REINDEX INDEX CONCURRENTLY {schema}.{name}`"),
-        "missing" => "recreate it; `outbox migrate --print-sql` shows its definition".to_owned(),
-        _ => return None,
-    };
-    Some(Finding::problem("indexes", format!("{name} is {value}: {mend}")))
-}
-
 fn age(database: &str, value: &str) -> Option<Finding> {
     let age: u64 = value.parse().ok()?;
     let advice = format!(
@@ -161,9 +125,6 @@ mod tests {
             ("setting", "synchronous_commit", "local", Ok, "setting"),
             ("setting", "track_counts", "off", Problem, "ALTER SYSTEM"),
             ("setting", "default_transaction_isolation", "read committed", Ok, "setting"),
-            ("index", "message_fresh_idx", "invalid", Problem, "REINDEX"),
-            ("index", "message_fresh_idx", "missing", Problem, "--print-sql"),
-            ("index", "message_fresh_idx", "valid", Ok, "valid"),
             ("tls", "TLSv1.3", "AES", Ok, "TLSv1.3"),
             ("login", "boss", "superuser", Note, "boss"),
             ("age", "shop", "499999999", Ok, "setting"),

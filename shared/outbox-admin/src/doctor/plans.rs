@@ -22,7 +22,7 @@ fn stray(Plan { statement, unused_indexes }: &Plan, schema: &str) -> Finding {
         "plans",
         format!(
             "query {statement} does not use {indexes}, so it slows down as the table grows. If an \
-             index is missing, recreate it from `outbox migrate --print-sql`. Otherwise run \
+             index is missing, run `outbox migrate`. Otherwise run \
              `REINDEX TABLE CONCURRENTLY {schema}.message`"
         ),
     )

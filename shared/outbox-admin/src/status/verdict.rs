@@ -5,13 +5,13 @@
 use std::cmp::Ordering;
 
 use outbox_store::{
-    ALL_DESTINATIONS, ActivePause, Backlog, DatabaseStatus, DeadCount, DestinationStatus, LastRun,
-    OpenBreaker, Repairs, SCHEMA_VERSION,
+    ALL_DESTINATIONS, ActivePause, Backlog, DatabaseStatus, DeadCount, DestinationStatus,
+    HiddenRows, LastRun, OpenBreaker, Repairs, SCHEMA_VERSION,
 };
 use serde::{Deserialize, Serialize};
 
 use super::Facts;
-use crate::repairs::{MIGRATE, lost_ids, lost_rights};
+use crate::repairs::{MIGRATE, hidden_rows, lost_ids, lost_rights};
 use crate::via::fixed_text::{self, FixedText};
 use crate::words::{age_in_words, for_a_shell, messages_in_words, messages_wait_in_words};
 
@@ -127,6 +127,15 @@ fn lost(repairs: &Repairs) -> impl Iterator<Item = Problem> {
         problem("ids_behind", lost, format!("{MIGRATE}; or {statements}"))
     });
     rights.into_iter().chain(ids)
+}
+
+/// Only what hides messages, pauses or runs from a relay or an operator. `outbox doctor` reports the rest.
+pub(super) fn row_security(hidden: &[HiddenRows]) -> Option<Problem> {
+    let matters = |of: &&HiddenRows| {
+        ["message", "destination", "run"].contains(&&*of.table) && (of.is_login || !of.is_owner)
+    };
+    let (text, statements) = hidden_rows(&hidden.iter().filter(matters).collect::<Vec<_>>())?;
+    Some(problem("rows_hidden", format!("{text}, so messages may wait unseen"), statements))
 }
 
 const START_A_RELAY: &str =

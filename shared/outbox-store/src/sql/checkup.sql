@@ -1,12 +1,11 @@
 -- outbox.checkup
--- Look at what can harm an outbox though every statement works: settings, indexes, triggers and rights of the login.
+-- Look at what can harm an outbox though every statement works: settings, users' triggers and rules, and rights of the login.
 -- Reads catalogs only, and works where there is no outbox too.
 --   $1 text  name of the outbox's schema
--- Returns facts: aspect, name, and value. Of aspect 'setting' the value in this session; of 'index' valid, invalid or
--- missing; of 'trigger' and 'rule' the table's, if no migration made it or if it is disabled; of 'row_security' and 'autovacuum' the tables
--- where the one is on or the other off; of 'too_many' the rights that a relay must not have, if the login has the
--- relay's role and not the admin's; of 'tls' the protocol and the cipher, or none; of 'login' superuser or owner; of
--- 'age' how many transactions old the oldest row of the database is; of 'upgrade' one fact if its last step is still to do.
+-- Returns facts: aspect, name, and value. Of aspect 'setting' the value in this session; of 'trigger' and 'rule' those that users have
+-- added to the message table; of 'autovacuum' that table, if it is off there; of 'too_many' the rights that a relay must not have, if
+-- the login has the relay's role and not the admin's; of 'tls' the protocol and the cipher, or none; of 'login' superuser or owner; of
+-- 'age' how many transactions old the oldest row of the database is.
 WITH place AS (
     SELECT n.oid, n.nspowner, m.oid AS message
     FROM pg_catalog.pg_namespace AS n
@@ -18,37 +17,19 @@ FROM pg_catalog.pg_settings AS s
 WHERE s.name IN ('synchronous_commit', 'autovacuum', 'track_counts',
                  'default_transaction_isolation')
 UNION ALL
-SELECT 'index', wanted.name,
-       CASE WHEN i.indexrelid IS NULL THEN 'missing' WHEN i.indisvalid AND i.indisready THEN 'valid' ELSE 'invalid' END
-FROM place
-CROSS JOIN unnest(ARRAY['message_pkey', 'message_identity_idx', 'message_fresh_idx', 'message_scheduled_idx',
-                        'message_group_idx', 'message_age_idx', 'message_held_idx', 'message_dead_idx',
-                        'message_suspect_idx']) AS wanted (name)
-LEFT JOIN pg_catalog.pg_class AS c ON c.relname = wanted.name AND c.relnamespace = place.oid
-LEFT JOIN pg_catalog.pg_index AS i ON i.indexrelid = c.oid
-WHERE place.message IS NOT NULL
-UNION ALL
-SELECT 'trigger', t.tgname::text, CASE WHEN t.tgenabled IN ('O', 'A') THEN 'enabled' ELSE 'disabled' END
+SELECT 'trigger', t.tgname::text, 'enabled'
 FROM place
 JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = place.message
 JOIN pg_catalog.pg_proc AS f ON f.oid = t.tgfoid
-WHERE NOT t.tgisinternal AND (f.pronamespace <> place.oid OR t.tgenabled NOT IN ('O', 'A'))
-UNION ALL
-SELECT 'upgrade', f.proname::text, 'unfinished'
-FROM place
-JOIN pg_catalog.pg_proc AS f ON f.pronamespace = place.oid AND f.proname = 'finish_upgrade'
+WHERE NOT t.tgisinternal AND f.pronamespace <> place.oid AND t.tgenabled IN ('O', 'A')
 UNION ALL
 SELECT 'rule', r.rulename::text, 'message'
 FROM place
 JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = place.message
 UNION ALL
-SELECT 'row_security', c.relname::text, 'on'
-FROM place
-JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relrowsecurity
-UNION ALL
 SELECT 'autovacuum', c.relname::text, 'off'
 FROM place
-JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname IN ('message', 'payload')
+JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname = 'message'
 CROSS JOIN unnest(c.reloptions) AS o (option)
 WHERE o.option LIKE 'autovacuum_enabled=%' AND NOT split_part(o.option, '=', 2)::boolean
 UNION ALL

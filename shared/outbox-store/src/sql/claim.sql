@@ -16,7 +16,7 @@
 -- this one that ended without an outcome (a lease that stands in the row is that of one), was_alone tells whether
 -- isolate.sql announced it, has_failed whether an attempt failed since it was enqueued or redriven, is_fresh whether it was never
 -- put back; is_cut tells of all whether there were more than the bytes allow.
--- A payload that is missing, as after a partial restore, is returned empty, so that only its message becomes dead.
+-- A NULL payload, which only a load with disabled triggers leaves, is returned empty, so that only its message becomes dead.
 -- Uses message_fresh_idx, message_scheduled_idx, message_pkey.
 -- Never leases more than the quotas, nor a row that another relay holds, nor one of a destination that is paused or whose
 -- breaker is open, unless this claim probes it (probe.sql).
@@ -42,7 +42,7 @@ candidate AS MATERIALIZED (
     CROSS JOIN LATERAL (
         SELECT fresh.*, row_number() OVER () AS place
         FROM (
-            SELECT m.id, m.destination, coalesce(octet_length(m.payload), m.payload_bytes, 0) + pg_column_size(m.headers) AS n_bytes
+            SELECT m.id, m.destination, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
             WHERE (m.destination, m.id) > (open.destination, open.after)
               AND m.destination <= open.destination
@@ -59,7 +59,7 @@ candidate AS MATERIALIZED (
         UNION ALL
         SELECT retrying.*, row_number() OVER () AS place
         FROM (
-            SELECT m.id, m.destination, coalesce(octet_length(m.payload), m.payload_bytes, 0) + pg_column_size(m.headers) AS n_bytes
+            SELECT m.id, m.destination, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
             WHERE m.destination >= open.destination
               AND m.destination <= open.destination
@@ -104,7 +104,7 @@ leased AS (
               m.available_at IS NULL AS is_fresh
 )
 SELECT id, message_id, destination, message_type, message_group,
-       coalesce(payload, (SELECT p.payload FROM outbox.payload AS p WHERE p.id = leased.id), '') AS payload,
+       coalesce(payload, '') AS payload,
        content_type, headers, correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed,
        created_at, tracestate, is_fresh,
        EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut

@@ -35,7 +35,7 @@ unfinished AS MATERIALIZED (
         FROM (
             SELECT m.id,
                    m.message_group,
-                   coalesce(octet_length(m.payload), m.payload_bytes, 0) + pg_column_size(m.headers) AS n_bytes,
+                   coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes,
                    m.dead_at IS NULL
                    AND (m.available_at IS NULL OR m.available_at <= now())
                    AND (m.locked_until IS NULL OR m.locked_until <= now())
@@ -101,7 +101,7 @@ leased AS (
               CASE WHEN $10::boolean THEN m.tracestate END AS tracestate
 )
 SELECT id, message_id, destination, message_type, message_group,
-       coalesce(payload, (SELECT p.payload FROM outbox.payload AS p WHERE p.id = leased.id), '') AS payload,
+       coalesce(payload, '') AS payload,
        content_type, headers, correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed,
        created_at, tracestate,
        EXISTS (SELECT FROM unbroken WHERE NOT fits) AS is_cut

@@ -3,7 +3,7 @@
 -- Returns takes_writes, schema_version; of the oldest open transaction age_seconds, pid, state and application_name, and
 -- how many sessions the schema's owner can't look at; of the oldest prepared transaction its name and age; of the
 -- replication slot that holds back vacuum most its name, whether it is in use, and its age in transactions; of
--- outbox.message live and dead row versions, bytes of the table and of its indexes (payloads included), and when it was vacuumed last.
+-- outbox.message live and dead row versions, bytes of the table (payloads included) and of its indexes, and when it was vacuumed last.
 SELECT NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off' AS takes_writes,
        outbox.schema_version() AS schema_version,
        oldest.age_seconds,
@@ -18,8 +18,8 @@ SELECT NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'o
        slot.age_transactions AS slot_age_transactions,
        stats.n_live_tup AS live_rows,
        stats.n_dead_tup AS dead_rows,
-       pg_table_size(stats.relid) + pg_table_size('outbox.payload') AS table_bytes,
-       pg_indexes_size(stats.relid) + pg_indexes_size('outbox.payload') AS index_bytes,
+       pg_table_size(stats.relid) AS table_bytes,
+       pg_indexes_size(stats.relid) AS index_bytes,
        extract(epoch FROM now() - greatest(stats.last_autovacuum, stats.last_vacuum))::double precision
            AS vacuumed_seconds_ago
 FROM outbox.oldest_transaction() AS oldest

@@ -47,7 +47,7 @@ WITH place AS (
     WHERE w.privilege = 'USAGE' AND ($7 OR NOT w.is_apart)
       AND has_schema_privilege(w.judged_oid, w.schema_oid, 'USAGE') IS NOT TRUE
     UNION ALL
-    -- Producers could receive, unless keep_inbox_from_producers.sql has left its comment.
+    -- Producers could receive, unless the function has the comment that a new install gives it.
     SELECT 0, 'outbox_producer', to_regrole('outbox_producer')::oid,
            unnest(ARRAY[f.grant_text, format('INSERT ON %I.inbox', place.nspname)])
     FROM place

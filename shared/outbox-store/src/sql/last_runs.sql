@@ -3,6 +3,7 @@
 -- Returns function, run_by, ended_at in UTC, ended_seconds_ago, duration_seconds, error_code and report; nothing for a
 -- function that has not run yet.
 -- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
+-- Programs of schema version 15 add the key payloads_apart, which is no part of a report.
 -- It goes through run_latest_idx, and reads at most the latest 100 runs of each function.
 SELECT latest.function,
        latest.run_by,

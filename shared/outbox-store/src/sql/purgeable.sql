@@ -18,7 +18,7 @@ SELECT
     traceparent,
     tracestate,
     headers::text AS headers,
-    coalesce(payload, (SELECT p.payload FROM outbox.payload AS p WHERE p.id = measured.id), '') AS payload,
+    coalesce(payload, '') AS payload,
     (to_json(created_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' AS created_at,
     (to_json(dispatched_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' AS dispatched_at,
     broker_message_id,
@@ -36,7 +36,7 @@ FROM (
             m.*,
             m.xmin::text AS row_version,
             (m.dispatched_at AT TIME ZONE 'UTC')::date AS day,
-            coalesce(octet_length(m.payload), m.payload_bytes, 0) + octet_length(m.headers::text)
+            coalesce(octet_length(m.payload), 0) + octet_length(m.headers::text)
                 + coalesce(octet_length(m.correlation_id), 0) + coalesce(octet_length(m.tracestate), 0) AS n_bytes
         FROM (
             SELECT of.*, of.xmin

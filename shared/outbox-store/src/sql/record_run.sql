@@ -6,5 +6,4 @@
 --   $4 text   code of the error that ended it, or NULL
 --   $5 jsonb  its report
 -- Returns recorded: false where the database takes no writes.
--- The added key tells finish_upgrade (migration 12) that this program reads the payload table.
-SELECT outbox.record_run($1, $2, $3, $4, $5::jsonb || '{"payloads_apart": true}') AS recorded
+SELECT outbox.record_run($1, $2, $3, $4, $5) AS recorded

@@ -38,7 +38,7 @@ SELECT
     CASE WHEN breaker.breaker_opened_at IS NOT NULL THEN breaker.last_error_code END AS breaker_code,
     head.id AS head_id,
     head.dead_at IS NOT NULL AS head_is_dead
-FROM outbox.message_with_payload AS m
+FROM outbox.message AS m
 LEFT JOIN LATERAL (
     SELECT d.name, d.paused_at, d.paused_by, d.pause_reason
     FROM outbox.destination AS d

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use outbox_admin::Login;
+use outbox_store::SCHEMA_VERSION;
 use outbox_tests::{Database, Process, ScriptedS3};
 use serde_json::{Value, json};
 use url::Url;
@@ -67,6 +68,8 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
     let db = Database::fresh().await;
     db.pending(3).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '99 days'").await;
+    db.run("REVOKE EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since FROM PUBLIC")
+        .await;
     let s3 = ScriptedS3::start();
     let rights = Login::Purge.rights();
     for left_out in (0..rights.len()).map(Some).chain([None]) {
@@ -86,8 +89,11 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
         }
         let (found, code) = findings_as("purge", &url, &orders()).await;
         let mut purge = command(&url, &["purge"]);
-        // Only a purge that archives reads the payloads.
-        if left_out.is_none_or(|n| rights[n].1 == "payload") {
+        // Only a purge that meets a later schema asks which programs that serves.
+        let version =
+            SCHEMA_VERSION + i32::from(left_out.is_some_and(|n| rights[n].1 == "serves_since"));
+        db.run(&format!("CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN {version}")).await;
+        if left_out.is_none() {
             crate::archive::old(&db, 3 - db.count("dispatched").await).await;
             purge
                 .env("OUTBOX_ARCHIVE", "s3://my-bucket/outbox")
@@ -179,7 +185,7 @@ async fn a_right_that_the_role_itself_has_lost_is_named_with_its_grant() {
 async fn a_statement_that_goes_past_its_index_is_a_problem_though_nothing_is_slow_yet() {
     let db = Database::fresh().await;
     let (relay, admin) = (db.url_as("outbox_relay").await, db.url_as("outbox_admin").await);
-    // Of the same name, so that no look at names finds it.
+    // Of the same name, so that only its definition gives it away.
     db.run("DROP INDEX outbox.message_scheduled_idx").await;
     db.run("CREATE INDEX message_scheduled_idx ON outbox.message (claimed_by)").await;
     db.run("ALTER TABLE outbox.message DROP CONSTRAINT message_pkey").await;
@@ -188,7 +194,10 @@ async fn a_statement_that_goes_past_its_index_is_a_problem_though_nothing_is_slo
     assert_eq!(code, Some(1), "{found:?}");
     let said = problem(&found, "plans");
     assert!(said.contains("claim ") && said.contains("message_scheduled_idx"), "{said}");
-    assert_eq!(severities(&found, "indexes"), ["ok"], "{found:?}");
+    assert!(
+        problem(&found, "indexes").contains("message_scheduled_idx has been changed"),
+        "{found:?}"
+    );
 
     let (found, _) = findings_as("purge", &admin, &orders()).await;
     let said = problem(&found, "plans");

@@ -23,7 +23,7 @@ async fn three_dead_batches() -> Database {
 async fn all_invocations_are_one_operation_with_one_rate_per_destination() {
     let db = Database::fresh().await;
     let values = "CASE WHEN i > 5002 THEN 'b' ELSE 'a' END, now(), 'refused'";
-    db.fill_with_old_rows(5_004, "destination, dead_at, dead_reason", values).await;
+    db.fill(5_004, "destination, dead_at, dead_reason", values).await;
     let (_function, lambda) = hurried(&db, &[Run]).await;
     let ended = via(&lambda, "redrive --all --rate 10 --reason r --yes").await;
     assert_eq!((ended.output.as_str(), ended.code), ("redrove 5004 messages\n", Some(0)));

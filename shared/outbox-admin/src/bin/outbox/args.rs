@@ -5,6 +5,7 @@
 mod bench;
 mod doctor;
 mod messages;
+mod migrate;
 mod ui;
 
 use std::path::PathBuf;
@@ -15,6 +16,7 @@ use outbox_admin::{Age, operator_name};
 pub(crate) use bench::Bench;
 pub(crate) use doctor::Doctor;
 pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
+pub(crate) use migrate::{Layout, Migrate};
 pub(crate) use ui::Ui;
 
 /// Run, inspect and repair a transactional outbox in Postgres
@@ -55,8 +57,8 @@ pub(crate) enum Form {
 pub(crate) enum Verb {
     /// Create or upgrade the outbox schema
     ///
-    /// Also repairs grants and sequences after a restore. Connect directly to Postgres, not through
-    /// a transaction pooler.
+    /// Also repairs functions, views, triggers, indexes, owners, grants and sequences. If it is
+    /// interrupted, run it again. Connect directly to Postgres, not through a transaction pooler.
     Migrate(Migrate),
     /// Enqueue messages from a JSON file
     ///
@@ -166,16 +168,6 @@ pub(crate) enum Verb {
     Completions(Completions),
     /// Print the man page, or write one per command
     Man(Man),
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct Migrate {
-    /// Print the SQL of all migrations without connecting
-    #[arg(long, conflicts_with = "check")]
-    pub(crate) print_sql: bool,
-    /// Only list pending migrations and repairs; exit 1 if there are any
-    #[arg(long)]
-    pub(crate) check: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -42,6 +42,9 @@ struct Drained {
     /// Messages that failed and still wait for another attempt.
     retrying: i64,
     left: Vec<NotSent>,
+    /// The SQL that shows this login all messages, if row security hides any from it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rows_hidden: Option<String>,
 }
 
 pub(crate) async fn drain(
@@ -92,10 +95,14 @@ pub(crate) async fn drain(
         }
     };
     progress.finish_and_clear();
-    sum.counts.drained = left.iter().all(|of| is_meant_to_wait(of.reason));
+    let hidden = store.hidden_rows().await.map_err(|error| context.failure(error))?;
+    let hidden = hidden.into_iter().find(|of| of.is_login && of.table == "message");
+    let rows_hidden = hidden.map(|of| of.statement);
+    sum.counts.drained = rows_hidden.is_none() && left.iter().all(|of| is_meant_to_wait(of.reason));
     sum.counts.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let retrying = left.iter().filter(|of| of.reason == Reason::Retrying);
-    let drained = Drained { sum, retrying: retrying.map(|of| of.messages).sum(), left };
+    let retrying = retrying.map(|of| of.messages).sum();
+    let drained = Drained { sum, retrying, left, rows_hidden };
     output.show(&drained, || text(&drained))?;
     Ok(if drained.sum.counts.drained { Exit::Ok } else { Exit::Problem })
 }
@@ -164,7 +171,7 @@ fn add(sum: &mut FullReport, report: &FullReport) {
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
 
-fn text(Drained { sum, left, .. }: &Drained) -> String {
+fn text(Drained { sum, left, rows_hidden, .. }: &Drained) -> String {
     let seconds = Duration::from_millis(sum.counts.duration_ms).as_secs_f64();
     let mut lines =
         vec![format!("dispatched {} in {seconds:.1} s", messages(sum.counts.dispatched))];
@@ -180,10 +187,16 @@ fn text(Drained { sum, left, .. }: &Drained) -> String {
         let next = left::next_step(of).unwrap_or_default();
         lines.extend(next.lines().map(|line| format!("    {}", plain(line))));
     }
+    if let Some(statement) = rows_hidden {
+        lines
+            .push("row security hides messages from this login, so more may be waiting".to_owned());
+        lines.push(format!("    {}", plain(statement)));
+    }
     lines.push(match (sum.counts.drained, left.is_empty()) {
+        (false, true) => "cannot tell whether everything was sent".to_owned(),
         (true, true) => "nothing is left to send".to_owned(),
         (true, false) => "nothing else is left to send".to_owned(),
-        (false, _) => "not everything was sent".to_owned(),
+        (false, false) => "not everything was sent".to_owned(),
     });
     lines.join("\n")
 }

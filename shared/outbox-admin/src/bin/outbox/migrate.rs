@@ -1,10 +1,14 @@
 //! `outbox migrate`
 
-use std::iter;
+mod files;
+mod print;
 
+use std::time::Duration;
+
+use indicatif::ProgressBar;
 use outbox_admin::Migrated;
-use outbox_lambda::{Program, Settings, connect_directly};
-use outbox_store::{Schema, migrations};
+use outbox_lambda::{Program, connect_directly};
+use outbox_store::stop_with_client;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -33,7 +37,7 @@ pub(crate) async fn run(
     output: Output,
 ) -> Result<Exit, Failure> {
     if args.print_sql {
-        return print_sql(output);
+        return print::run(args, output);
     }
     let report: Report = match via {
         Some(name) => {
@@ -58,30 +62,14 @@ async fn migrate(args: &Migrate) -> Result<Report, Failure> {
     let mut client = connect_directly(&context.settings.database).await?;
     let mut command = outbox_admin::Migrate::default();
     command.check = args.check;
+    stop_with_client(&client).await;
+    // It shows on a terminal only.
+    let spinner = ProgressBar::new_spinner().with_message("migrating; it is safe to interrupt");
+    if !args.check {
+        spinner.enable_steady_tick(Duration::from_millis(200));
+    }
     let migrated = command.execute(&mut client, &context.schema).await;
+    spinner.finish_and_clear();
     let schema = migrated.map_err(|error| context.failure(error))?;
     Ok(Report { ready: schema.is_ready(), schema, logins: Vec::new(), problems: Vec::new() })
-}
-
-/// For those who let nothing but `psql` change their database.
-fn print_sql(output: Output) -> Result<Exit, Failure> {
-    // Only the schema's name matters here, so a database need not be given.
-    let any_database = ("DATABASE_URL".into(), "postgres://nobody@localhost/nothing".into());
-    let variables = iter::once(any_database).chain(std::env::vars_os());
-    let settings = Settings::from_vars(Program::CommandLine, variables)?;
-    let schema = Schema::new(settings.schema).map_err(|error| Failure::usage(error.to_string()))?;
-
-    let mut migrations = migrations(&schema);
-    // The files before V9 set no timeout, and their checksums must not change.
-    for migration in &mut migrations[..8] {
-        migration.sql =
-            format!("SET lock_timeout = '3s';\n{}\nRESET lock_timeout;\n", migration.sql);
-    }
-    let as_json = migrations.iter().map(|m| json!({ "name": m.name, "sql": m.sql }));
-    let as_json: Vec<_> = as_json.collect();
-    output.show_list(&as_json, &as_json, || {
-        let texts = migrations.iter().map(|m| format!("-- {}\n{}\n", m.name, m.sql));
-        texts.collect::<Vec<_>>().join("\n")
-    })?;
-    Ok(Exit::Ok)
 }

@@ -35,7 +35,7 @@ fn write_payload(shown: &Shown) -> Result<Exit, Failure> {
     let payload = match shown.messages.as_slice() {
         [ShownMessage { payload: Some(payload), .. }] => payload,
         [_] => {
-            return Err(Failure::problem("the payload is missing from outbox.payload".to_owned()));
+            return Err(Failure::problem("the message has no payload".to_owned()));
         }
         [] => return Err(Failure::problem(format!("no such message: {}", advice(shown)))),
         several => {

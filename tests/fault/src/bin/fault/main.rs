@@ -277,7 +277,7 @@ async fn write(world: &World) -> anyhow::Result<()> {
                    FROM fault.journal ORDER BY number";
     let table =
         "SELECT s.message_id, CASE WHEN m.payload IS NULL THEN 'no_payload' ELSE s.status END
-                 FROM outbox.message_status AS s JOIN outbox.message_with_payload AS m USING (id)";
+                 FROM outbox.message_status AS s JOIN outbox.message AS m USING (id)";
     for (name, sql) in [
         ("journal", journal),
         ("table", table),

@@ -15,8 +15,8 @@ const FILL_BYTES: u64 = 8 << 20;
 const FILL_MESSAGES: u64 = 20_000;
 
 /// Bytes beside the payload: WAL of a message from its insert to its mark, and what a row takes on disk before the table's
-/// fill factor of a third, and in the indexes. Measured on Postgres 15 without full page images; of payloads over 2 KB, which
-/// are stored apart, the disk takes less.
+/// fill factor, and in the indexes. Measured on Postgres 15 without full page images. The estimate of the disk is an upper
+/// bound, because most payloads are stored outside the row.
 const WAL_BYTES: u64 = 1_100;
 const ROW_BYTES: u64 = 250;
 const INDEX_BYTES: u64 = 150;

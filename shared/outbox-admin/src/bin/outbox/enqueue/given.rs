@@ -22,7 +22,7 @@ pub(super) struct Written {
 }
 
 /// What the database and the relay write of a message, and no producer sets; and what stands beside messages in an answer.
-const OF_THE_ROW: [&str; 22] = [
+const OF_THE_ROW: [&str; 24] = [
     "advice",
     "age_seconds",
     "attempts",
@@ -40,7 +40,9 @@ const OF_THE_ROW: [&str; 22] = [
     "last_error_code",
     "locked_until",
     "lost_claims",
+    "message_id_generated",
     "next",
+    "padding",
     "payload_bytes",
     "status",
     "waits_for",

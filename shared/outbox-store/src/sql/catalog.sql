@@ -1,0 +1,92 @@
+-- outbox.catalog
+-- List the objects in the outbox's schema. Reads catalogs only. `make schema` saves its result for a new install as the expected one.
+--   $1 text  name of the outbox's schema
+-- Returns the objects as JSON, in an order in which they can be created: kind, name, and the table that it belongs to; the definition, which is
+-- compared; what creating it needs but is not compared (a view's query, an index with its storage parameters); the comment;
+-- the state of an index or trigger, if it is not the
+-- normal one; and for an object that the owner of the message table does not own, both owners.
+WITH place AS (
+    SELECT n.oid, m.relowner AS owner
+    FROM pg_catalog.pg_namespace AS n
+    LEFT JOIN pg_catalog.pg_class AS m ON m.relnamespace = n.oid AND m.relname = 'message'
+    WHERE n.nspname = $1::text
+), relations AS (
+    SELECT c.oid, c.relname::text AS name, c.relkind, c.relpersistence, c.relowner, c.relacl
+    FROM place
+    JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relkind IN ('r', 'p', 'v')
+), columns AS (
+    SELECT r.name AS table_name, r.name || '.' || a.attname AS name, a.attrelid, a.attnum, a.atttypid, a.atttypmod, a.attcollation,
+           a.attidentity, a.attnotnull
+    FROM relations AS r
+    JOIN pg_catalog.pg_attribute AS a ON a.attrelid = r.oid AND a.attnum > 0 AND NOT a.attisdropped
+    WHERE r.relkind <> 'v'
+), objects (step, kind, name, table_name, definition, source, comment, state, owner) AS (
+    SELECT 0, 'schema', 'for its owner', NULL::text, CASE WHEN NOT has_schema_privilege(owner, oid, 'USAGE') THEN 'closed' ELSE 'open' END,
+           NULL::text, NULL::text, NULL::text, NULL::oid
+    FROM place
+    UNION ALL
+    SELECT 1, 'table', name, NULL, CASE WHEN relpersistence = 'p' THEN 'LOGGED' ELSE 'UNLOGGED' END, NULL, NULL, NULL, relowner
+    FROM relations
+    WHERE relkind <> 'v'
+    UNION ALL
+    SELECT 2, 'column', name, table_name,
+           format_type(atttypid, atttypmod) || CASE WHEN attcollation = 'pg_catalog."C"'::regcollation THEN ' COLLATE "C"' ELSE '' END
+               || CASE WHEN attidentity <> '' THEN ' AS IDENTITY' ELSE '' END,
+           NULL, NULL, NULL, NULL
+    FROM columns
+    UNION ALL
+    SELECT 3, 'default', c.name, c.table_name, pg_get_expr(d.adbin, d.adrelid), NULL, NULL, NULL, NULL
+    FROM columns AS c
+    JOIN pg_catalog.pg_attrdef AS d ON d.adrelid = c.attrelid AND d.adnum = c.attnum
+    UNION ALL
+    SELECT 4, 'not_null', name, table_name, 'NOT NULL', NULL, NULL, NULL, NULL
+    FROM columns
+    WHERE attnotnull
+    UNION ALL
+    SELECT 5, 'constraint', k.conname::text, r.name, pg_get_constraintdef(k.oid), NULL, NULL, NULL, NULL
+    FROM relations AS r
+    JOIN pg_catalog.pg_constraint AS k ON k.conrelid = r.oid AND k.contype IN ('p', 'c')
+    UNION ALL
+    SELECT 6, 'function', format('%s(%s)', f.proname, oidvectortypes(f.proargtypes)), NULL, pg_get_functiondef(f.oid),
+           NULL, obj_description(f.oid, 'pg_proc'), NULL, f.proowner
+    FROM place
+    JOIN pg_catalog.pg_proc AS f ON f.pronamespace = place.oid AND f.prokind = 'f'
+    UNION ALL
+    SELECT 7, 'view', r.name, NULL,
+           (SELECT string_agg(a.attname, ', ' ORDER BY a.attnum) FROM pg_catalog.pg_attribute AS a WHERE a.attrelid = r.oid),
+           pg_get_viewdef(r.oid), obj_description(r.oid, 'pg_class'), NULL, r.relowner
+    FROM relations AS r
+    WHERE r.relkind = 'v'
+    UNION ALL
+    SELECT 8, 'trigger', t.tgname::text, r.name, pg_get_triggerdef(t.oid), NULL, NULL,
+           CASE t.tgenabled WHEN 'A' THEN NULL WHEN 'O' THEN 'origin' ELSE 'disabled' END, NULL
+    FROM relations AS r
+    JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = r.oid AND NOT t.tgisinternal
+    UNION ALL
+    -- Storage parameters are the user's to tune.
+    SELECT 9, 'index', c.relname::text, r.name, regexp_replace(pg_get_indexdef(c.oid), ' WITH [(][^)]*[)]', ''),
+           pg_get_indexdef(c.oid), obj_description(c.oid, 'pg_class'),
+           CASE WHEN NOT (i.indisvalid AND i.indisready) THEN 'invalid' END, NULL
+    FROM relations AS r
+    JOIN pg_catalog.pg_index AS i ON i.indrelid = r.oid AND NOT i.indisprimary
+    JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
+    UNION ALL
+    -- Grants to the shared roles and to PUBLIC. The definition is the grantee.
+    SELECT DISTINCT 10, 'grant', format('%s ON %s TO %s', right_text, r.name, role_name), r.name, role_name, NULL, NULL, NULL, NULL::oid
+    FROM relations AS r
+    CROSS JOIN LATERAL (SELECT NULL::name AS attname, r.relacl AS items
+                        UNION ALL SELECT attname, attacl FROM pg_catalog.pg_attribute WHERE attrelid = r.oid AND NOT attisdropped) AS acl
+    CROSS JOIN aclexplode(acl.items) AS a
+    CROSS JOIN concat(a.privilege_type, ' (' || quote_ident(acl.attname) || ')') AS right_text
+    CROSS JOIN coalesce((SELECT rolname::text FROM pg_catalog.pg_roles WHERE oid = a.grantee), 'PUBLIC') AS role_name
+    WHERE role_name IN ('PUBLIC', 'outbox_producer', 'outbox_consumer', 'outbox_relay', 'outbox_admin') AND a.grantee <> r.relowner
+)
+SELECT json_strip_nulls(json_build_object(
+           'kind', o.kind, 'name', o.name, 'table_name', o.table_name, 'definition', o.definition, 'source', o.source, 'comment', o.comment,
+           'state', o.state,
+           'wrong_owner', CASE WHEN o.owner <> place.owner THEN o.owner::regrole::text END,
+           'right_owner', CASE WHEN o.owner <> place.owner OR o.definition = 'closed' THEN place.owner::regrole::text END
+       ))::text AS object
+FROM objects AS o
+CROSS JOIN place
+ORDER BY o.step, o.name COLLATE "C"

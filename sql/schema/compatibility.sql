@@ -1,0 +1,35 @@
+-- Names that earlier releases offered. Today's programs use none of them.
+
+CREATE OR REPLACE VIEW outbox.message_with_payload AS
+SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate,
+       headers, payload, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
+       claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, message_id_generated
+FROM outbox.message;
+COMMENT ON VIEW outbox.message_with_payload IS 'Kept for queries written for schema version 15. Read outbox.message instead.';
+
+-- The subquery makes the view read-only. Otherwise a DELETE that was written for the old table would delete messages.
+CREATE OR REPLACE VIEW outbox.payload AS
+SELECT id, payload FROM (SELECT id, payload FROM outbox.message) AS read_only;
+COMMENT ON VIEW outbox.payload IS 'Kept for queries and programs written for schema version 15. Read outbox.message instead.';
+
+CREATE OR REPLACE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
+LANGUAGE sql
+AS $function$
+    SELECT NULL::text WHERE false
+$function$;
+COMMENT ON FUNCTION outbox.finish_upgrade IS 'Kept for scripts written for schema version 15. It returns no obstacles, because an upgrade has no second step.';
+
+-- An enqueue of version 8 that waits for the upgrade's lock calls these two after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.holds_row_id(message_id uuid, id bigint) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $function$
+    SELECT starts_with(encode(uuid_send(message_id), 'hex'), lpad(to_hex(id), 12, '0') || '8')
+$function$;
+COMMENT ON FUNCTION outbox.holds_row_id IS 'Kept for the enqueue of schema version 8. Whether that version generated this message id for this row.';
+
+CREATE OR REPLACE FUNCTION outbox.chosen_for(message_id uuid, destination text) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT m.id FROM outbox.message AS m WHERE m.message_id = chosen_for.message_id AND m.destination = chosen_for.destination
+$function$;
+COMMENT ON FUNCTION outbox.chosen_for IS 'Kept for the enqueue of schema version 8. The id of the row with this message id and destination.';

@@ -1,0 +1,61 @@
+-- What each role may do. shared/outbox-store/src/rights.rs lists the same rights for doctor and migrate.
+--
+-- Each role is granted every function that it needs, because default privileges may close functions to PUBLIC.
+
+GRANT USAGE ON SCHEMA outbox TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+
+REVOKE EXECUTE ON FUNCTION
+    outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
+    outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
+    outbox.record_run, outbox.demand_audit, outbox.finish_upgrade
+    FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
+    TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.broken_rule, outbox.refuse_row TO outbox_producer, outbox_relay, outbox_admin;
+
+-- A producer enqueues. It can't read a payload or change a row.
+GRANT INSERT (message_id, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate, headers,
+              payload, available_at),
+      SELECT (id, message_id, destination)
+    ON outbox.message TO outbox_producer;
+GRANT EXECUTE ON FUNCTION
+    outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
+    outbox.header_value_problem, outbox.ids_of
+    TO outbox_producer;
+
+-- A consumer records what it has handled.
+GRANT INSERT ON outbox.inbox TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_consumer;
+
+-- The relay claims and marks. It can't insert, delete, or change what is sent.
+GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
+GRANT UPDATE (available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
+              claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group)
+    ON outbox.message TO outbox_relay;
+GRANT INSERT (name, failed_requests, last_error_code, breaker_opened_at, probe_at),
+      UPDATE (failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token)
+    ON outbox.destination TO outbox_relay;
+GRANT SELECT, INSERT, DELETE ON outbox.wake TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.record_run TO outbox_relay;
+
+-- Operators and the purge read, redrive, pause and delete.
+GRANT SELECT, DELETE ON outbox.message, outbox.inbox TO outbox_admin;
+GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.message_with_payload,
+                outbox.payload
+    TO outbox_admin;
+GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until,
+              claim_token, claimed_by, dead_at, dead_reason, holds_group)
+    ON outbox.message TO outbox_admin;
+GRANT SELECT, INSERT, UPDATE ON outbox.destination TO outbox_admin;
+GRANT INSERT (actor, action, selection, n_messages, reason, details) ON outbox.audit TO outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_transaction, outbox.record_run, outbox.ids_of,
+                          outbox.most_bytes
+    TO outbox_admin;

@@ -1,0 +1,162 @@
+-- The triggers of the message table, one for each event.
+--
+--   INSERT   complete_message   enforces the rules, and fills in the message id, the size and the padding
+--   UPDATE   check_update       enforces the rules, and who may change a message's state
+--   DELETE   check_delete       lets only the owner delete an unfinished message
+--   COMMIT   demand_audit       requires an audit row for an operator's change
+
+-- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. That made enqueue a fifth slower.
+-- Postgres inlines this function, so keep it one expression.
+CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE
+    WHEN m.payload IS NULL THEN 'message_payload_given'
+    WHEN m.message_id = '00000000-0000-0000-0000-000000000000' THEN 'message_id_given'
+    WHEN NOT char_length(m.destination) <@ int4range '[1, 128]' THEN 'message_destination_length'
+    WHEN NOT char_length(m.message_type) <@ int4range '[1, 256]' THEN 'message_type_length'
+    WHEN octet_length(m.message_group) > 1024 THEN 'message_group_length'
+    WHEN jsonb_typeof(m.headers) <> 'object' THEN 'message_headers_object'
+    WHEN NOT isfinite(m.created_at) THEN 'message_created_at_finite'
+    WHEN NOT isfinite(m.first_failed_at) THEN 'message_first_failed_at_finite'
+    WHEN NOT m.attempts <@ int4range '[0, 1000000000]' THEN 'message_attempts_range'
+    WHEN NOT m.lost_claims <@ int4range '[0, 1000000000]' THEN 'message_lost_claims_range'
+    WHEN (m.dead_at IS NULL) <> (m.dead_reason IS NULL) THEN 'message_dead_with_reason'
+    WHEN m.dispatched_at IS NOT NULL AND m.dead_at IS NOT NULL THEN 'message_dispatched_or_dead'
+    WHEN m.holds_group AND (m.dead_at IS NULL OR m.message_group IS NULL) THEN 'message_holds_group_when_dead'
+END;
+COMMENT ON FUNCTION outbox.broken_rule IS 'The name of the first rule that this row breaks, or NULL. The triggers refuse such a row, because the relay relies on these rules.';
+
+CREATE OR REPLACE FUNCTION outbox.refuse_row(rule text) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF rule = 'message_payload_given' THEN
+        RAISE not_null_violation USING MESSAGE = 'payload must not be NULL', TABLE = 'message', COLUMN = 'payload';
+    END IF;
+    RAISE check_violation USING MESSAGE = format('new row for relation "message" violates check constraint "%s"', rule),
+        TABLE = 'message', CONSTRAINT = rule, HINT = 'The function outbox.broken_rule lists the rules.';
+END
+$function$;
+COMMENT ON FUNCTION outbox.refuse_row IS 'Raises the error that a constraint with this rule would raise.';
+
+CREATE OR REPLACE FUNCTION outbox.complete_message() RETURNS trigger
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    micros bigint;
+BEGIN
+    IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
+        -- UUID version 7 (RFC 9562): milliseconds, the version, 12 bits of finer time, then the variant and 62 random bits.
+        micros := date_part('epoch', clock_timestamp()) * 1000000;
+        NEW.message_id := encode(int8send((micros / 1000 << 16) + (7 << 12) + micros % 1000 * 4096 / 1000)
+                                 || substr(uuid_send(gen_random_uuid()), 9), 'hex');
+        NEW.message_id_generated := true;
+    END IF;
+    IF outbox.broken_rule(NEW) IS NOT NULL THEN
+        PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
+    END IF;
+    NEW.payload_bytes := octet_length(NEW.payload);
+    -- A shorter payload takes less disk in its row. storage.sql explains the padding.
+    NEW.padding := CASE WHEN NEW.payload_bytes > 160 THEN array_fill('-'::name, ARRAY[30]) END;
+    RETURN NEW;
+END
+$function$;
+COMMENT ON FUNCTION outbox.complete_message IS 'Before an INSERT, refuses a row that breaks a rule, and fills in its message id, size and padding.';
+
+DROP TRIGGER IF EXISTS message_inserted ON outbox.message;
+CREATE TRIGGER message_inserted BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION outbox.complete_message();
+
+CREATE OR REPLACE FUNCTION outbox.check_update() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    refusal text;
+BEGIN
+    -- A row that was stored with the triggers disabled must not fail every claim.
+    IF outbox.broken_rule(NEW) IS NOT NULL AND outbox.broken_rule(OLD) IS NULL THEN
+        PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
+    END IF;
+    IF (OLD.dead_at IS NOT NULL AND NEW.dead_at IS NULL OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL)
+       AND pg_has_role(to_regrole('outbox_admin')::oid, 'USAGE') IS NOT TRUE THEN
+        refusal := 'redrive a message; allowed: outbox_admin';
+    ELSIF OLD.dead_at IS NULL AND NEW.dead_at IS NOT NULL AND pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE') IS NOT TRUE THEN
+        refusal := 'mark a message dead; allowed: outbox_relay';
+    END IF;
+    IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
+        RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a change of state that is not this role''s to make.';
+
+-- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
+DROP TRIGGER IF EXISTS message_updated ON outbox.message;
+CREATE TRIGGER message_updated AFTER UPDATE ON outbox.message FOR EACH ROW
+    WHEN ((OLD.dead_at IS NULL) <> (NEW.dead_at IS NULL)
+          OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL
+          OR outbox.broken_rule(NEW) IS NOT NULL)
+    EXECUTE FUNCTION outbox.check_update();
+
+CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    IF NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
+        RAISE insufficient_privilege USING
+            MESSAGE = format('role %s may not delete a message that is neither dispatched nor dead; allowed: the owner', current_user);
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_delete IS 'After the DELETE of an unfinished message, refuses it unless the owner made it. Operators use outbox.discard_pending.';
+
+DROP TRIGGER IF EXISTS message_deleted ON outbox.message;
+CREATE TRIGGER message_deleted AFTER DELETE ON outbox.message FOR EACH ROW
+    WHEN (OLD.dispatched_at IS NULL AND OLD.dead_at IS NULL)
+    EXECUTE FUNCTION outbox.check_delete();
+
+-- It has the owner's rights, because the role at COMMIT may no longer be the one that made the change.
+CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    IF NOT EXISTS (SELECT FROM outbox.audit AS a WHERE a.acted_at = now() AND a.db_user = session_user) THEN
+        RAISE insufficient_privilege USING
+            MESSAGE = 'message ' || NEW.id || ' was changed without a row in outbox.audit',
+            HINT = 'Use the program outbox, or INSERT INTO outbox.audit (actor, action, n_messages, reason) in the same transaction.';
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.demand_audit IS 'At COMMIT, refuses an operator''s change of a message unless the transaction has written to the audit.';
+
+-- Postgres evaluates WHEN during the UPDATE, so a later RESET ROLE makes no difference. Its parts, in order:
+--   1. The update is more than a claim. Claims skip the role checks, which would slow them.
+--   2. The role is an operator, and no relay.
+--   3. The role is not the owner. WHEN allows no subquery, so the owner is recognised by its right to grant.
+DROP TRIGGER IF EXISTS message_audited ON outbox.message;
+CREATE CONSTRAINT TRIGGER message_audited
+    AFTER UPDATE OF message_id, destination, available_at, first_failed_at, dead_at, holds_group,
+                    locked_until, claim_token, attempts, lost_claims ON outbox.message
+    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN ((NEW.claim_token IS NOT DISTINCT FROM OLD.claim_token
+           OR NEW.locked_until IS NULL
+           OR NEW.locked_until > now() + make_interval(hours => 1)
+           OR NEW.attempts > OLD.attempts + 1
+           OR NEW.lost_claims > OLD.lost_claims + 1
+           OR NEW.message_id <> OLD.message_id
+           OR NEW.destination <> OLD.destination
+           OR NEW.holds_group <> OLD.holds_group
+           OR NEW.available_at IS DISTINCT FROM OLD.available_at
+           OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
+           OR NEW.dead_at IS DISTINCT FROM OLD.dead_at)
+          AND NOT pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE')
+          AND pg_has_role(to_regrole('outbox_admin')::oid, 'USAGE')
+          AND NOT has_table_privilege(OLD.tableoid, 'UPDATE WITH GRANT OPTION'))
+    EXECUTE FUNCTION outbox.demand_audit();
+
+-- Fixtures, loaders and subscriptions write with session_replication_role = replica.
+ALTER TABLE outbox.message
+    ENABLE ALWAYS TRIGGER message_inserted, ENABLE ALWAYS TRIGGER message_updated,
+    ENABLE ALWAYS TRIGGER message_deleted, ENABLE ALWAYS TRIGGER message_audited;

@@ -1,0 +1,25 @@
+-- Upgrades the outbox from schema version {from} to {to}, in one statement. It skips migrations that have been applied.
+-- Run it as the owner of the schema, in a transaction or not. Producers and relays can keep running.
+DO $upgrade$
+DECLARE
+    timeout_before CONSTANT text := current_setting('lock_timeout');
+    version        integer := 0;
+BEGIN
+
+PERFORM pg_advisory_xact_lock(x'006f7574626f7821'::bigint); -- The lock of `outbox migrate`.
+IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgres 17.
+    SET LOCAL transaction_timeout = 0;
+END IF;
+IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
+    version := outbox.schema_version();
+END IF;
+IF version < {from} THEN
+    RAISE object_not_in_prerequisite_state USING
+        MESSAGE = 'this SQL upgrades an outbox of version {from}, but found ' || coalesce('version ' || nullif(version, 0), 'no outbox'),
+        HINT = '`outbox migrate --print-sql' || coalesce(' --from ' || nullif(version, 0), '') || '` prints the SQL for this database.';
+END IF;
+
+{migrations}
+PERFORM set_config('lock_timeout', timeout_before, false);
+END
+$upgrade$;

@@ -1,0 +1,91 @@
+//! The rules of a message's row, which the relay relies on: they hold for every INSERT and UPDATE, also the owner's.
+
+use outbox_tests::Database;
+use tokio_postgres::error::SqlState;
+
+#[tokio::test]
+async fn a_row_that_breaks_a_rule_is_refused_as_by_a_constraint_of_that_name() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    for (rule, columns, values) in [
+        ("destination_length", "destination", "''"),
+        ("destination_length", "destination", "repeat('é', 129)"),
+        ("type_length", "message_type", "''"),
+        ("type_length", "message_type", "repeat('é', 257)"),
+        ("group_length", "message_group", "repeat('é', 513)"),
+        ("headers_object", "headers", "'[]'"),
+        ("created_at_finite", "created_at", "'infinity'"),
+        ("first_failed_at_finite", "first_failed_at", "'-infinity'"),
+        ("attempts_range", "attempts", "-1"),
+        ("attempts_range", "attempts", "1000000001"),
+        ("lost_claims_range", "lost_claims", "-1"),
+        ("lost_claims_range", "lost_claims", "1000000001"),
+        ("dead_with_reason", "dead_at", "now()"),
+        ("dead_with_reason", "dead_reason", "'refused'"),
+        ("dispatched_or_dead", "dispatched_at, dead_at, dead_reason", "now(), now(), 'refused'"),
+        ("holds_group_when_dead", "holds_group, message_group", "true, 'g'"),
+        ("holds_group_when_dead", "holds_group, dead_at, dead_reason", "true, now(), 'refused'"),
+    ] {
+        let others =
+            ["destination", "message_type", "payload"].into_iter().filter(|it| *it != columns);
+        let others: Vec<_> = others.collect();
+        let insert = format!(
+            "INSERT INTO outbox.message ({columns}, {}) VALUES ({values}{})",
+            others.join(", "),
+            ", 'x'".repeat(others.len()),
+        );
+        for sql in [insert, format!("UPDATE outbox.message SET ({columns}) = ROW ({values})")] {
+            assert_breaks(&db, &sql, rule).await;
+        }
+    }
+    let nil = format!("UPDATE outbox.message SET message_id = '{}'", uuid::Uuid::nil());
+    assert_breaks(&db, &nil, "id_given").await;
+}
+
+#[tokio::test]
+async fn a_row_at_every_limit_is_accepted() {
+    let db = Database::fresh().await;
+    db.run(
+        "INSERT INTO outbox.message (destination, message_type, payload, message_group, attempts, lost_claims)
+         VALUES (repeat('é', 128), repeat('é', 256), '', repeat('é', 512), 1000000000, 1000000000)",
+    )
+    .await;
+    assert_eq!(db.count("pending").await, 1);
+}
+
+/// `enqueue` accepts a small, plain message without calling `check_message`.
+#[tokio::test]
+async fn enqueue_accepts_exactly_what_check_message_accepts() {
+    let db = Database::fresh().await;
+    db.run("INSERT INTO outbox.destination (name, max_bytes) VALUES ('x', 1024)").await;
+    let check = "SELECT outbox.check_message($1, $2, $3, $4, NULL, NULL, $5, $6, coalesce($7, 'application/json')) IS NULL";
+    let enqueue = "SELECT outbox.enqueue($1::text, $2::text, $3::text, $4::text, correlation_id => $5, traceparent => $6,
+                                         content_type => $7)";
+    let mut rng = fastrand::Rng::with_seed(0);
+    let mut n_accepted = 0;
+    for _ in 0..600 {
+        let mut values = [(); 7].map(|()| Some("x".to_owned()));
+        for _ in 0..rng.usize(1..=2) {
+            let lengths = [0, 128, 129, 256, 257, rng.usize(870..930), 1_024, 1_025];
+            values[rng.usize(..7)] = match rng.u8(..8) {
+                0 => None,
+                1 => rng.choice(["*", "a\u{1}", "\u{ffff}", "é"]).map(str::to_owned),
+                _ => Some("x".repeat(rng.choice(lengths).unwrap())),
+            };
+        }
+        let params = values.each_ref().map(|value| value as _);
+        let is_valid: bool = db.client.query_one(check, &params).await.unwrap().get(0);
+        let refusal = db.client.execute(enqueue, &params).await.err();
+        let expected = (!is_valid).then_some(&SqlState::INVALID_PARAMETER_VALUE);
+        assert_eq!(refusal.as_ref().and_then(|error| error.code()), expected, "{values:?}");
+        n_accepted += i32::from(is_valid);
+    }
+    assert!((100..500).contains(&n_accepted), "{n_accepted}");
+}
+
+async fn assert_breaks(db: &Database, sql: &str, rule: &str) {
+    let error = db.client.batch_execute(sql).await.expect_err(sql);
+    let error = error.as_db_error().unwrap();
+    let expected = (&SqlState::CHECK_VIOLATION, Some(&*format!("message_{rule}")));
+    assert_eq!((error.code(), error.constraint()), expected, "{sql}");
+}
