@@ -17,6 +17,10 @@ IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
             HINT = format('`outbox migrate --print-sql --from %s` prints the upgrade.', outbox.schema_version());
     END IF;
     RETURN;
+ELSIF to_regclass('outbox.message') IS NOT NULL THEN
+    RAISE duplicate_table USING MESSAGE = 'the table outbox.message exists, but not the function outbox.schema_version()',
+        HINT = 'Use another schema. Or, if this is an outbox of version N, run: '
+               'CREATE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN N';
 END IF;
 SET LOCAL client_min_messages = warning;
 
@@ -611,21 +615,21 @@ COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
 
--- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. That made enqueue a fifth slower.
--- Postgres inlines this function, so keep it one expression.
+-- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. Postgres inlines this function, so keep
+-- it one expression. A new rule must also fit the shorter test in complete_message.
 CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE
     WHEN m.payload IS NULL THEN 'message_payload_given'
     WHEN m.message_id = '00000000-0000-0000-0000-000000000000' THEN 'message_id_given'
-    WHEN NOT char_length(m.destination) <@ int4range '[1, 128]' THEN 'message_destination_length'
-    WHEN NOT char_length(m.message_type) <@ int4range '[1, 256]' THEN 'message_type_length'
+    WHEN char_length(m.destination) NOT BETWEEN 1 AND 128 THEN 'message_destination_length'
+    WHEN char_length(m.message_type) NOT BETWEEN 1 AND 256 THEN 'message_type_length'
     WHEN octet_length(m.message_group) > 1024 THEN 'message_group_length'
     WHEN jsonb_typeof(m.headers) <> 'object' THEN 'message_headers_object'
     WHEN NOT isfinite(m.created_at) THEN 'message_created_at_finite'
     WHEN NOT isfinite(m.first_failed_at) THEN 'message_first_failed_at_finite'
-    WHEN NOT m.attempts <@ int4range '[0, 1000000000]' THEN 'message_attempts_range'
-    WHEN NOT m.lost_claims <@ int4range '[0, 1000000000]' THEN 'message_lost_claims_range'
+    WHEN m.attempts NOT BETWEEN 0 AND 1000000000 THEN 'message_attempts_range'
+    WHEN m.lost_claims NOT BETWEEN 0 AND 1000000000 THEN 'message_lost_claims_range'
     WHEN (m.dead_at IS NULL) <> (m.dead_reason IS NULL) THEN 'message_dead_with_reason'
     WHEN m.dispatched_at IS NOT NULL AND m.dead_at IS NOT NULL THEN 'message_dispatched_or_dead'
     WHEN m.holds_group AND (m.dead_at IS NULL OR m.message_group IS NULL) THEN 'message_holds_group_when_dead'
@@ -648,20 +652,25 @@ COMMENT ON FUNCTION outbox.refuse_row IS 'Raises the error that a constraint wit
 CREATE OR REPLACE FUNCTION outbox.complete_message() RETURNS trigger
 LANGUAGE plpgsql
 AS $function$
-DECLARE
-    micros bigint;
 BEGIN
     IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
-        -- UUID version 7 (RFC 9562): milliseconds, the version, 12 bits of finer time, then the variant and 62 random bits.
-        micros := date_part('epoch', clock_timestamp()) * 1000000;
-        NEW.message_id := encode(int8send((micros / 1000 << 16) + (7 << 12) + micros % 1000 * 4096 / 1000)
-                                 || substr(uuid_send(gen_random_uuid()), 9), 'hex');
+        -- UUID version 7 (RFC 9562). The time in 4,096ths of a millisecond has 15 hex digits, and the version goes before the last
+        -- three. The variant and the 62 random bits are the second half of a random UUID.
+        NEW.message_id := overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
+                          || right(gen_random_uuid()::text, 17);
         NEW.message_id_generated := true;
     END IF;
-    IF outbox.broken_rule(NEW) IS NOT NULL THEN
-        PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
-    END IF;
     NEW.payload_bytes := octet_length(NEW.payload);
+    -- A valid new message passes this shorter test. That is faster, and a login that inserts through a view needs no right on the schema.
+    IF (NEW.payload_bytes IS NOT NULL AND jsonb_typeof(NEW.headers) = 'object'
+        AND char_length(NEW.destination) <@ int4range '[1, 128]'
+        AND char_length(NEW.message_type) <@ int4range '[1, 256]'
+        AND coalesce(octet_length(NEW.message_group), 0) <= 1024
+        AND isfinite(NEW.created_at) AND NEW.attempts = 0 AND NEW.lost_claims = 0 AND NOT NEW.holds_group
+        AND num_nonnulls(NEW.first_failed_at, NEW.dead_at, NEW.dead_reason) = 0) IS NOT TRUE
+    THEN
+        PERFORM outbox.refuse_row(rule) FROM outbox.broken_rule(NEW) AS rule WHERE rule IS NOT NULL;
+    END IF;
     -- A shorter payload takes less disk in its row. storage.sql explains the padding.
     NEW.padding := CASE WHEN NEW.payload_bytes > 160 THEN array_fill('-'::name, ARRAY[30]) END;
     RETURN NEW;
@@ -678,8 +687,8 @@ AS $function$
 DECLARE
     refusal text;
 BEGIN
-    -- A row that was stored with the triggers disabled must not fail every claim.
-    IF outbox.broken_rule(NEW) IS NOT NULL AND outbox.broken_rule(OLD) IS NULL THEN
+    -- A row that got past complete_message, such as with the triggers disabled, must not fail every claim.
+    IF outbox.broken_rule(NEW) <> coalesce(outbox.broken_rule(OLD), '') THEN
         PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
     END IF;
     IF (OLD.dead_at IS NOT NULL AND NEW.dead_at IS NULL OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL)
@@ -694,7 +703,7 @@ BEGIN
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a change of state that is not this role''s to make.';
+COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make.';
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 DROP TRIGGER IF EXISTS message_updated ON outbox.message;

@@ -8,14 +8,17 @@ DECLARE
     timeout_before  CONSTANT text := current_setting('lock_timeout');
     messages_before CONSTANT text := current_setting('client_min_messages');
     migrate_lock    CONSTANT bigint := x'006f7574626f7821'::bigint;
+    blocks_others   CONSTANT text := 'another session waits for a message that this transaction has moved: migrate outside a transaction';
     lowest_id       CONSTANT bigint := -9223372036854775808;
     highest_id      CONSTANT bigint := 9223372036854775807;
     may_commit      boolean;
     atomic_error    text;
     is_subscriber   boolean;
     is_filtered     boolean;
-    were_apart      boolean;
+    served_since    integer;
     obstacle        text;
+    locked          bigint[];
+    n_moved         bigint;
     from_id         bigint;
     batch           bigint[];
     is_last_batch   boolean;
@@ -23,7 +26,6 @@ DECLARE
     n_passes        integer;
     statement       text;
     statements      text[];
-    detail          text;
 BEGIN
 
 PERFORM pg_advisory_xact_lock(migrate_lock);
@@ -36,9 +38,37 @@ ELSIF outbox.schema_version() < 15 THEN
     RAISE object_not_in_prerequisite_state USING
         MESSAGE = format('this SQL upgrades an outbox of version 15, but found version %s', outbox.schema_version()),
         HINT = format('`outbox migrate --print-sql --from %s` prints the SQL for this database.', outbox.schema_version());
+ELSIF (SELECT relkind FROM pg_catalog.pg_class WHERE oid = to_regclass('outbox.payload')) IS DISTINCT FROM 'r' THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = 'the outbox has version 15, but no table outbox.payload',
+        HINT = 'If you restored a dump of version 15, restore all of it into an empty database, and migrate that.';
 END IF;
 
--- Postgres has no function that says whether COMMIT is allowed here. Both of these fail, with the same text only if it is not.
+-- Views of the payload table are kept. Any other object of a user would be lost, or would stop the last step.
+SELECT string_agg(DISTINCT pg_describe_object(classid, objid, objsubid), ', ') INTO obstacle
+FROM (
+    SELECT d.classid, d.objid, 0 AS objsubid
+    FROM pg_catalog.pg_depend AS d
+    WHERE d.deptype = 'n'
+      AND (d.refclassid, d.refobjid) IN (('pg_class'::regclass, 'outbox.payload'::regclass), ('pg_proc'::regclass, to_regproc('outbox.row_id_in')))
+    EXCEPT
+    SELECT d.classid, d.objid, 0 FROM pg_catalog.pg_depend AS d WHERE d.deptype = 'a' AND d.refobjid = 'outbox.payload'::regclass
+    EXCEPT
+    SELECT r.tableoid, r.oid, 0
+    FROM pg_catalog.pg_rewrite AS r
+    JOIN pg_catalog.pg_class AS v ON v.oid = r.ev_class AND v.relkind = 'v'
+    JOIN pg_catalog.pg_depend AS d ON d.objid = r.oid AND d.refobjid = 'outbox.payload'::regclass
+    UNION
+    SELECT t.tableoid, t.oid, 0 FROM pg_catalog.pg_trigger AS t WHERE t.tgrelid = 'outbox.payload'::regclass AND NOT t.tgisinternal
+    UNION
+    SELECT 'pg_class'::regclass, a.attrelid, a.attnum
+    FROM pg_catalog.pg_attribute AS a WHERE a.attrelid = 'outbox.payload'::regclass AND a.attnum > 2 AND NOT a.attisdropped
+) AS dependent;
+IF obstacle IS NOT NULL THEN
+    RAISE dependent_objects_still_exist USING MESSAGE = 'these objects depend on what this upgrade removes: ' || obstacle,
+        HINT = 'Drop them, migrate again, and recreate them on outbox.message.';
+END IF;
+
+-- Postgres has no function that says whether COMMIT is allowed here. Both COMMITs fail, and their messages differ only if it is.
 BEGIN
     EXECUTE 'DO $$ BEGIN COMMIT; END $$';
 EXCEPTION WHEN invalid_transaction_termination THEN
@@ -53,7 +83,7 @@ END;
 -- A subscription stops if its publisher writes to a table that has become a view here. So a subscriber only gets the new column.
 is_subscriber := EXISTS (SELECT FROM pg_catalog.pg_subscription_rel WHERE srrelid = 'outbox.payload'::regclass);
 is_filtered := row_security_active('outbox.message') OR row_security_active('outbox.payload');
-were_apart := outbox.serves_since() >= 11;
+served_since := outbox.serves_since();
 
 IF NOT is_subscriber THEN
     -- This function also updates the views that sql/migrate-in installed at version 8. Its other obstacles no longer matter.
@@ -62,11 +92,13 @@ IF NOT is_subscriber THEN
             RAISE object_not_in_prerequisite_state USING MESSAGE = obstacle,
                 HINT = 'Migrate again, as a role that also owns that object.';
         END LOOP;
+        -- A later call would make producers store payloads apart again.
+        CREATE OR REPLACE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
+        LANGUAGE sql AS $$ SELECT 'the upgrade to version 16 has begun: run it again' $$;
     END IF;
-    -- Below 12, the trigger of version 15 leaves new payloads in their rows. Above 8, programs that only look there refuse to start.
-    IF (SELECT outbox.serves_since()) >= 12 THEN
-        CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 11;
-    END IF;
+    -- Below 12, the trigger of version 15 keeps new payloads in their rows. 11 still locks out the programs of version 8.
+    EXECUTE format('CREATE OR REPLACE FUNCTION %s() RETURNS integer LANGUAGE sql IMMUTABLE RETURN %s',
+                   'outbox.serves_since', least(served_since, 11));
 END IF;
 
 -- ---------------------------------------------------------------------------------------------------------
@@ -125,16 +157,32 @@ FOR round IN 1..2 LOOP
               FROM (SELECT p.id, octet_length(p.payload) AS n_bytes
                     FROM outbox.payload AS p WHERE p.id >= from_id ORDER BY p.id LIMIT 1000) AS next) AS measured;
 
-        -- The trigger of version 15 deletes each payload that arrives in its row. The first round leaves claimed messages alone, so
-        -- that their marks don't wait for a long transaction.
-        UPDATE outbox.message AS m
-        SET payload = (SELECT p.payload FROM outbox.payload AS p WHERE p.id = m.id)
-        WHERE m.id = ANY (ARRAY(
-            SELECT free.id FROM outbox.message AS free
-            WHERE free.id = ANY (batch) AND free.payload IS NULL
-              AND (round = 2 OR (free.dispatched_at IS NULL AND free.locked_until > clock_timestamp()) IS NOT TRUE)
+        -- The first round leaves claimed messages alone, so that their marks don't wait for a long transaction.
+        locked := ARRAY(
+            SELECT m.id FROM outbox.message AS m
+            WHERE m.id = ANY (batch) AND m.payload IS NULL
+              AND (round = 2 OR (m.dispatched_at IS NULL AND m.locked_until > clock_timestamp()) IS NOT TRUE)
             FOR NO KEY UPDATE SKIP LOCKED
-        ));
+        );
+        WITH moved AS (
+            UPDATE outbox.message AS m
+            SET payload = (SELECT p.payload FROM outbox.payload AS p WHERE p.id = m.id)
+            WHERE m.id = ANY (locked)
+            RETURNING m.payload = (SELECT p.payload FROM outbox.payload AS p WHERE p.id = m.id) AS is_intact
+        )
+        SELECT count(*) INTO n_moved FROM moved WHERE is_intact;
+        IF n_moved < cardinality(locked) THEN
+            RAISE triggered_action_exception USING MESSAGE = 'a trigger on outbox.message changes or skips the payloads that are moved',
+                HINT = 'Disable your own BEFORE UPDATE triggers on that table, and migrate again.';
+        END IF;
+        DELETE FROM outbox.payload AS p WHERE p.id = ANY (locked);
+
+        -- An enqueue that repeats a moved message's id waits for our commit. It would also keep us from getting the table's lock.
+        IF NOT may_commit AND EXISTS (SELECT FROM pg_catalog.pg_locks AS l WHERE NOT l.granted AND l.locktype = 'transactionid'
+                                                                           AND pg_backend_pid() = ANY (pg_blocking_pids(l.pid))) THEN
+            RAISE lock_not_available USING MESSAGE = blocks_others;
+        END IF;
+
         has_skipped := has_skipped OR EXISTS (SELECT FROM outbox.message AS m WHERE m.id = ANY (batch) AND m.payload IS NULL);
         is_last_batch := is_last_batch OR batch[cardinality(batch)] = highest_id;
         IF NOT is_last_batch THEN
@@ -143,7 +191,7 @@ FOR round IN 1..2 LOOP
     END LOOP;
 
     -- A partial restore may have lost payloads. Relays have treated those as empty.
-    IF round = 1 AND were_apart AND NOT is_subscriber AND NOT is_filtered THEN
+    IF round = 1 AND served_since >= 11 AND NOT is_subscriber AND NOT is_filtered THEN
         UPDATE outbox.message AS m SET payload = ''
         WHERE m.payload IS NULL AND NOT EXISTS (SELECT FROM outbox.payload AS p WHERE p.id = m.id);
     END IF;
@@ -151,7 +199,7 @@ FOR round IN 1..2 LOOP
     -- Producers queue behind a lock that is waiting, so each try is short, and they catch up between tries.
     FOR try IN 1..10 LOOP
         BEGIN
-            -- These block no producer, and make autovacuum leave both tables and their TOAST storage.
+            -- These block no producer, and cancel autovacuum on both tables and their TOAST storage.
             SET LOCAL lock_timeout = '3s';
             ALTER TABLE outbox.message SET (fillfactor = 40);
             ALTER TABLE outbox.payload RESET (fillfactor);
@@ -162,12 +210,15 @@ FOR round IN 1..2 LOOP
                 IN ACCESS EXCLUSIVE MODE;
             EXIT;
         EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
-            IF try = 10 THEN
+            IF EXISTS (SELECT FROM pg_catalog.pg_locks AS l WHERE NOT l.granted AND l.locktype = 'transactionid'
+                                                              AND pg_backend_pid() = ANY (pg_blocking_pids(l.pid))) THEN
+                RAISE lock_not_available USING MESSAGE = blocks_others;
+            ELSIF try = 10 THEN
                 RAISE lock_not_available USING
                     MESSAGE = 'another transaction keeps the outbox locked: wait for it to end, then migrate again',
                     HINT = 'outbox status names the oldest open transaction.';
             END IF;
-            PERFORM pg_sleep(0.5);
+            PERFORM pg_sleep(0.3);
         END;
     END LOOP;
     EXIT WHEN is_subscriber;
@@ -243,12 +294,12 @@ ALTER TABLE outbox.payload RENAME TO payload_before_16;
 DROP FUNCTION IF EXISTS outbox.finish_upgrade;
 
 ALTER TABLE outbox.message
-    DROP CONSTRAINT IF EXISTS message_attempts_range, DROP CONSTRAINT IF EXISTS message_created_at_finite,
     DROP CONSTRAINT IF EXISTS message_dead_with_reason, DROP CONSTRAINT IF EXISTS message_destination_length,
-    DROP CONSTRAINT IF EXISTS message_dispatched_or_dead, DROP CONSTRAINT IF EXISTS message_first_failed_at_finite,
-    DROP CONSTRAINT IF EXISTS message_group_length, DROP CONSTRAINT IF EXISTS message_headers_object,
-    DROP CONSTRAINT IF EXISTS message_holds_group_when_dead, DROP CONSTRAINT IF EXISTS message_id_given,
-    DROP CONSTRAINT IF EXISTS message_lost_claims_range, DROP CONSTRAINT IF EXISTS message_type_length;
+    DROP CONSTRAINT IF EXISTS message_dispatched_or_dead, DROP CONSTRAINT IF EXISTS message_group_length,
+    DROP CONSTRAINT IF EXISTS message_headers_object, DROP CONSTRAINT IF EXISTS message_holds_group_when_dead,
+    DROP CONSTRAINT IF EXISTS message_id_given, DROP CONSTRAINT IF EXISTS message_type_length,
+    DROP CONSTRAINT IF EXISTS message_attempts_range, DROP CONSTRAINT IF EXISTS message_lost_claims_range,
+    DROP CONSTRAINT IF EXISTS message_created_at_finite, DROP CONSTRAINT IF EXISTS message_first_failed_at_finite;
 COMMENT ON COLUMN outbox.message.payload IS 'The body, which is sent byte for byte. Never NULL.';
 COMMENT ON COLUMN outbox.message.payload_bytes IS 'Size of the payload when it was inserted. NULL in some rows from before version 16.';
 COMMENT ON COLUMN outbox.message.padding IS 'Filler that makes Postgres keep the payload in its TOAST storage, so that claims and marks do not copy it. Ignore it.';
@@ -570,21 +621,21 @@ COMMENT ON FUNCTION outbox.header_value_problem IS 'Part of outbox.enqueue: why 
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
 
--- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. That made enqueue a fifth slower.
--- Postgres inlines this function, so keep it one expression.
+-- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. Postgres inlines this function, so keep
+-- it one expression. A new rule must also fit the shorter test in complete_message.
 CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE
     WHEN m.payload IS NULL THEN 'message_payload_given'
     WHEN m.message_id = '00000000-0000-0000-0000-000000000000' THEN 'message_id_given'
-    WHEN NOT char_length(m.destination) <@ int4range '[1, 128]' THEN 'message_destination_length'
-    WHEN NOT char_length(m.message_type) <@ int4range '[1, 256]' THEN 'message_type_length'
+    WHEN char_length(m.destination) NOT BETWEEN 1 AND 128 THEN 'message_destination_length'
+    WHEN char_length(m.message_type) NOT BETWEEN 1 AND 256 THEN 'message_type_length'
     WHEN octet_length(m.message_group) > 1024 THEN 'message_group_length'
     WHEN jsonb_typeof(m.headers) <> 'object' THEN 'message_headers_object'
     WHEN NOT isfinite(m.created_at) THEN 'message_created_at_finite'
     WHEN NOT isfinite(m.first_failed_at) THEN 'message_first_failed_at_finite'
-    WHEN NOT m.attempts <@ int4range '[0, 1000000000]' THEN 'message_attempts_range'
-    WHEN NOT m.lost_claims <@ int4range '[0, 1000000000]' THEN 'message_lost_claims_range'
+    WHEN m.attempts NOT BETWEEN 0 AND 1000000000 THEN 'message_attempts_range'
+    WHEN m.lost_claims NOT BETWEEN 0 AND 1000000000 THEN 'message_lost_claims_range'
     WHEN (m.dead_at IS NULL) <> (m.dead_reason IS NULL) THEN 'message_dead_with_reason'
     WHEN m.dispatched_at IS NOT NULL AND m.dead_at IS NOT NULL THEN 'message_dispatched_or_dead'
     WHEN m.holds_group AND (m.dead_at IS NULL OR m.message_group IS NULL) THEN 'message_holds_group_when_dead'
@@ -607,20 +658,25 @@ COMMENT ON FUNCTION outbox.refuse_row IS 'Raises the error that a constraint wit
 CREATE OR REPLACE FUNCTION outbox.complete_message() RETURNS trigger
 LANGUAGE plpgsql
 AS $function$
-DECLARE
-    micros bigint;
 BEGIN
     IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
-        -- UUID version 7 (RFC 9562): milliseconds, the version, 12 bits of finer time, then the variant and 62 random bits.
-        micros := date_part('epoch', clock_timestamp()) * 1000000;
-        NEW.message_id := encode(int8send((micros / 1000 << 16) + (7 << 12) + micros % 1000 * 4096 / 1000)
-                                 || substr(uuid_send(gen_random_uuid()), 9), 'hex');
+        -- UUID version 7 (RFC 9562). The time in 4,096ths of a millisecond has 15 hex digits, and the version goes before the last
+        -- three. The variant and the 62 random bits are the second half of a random UUID.
+        NEW.message_id := overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
+                          || right(gen_random_uuid()::text, 17);
         NEW.message_id_generated := true;
     END IF;
-    IF outbox.broken_rule(NEW) IS NOT NULL THEN
-        PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
-    END IF;
     NEW.payload_bytes := octet_length(NEW.payload);
+    -- A valid new message passes this shorter test. That is faster, and a login that inserts through a view needs no right on the schema.
+    IF (NEW.payload_bytes IS NOT NULL AND jsonb_typeof(NEW.headers) = 'object'
+        AND char_length(NEW.destination) <@ int4range '[1, 128]'
+        AND char_length(NEW.message_type) <@ int4range '[1, 256]'
+        AND coalesce(octet_length(NEW.message_group), 0) <= 1024
+        AND isfinite(NEW.created_at) AND NEW.attempts = 0 AND NEW.lost_claims = 0 AND NOT NEW.holds_group
+        AND num_nonnulls(NEW.first_failed_at, NEW.dead_at, NEW.dead_reason) = 0) IS NOT TRUE
+    THEN
+        PERFORM outbox.refuse_row(rule) FROM outbox.broken_rule(NEW) AS rule WHERE rule IS NOT NULL;
+    END IF;
     -- A shorter payload takes less disk in its row. storage.sql explains the padding.
     NEW.padding := CASE WHEN NEW.payload_bytes > 160 THEN array_fill('-'::name, ARRAY[30]) END;
     RETURN NEW;
@@ -637,8 +693,8 @@ AS $function$
 DECLARE
     refusal text;
 BEGIN
-    -- A row that was stored with the triggers disabled must not fail every claim.
-    IF outbox.broken_rule(NEW) IS NOT NULL AND outbox.broken_rule(OLD) IS NULL THEN
+    -- A row that got past complete_message, such as with the triggers disabled, must not fail every claim.
+    IF outbox.broken_rule(NEW) <> coalesce(outbox.broken_rule(OLD), '') THEN
         PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
     END IF;
     IF (OLD.dead_at IS NOT NULL AND NEW.dead_at IS NULL OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL)
@@ -653,7 +709,7 @@ BEGIN
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a change of state that is not this role''s to make.';
+COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make.';
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 DROP TRIGGER IF EXISTS message_updated ON outbox.message;
@@ -882,17 +938,11 @@ FOREACH statement IN ARRAY statements LOOP
     EXECUTE statement;
 END LOOP;
 
-BEGIN
-    DROP TRIGGER IF EXISTS message_overwritten ON outbox.message;
-    DROP FUNCTION IF EXISTS outbox.store_message, outbox.after_change, outbox.delete_payloads, outbox.made_for, outbox.row_id_in;
-    -- The history only repeated outbox.schema_version(), and its rows stopped subscriptions.
-    DROP TABLE IF EXISTS outbox.payload_before_16, outbox.migration_history;
-EXCEPTION WHEN dependent_objects_still_exist THEN
-    GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
-    RAISE dependent_objects_still_exist USING
-        MESSAGE = 'your own objects use what this upgrade removes: ' || replace(replace(detail, '_before_16', ''), E'\n', '; '),
-        HINT = 'Drop them, migrate again, and recreate them on outbox.message.';
-END;
+DROP TRIGGER IF EXISTS message_overwritten ON outbox.message;
+DROP FUNCTION IF EXISTS outbox.store_message, outbox.after_change, outbox.delete_payloads, outbox.made_for, outbox.row_id_in;
+DROP TABLE outbox.payload_before_16;
+-- The history only repeated outbox.schema_version(), and its rows stopped subscriptions.
+DROP TABLE IF EXISTS outbox.migration_history;
 
 -- ---------------------------------------------------------------------------------------------------------
 -- Rights and owners

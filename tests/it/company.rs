@@ -186,6 +186,25 @@ async fn nothing_says_all_is_well_while_row_security_hides_messages() {
 }
 
 #[tokio::test]
+async fn a_relay_or_a_producer_without_a_policy_is_reported_although_the_operators_have_one() {
+    let db = Database::fresh().await;
+    let (both, producer) =
+        (db.url_as("outbox_relay, outbox_admin").await, db.url_as("outbox_producer").await);
+    db.url_as("outbox_relay").await;
+    db.run(
+        "ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY operators ON outbox.message TO outbox_admin USING (true)",
+    )
+    .await;
+    for (url, verb, said) in
+        [(&both, "status", "from outbox_relay"), (&producer, "doctor", "problem  policies")]
+    {
+        let ended = outbox(url, &[verb]).await;
+        assert!(ended.code == Some(1) && ended.stdout.contains(said), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
 async fn row_security_with_an_open_policy_for_the_programs_is_no_problem_unless_it_binds_the_owner()
 {
     let (db, owner, _) = with_owner().await;

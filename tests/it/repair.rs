@@ -87,6 +87,7 @@ async fn what_holds_data_is_left_to_a_person() {
             "column run.run_by is character varying(9)",
         ),
         ("ALTER TABLE outbox.message SET UNLOGGED", "SET LOGGED"),
+        ("ALTER TABLE outbox.message ALTER dispatched_at SET DEFAULT now()", "DROP DEFAULT"),
         (
             "ALTER TABLE outbox.inbox DROP CONSTRAINT inbox_pkey",
             "ADD CONSTRAINT inbox_pkey PRIMARY KEY",

@@ -3,6 +3,8 @@
 use outbox_tests::Database;
 use tokio_postgres::error::SqlState;
 
+use crate::roles::connect_as;
+
 #[tokio::test]
 async fn a_row_that_breaks_a_rule_is_refused_as_by_a_constraint_of_that_name() {
     let db = Database::fresh().await;
@@ -50,6 +52,19 @@ async fn a_row_at_every_limit_is_accepted() {
          VALUES (repeat('é', 128), repeat('é', 256), '', repeat('é', 512), 1000000000, 1000000000)",
     )
     .await;
+    assert_eq!(db.count("pending").await, 1);
+}
+
+#[tokio::test]
+async fn a_login_without_rights_on_the_schema_inserts_through_a_view() {
+    let db = Database::fresh().await;
+    db.run(
+        "CREATE VIEW public.events AS SELECT destination, message_type, payload, message_group FROM outbox.message;
+         GRANT INSERT ON public.events TO PUBLIC",
+    )
+    .await;
+    let insert = "INSERT INTO public.events VALUES (repeat('é', 128), repeat('é', 256), '', repeat('é', 512))";
+    connect_as(&db, "pg_read_all_stats").await.batch_execute(insert).await.unwrap();
     assert_eq!(db.count("pending").await, 1);
 }
 

@@ -91,13 +91,13 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Err
         last_runs,
         database,
     };
-    let mut status = Status::new(facts, &unknown, &store.repairs().await?, options);
+    let mut judged = Status::new(facts, &unknown, &store.repairs().await?, options);
     // It comes first, because every other figure may be wrong.
     if let Some(problem) = verdict::row_security(&store.hidden_rows().await?) {
-        status.problems.insert(0, problem);
-        status.healthy = false;
+        judged.problems.insert(0, problem);
+        judged.healthy = false;
     }
-    Ok(status)
+    Ok(judged)
 }
 
 impl Status {

@@ -27,11 +27,11 @@ pub struct Difference {
     pub text: String,
     /// Whether it can stop or lose messages.
     pub is_harmful: bool,
-    /// What ends it.
+    /// How to repair it.
     pub cure: Cure,
 }
 
-/// What ends a [`Difference`].
+/// How to repair a [`Difference`].
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cure {
@@ -85,7 +85,7 @@ enum State {
     Invalid,
     /// A trigger that does not fire in normal sessions.
     Disabled,
-    /// A trigger that fires only in those.
+    /// A trigger that does not fire in replica sessions.
     Origin,
 }
 
@@ -132,6 +132,8 @@ pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
     }
 
     let ours: Vec<_> = EXPECTED.lines().map(read).map(|object| object.name).collect();
+    let is_ours = |default: &&Object| default.kind == Kind::Default && ours.contains(&default.name);
+    differences.extend(found.values().filter(is_ours).map(|it| cure::extra_default(it, schema)));
     let is_on_ours =
         |grant: &&Object| grant.table_name.as_ref().is_some_and(|it| ours.contains(it));
     let grants = found.values().filter(|object| object.kind == Kind::Grant).filter(is_on_ours);

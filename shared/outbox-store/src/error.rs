@@ -55,7 +55,7 @@ pub enum Error {
         schema: String,
     },
     /// A migration failed; the schema's version is as it was before it.
-    #[error("{0}{cause}", cause = cause(.0))]
+    #[error("{}{}", step(.0), cause(.0))]
     Migration(#[from] refinery::Error),
     /// The database can't hold every message: its encoding is not UTF8. Nothing was done.
     #[error(
@@ -158,8 +158,10 @@ impl Error {
 }
 
 /// Fail-over leaves connections to a server that has become read-only (25006); shutdowns say so (class 57P).
+/// `transaction_timeout` ends the session too (25P04).
 fn leads_nowhere(state: &SqlState) -> bool {
     *state == SqlState::READ_ONLY_SQL_TRANSACTION
+        || state.code() == "25P04"
         || state.code().starts_with("57P")
         || state.code().starts_with("08")
 }
@@ -173,10 +175,21 @@ fn state_of<'a>(error: &'a tokio_postgres::Error, otherwise: &'static str) -> &'
     error.code().map_or(otherwise, SqlState::code)
 }
 
+/// Which step failed, without the driver's "db error".
+fn step(error: &refinery::Error) -> String {
+    match error.kind() {
+        refinery::error::Kind::Connection(step, _) => step.clone(),
+        _ => error.to_string(),
+    }
+}
+
 /// What the server said of a failed migration; refinery names the migration only.
 fn cause(error: &refinery::Error) -> String {
     let sources =
         std::iter::successors(std::error::Error::source(error), |&source| source.source());
     let of_driver = sources.filter_map(|source| source.downcast_ref::<tokio_postgres::Error>());
-    of_driver.map(|error| format!(":{}", describe(error))).next().unwrap_or_default()
+    of_driver
+        .map(|error| format!(":{}", describe(error).trim_start_matches(':')))
+        .next()
+        .unwrap_or_default()
 }

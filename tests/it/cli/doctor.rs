@@ -210,7 +210,7 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
     let queue = Queue::of_at_most(1_024).await;
     let destinations = json!({ "orders": { "target": queue.url(), "max_bytes": 1_024 } });
     let (found, _) = findings(&url, &destinations).await;
-    for subject in ["schema", "settings", "connection"] {
+    for subject in ["schema", "indexes", "settings", "connection"] {
         assert_eq!(severities(&found, subject), ["ok"], "{found:?}");
     }
 

@@ -98,6 +98,10 @@ async fn flyways_files_follow_the_folders_own_and_upgrade_one_by_one() {
 async fn a_new_folder_gets_the_install_and_one_of_an_earlier_release_the_upgrade() {
     let new = folder_with(&[]);
     assert_eq!(write_into(&new, &[]).await, [format!("V1__outbox_v{SCHEMA_VERSION}_install.sql")]);
+    let mut second = program("outbox");
+    second.args(["migrate", "--print-sql", "--into"]).arg(&new).env("OUTBOX_SCHEMA", "billing");
+    let written = Process::start(second).ended().await.output;
+    assert!(written.ends_with("_install_for_schema_billing.sql\n"), "{written}");
     fs::remove_dir_all(new).unwrap();
 
     let earlier = folder_with(&["29990101000000_outbox_v15_install/migration.sql"]);

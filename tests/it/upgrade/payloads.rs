@@ -164,6 +164,54 @@ async fn an_upgrade_that_might_not_see_every_payload_changes_nothing() {
 }
 
 #[tokio::test]
+async fn a_users_trigger_that_would_change_the_payloads_stops_the_upgrade() {
+    for body in ["NEW.payload := upper(NEW.payload); RETURN NEW", "RETURN NULL"] {
+        let db = stored_apart(3).await;
+        let before = checksum(&db).await;
+        db.run(&format!(
+            "CREATE FUNCTION mine() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; END $$;
+             CREATE TRIGGER mine BEFORE UPDATE ON outbox.message FOR EACH ROW EXECUTE FUNCTION mine()"
+        ))
+        .await;
+        let error = Tool::Program.upgrade(&db).await.unwrap_err();
+        assert!(error.contains("BEFORE UPDATE triggers"), "{error}");
+        assert_eq!(checksum(&db).await, before);
+    }
+}
+
+#[tokio::test]
+async fn an_upgrade_in_a_transaction_gives_way_to_an_enqueue_that_waits_for_it() {
+    let db = stored_apart(3).await;
+    let slow = db.connect().await;
+    slow.batch_execute(&format!("BEGIN; {ENQUEUE}")).await.unwrap();
+    let again = "SELECT outbox.enqueue('orders', 't', 'p', message_id => message_id) FROM outbox.message WHERE id = 1";
+    let (upgraded, ()) = tokio::join!(Tool::PrintedInTransaction.upgrade(&db), async {
+        db.lock_waits(1).await;
+        slow.batch_execute(&format!("{again}; COMMIT")).await.unwrap();
+    });
+    assert!(upgraded.unwrap_err().contains("outside a transaction"));
+    assert_eq!(version(&db).await, 15);
+}
+
+#[tokio::test]
+async fn the_old_second_step_cannot_be_taken_during_the_upgrade() {
+    let db = at_version(8).await;
+    db.run(ENQUEUE).await;
+    db.run(&upgrade_sql(&Schema::default(), 8, 15)).await;
+    db.run(&format!("BEGIN; {ENQUEUE}")).await;
+    let (upgraded, ()) = tokio::join!(Tool::Printed.upgrade(&db), async {
+        let waiting = "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted AND relation = 'outbox.message'::regclass
+                       AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
+        eventually("the upgrade to wait", async || db.value::<bool>(waiting).await.then_some(()))
+            .await;
+        db.run(&format!("SELECT outbox.finish_upgrade(force => true); {ENQUEUE}")).await;
+        assert_eq!(db.value::<i64>(IN_THEIR_ROWS).await, 3);
+        db.run("COMMIT").await;
+    });
+    upgraded.unwrap();
+}
+
+#[tokio::test]
 async fn leftover_and_lost_payloads_harm_no_other_message() {
     let db = stored_apart(3).await;
     db.run(
@@ -183,12 +231,15 @@ async fn a_users_view_of_the_payload_table_stays_and_other_objects_are_named() {
     db.run(
         "CREATE VIEW report WITH (security_barrier) AS SELECT m.id, p.payload FROM outbox.message AS m JOIN outbox.payload AS p USING (id);
          CREATE MATERIALIZED VIEW frozen AS SELECT * FROM outbox.payload;
+         ALTER TABLE outbox.payload ADD note text, ADD CHECK (payload <> '');
          ALTER VIEW outbox.dead_letter SET (security_barrier)",
     )
     .await;
     let error = Tool::Program.upgrade(&db).await.unwrap_err();
     assert!(error.contains("materialized view frozen") && !error.contains("report"), "{error}");
-    db.run("DROP MATERIALIZED VIEW frozen").await;
+    assert!(error.contains("column note"), "{error}");
+    assert_eq!(db.value::<i64>(IN_THEIR_ROWS).await, 0);
+    db.run("DROP MATERIALIZED VIEW frozen; ALTER TABLE outbox.payload DROP note").await;
     Tool::Program.upgrade(&db).await.unwrap();
     db.run(ENQUEUE).await;
     assert_eq!(db.value::<i64>("SELECT count(payload) FROM report").await, 3);

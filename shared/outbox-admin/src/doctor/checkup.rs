@@ -45,6 +45,15 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
                  {schema}.{name} RESET (autovacuum_enabled)`"
             ),
         )),
+        "cache" => Some(Finding::problem(
+            "ids",
+            format!(
+                "each session reserves {value} ids, so a group's messages can overtake each other. \
+                 Run `ALTER SEQUENCE {schema}.{name} CACHE 1`"
+            ),
+        )),
+        "shut_out" => Some(Finding::note("policies", shut_out(name, value, schema))),
+        "login_shut_out" => Some(Finding::problem("policies", shut_out(name, value, schema))),
         "too_many" => Some(Finding::note(
             "rights",
             format!(
@@ -63,6 +72,13 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
         "age" => age(name, value),
         _ => None,
     }
+}
+
+fn shut_out(role: &str, table: &str, schema: &str) -> String {
+    format!(
+        "row security on {table} lacks a policy for {role}, so its inserts fail. Run `CREATE \
+         POLICY applications ON {schema}.{table} TO {role} USING (true)`"
+    )
 }
 
 /// The server sees the connection that ends at it: behind a pooler that is the pooler's.
@@ -125,6 +141,8 @@ mod tests {
             ("setting", "synchronous_commit", "local", Ok, "setting"),
             ("setting", "track_counts", "off", Problem, "ALTER SYSTEM"),
             ("setting", "default_transaction_isolation", "read committed", Ok, "setting"),
+            ("cache", "message_id_seq", "100", Problem, "CACHE 1`"),
+            ("shut_out", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
             ("tls", "TLSv1.3", "AES", Ok, "TLSv1.3"),
             ("login", "boss", "superuser", Note, "boss"),
             ("age", "shop", "499999999", Ok, "setting"),

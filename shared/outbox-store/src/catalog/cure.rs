@@ -1,4 +1,4 @@
-//! What each difference means, and what ends it.
+//! What each difference means, and how to repair it.
 //!
 //! `outbox migrate` recreates what holds no data, if it can do so without keeping producers waiting. The rest is left to a person.
 
@@ -8,7 +8,8 @@ use super::{Cure, Difference, Kind, Object, State};
 use crate::schema::Schema;
 use crate::script::LOCK_TABLES;
 
-const RESTORE: &str = "Restore it from a backup. `outbox migrate --print-sql` shows its definition";
+const RESTORE: &str =
+    "Restore it from a backup, or create it as `outbox migrate --print-sql` shows it";
 
 /// For a change that locks no table that producers use.
 const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
@@ -31,7 +32,7 @@ pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> 
         Kind::Function => (true, create_function(expected, schema)),
         Kind::View => (true, create_view(expected, schema)),
         Kind::Trigger => (true, create_trigger(expected, schema)),
-        Kind::Index => (true, create_index(expected, schema)),
+        Kind::Index => (true, create_index(expected, None, schema)),
     };
     Some(difference(expected, "is missing", is_harmful, cure))
 }
@@ -69,8 +70,9 @@ pub(super) fn out_of_order(found: &Object, schema: &Schema) -> Option<Difference
     let enable = || locked(enable_trigger(found, schema), schema);
     Some(match found.state? {
         State::Invalid => {
-            let sql = format!("REINDEX INDEX CONCURRENTLY {}", qualified(&found.name, schema));
-            difference(found, "is invalid", true, migrate(sql.clone(), sql))
+            // A REINDEX that fails would leave one more invalid index each time.
+            let drop = format!("DROP INDEX CONCURRENTLY {}", qualified(&found.name, schema));
+            difference(found, "is invalid", true, create_index(found, Some(drop), schema))
         }
         State::Disabled => difference(found, "is disabled", true, enable()),
         // ENABLE TRIGGER ALL leaves it so, as after loading fixtures.
@@ -92,6 +94,14 @@ pub(super) fn wrong_owner(found: &Object, schema: &Schema) -> Option<Difference>
     };
     let what = format!("belongs to {wrong}, but the message table to {right}");
     Some(Difference { subject: "owners", ..difference(found, &what, true, cure) })
+}
+
+/// A default on one of our columns that should have none. On `dispatched_at` it would keep every message from being sent.
+pub(super) fn extra_default(found: &Object, schema: &Schema) -> Difference {
+    let (table, column) = (table_of(found, schema), column(&found.name));
+    let cure = run(&format!("ALTER TABLE {table} ALTER {column} DROP DEFAULT"));
+    let is_harmful = ["dispatched_at", "dead_at", "locked_until", "paused_at"].contains(&column);
+    difference(found, &format!("is {}, and not NULL", found.definition), is_harmful, cure)
 }
 
 /// Grants beyond those of a new install, one difference for each role. They may be deliberate.
@@ -180,12 +190,12 @@ fn create_trigger(trigger: &Object, schema: &Schema) -> Cure {
     migrate(format!("CREATE TRIGGER {name} ON {table}"), sql)
 }
 
-fn create_index(index: &Object, schema: &Schema) -> Cure {
+fn create_index(index: &Object, drop: Option<String>, schema: &Schema) -> Cure {
     let source = index.source.as_deref().unwrap_or_default();
     let create = source.replacen("INDEX ", "INDEX CONCURRENTLY ", 1);
     let summary = create.split(" USING ").next().unwrap_or_default().to_owned();
     let comment = comment(&format!("INDEX {}", qualified(&index.name, schema)), index);
-    Cure::Migrate { summary, parts: [create].into_iter().chain(comment).collect() }
+    Cure::Migrate { summary, parts: [drop, Some(create), comment].into_iter().flatten().collect() }
 }
 
 fn enable_trigger(trigger: &Object, schema: &Schema) -> String {

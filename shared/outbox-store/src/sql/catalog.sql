@@ -1,10 +1,12 @@
 -- outbox.catalog
 -- List the objects in the outbox's schema. Reads catalogs only. `make schema` saves its result for a new install as the expected one.
 --   $1 text  name of the outbox's schema
--- Returns the objects as JSON, in an order in which they can be created: kind, name, and the table that it belongs to; the definition, which is
--- compared; what creating it needs but is not compared (a view's query, an index with its storage parameters); the comment;
--- the state of an index or trigger, if it is not the
--- normal one; and for an object that the owner of the message table does not own, both owners.
+-- Returns one JSON object for each, in an order in which they can be created:
+--   kind, name, table_name     what it is, and the table that it belongs to
+--   definition                 what is compared
+--   source, comment            what else creating it needs: a view's query, an index with its storage parameters
+--   state                      for an index or a trigger that is out of order
+--   wrong_owner, right_owner   for an object that the owner of the message table does not own
 WITH place AS (
     SELECT n.oid, m.relowner AS owner
     FROM pg_catalog.pg_namespace AS n
@@ -31,7 +33,7 @@ WITH place AS (
     UNION ALL
     SELECT 2, 'column', name, table_name,
            format_type(atttypid, atttypmod) || CASE WHEN attcollation = 'pg_catalog."C"'::regcollation THEN ' COLLATE "C"' ELSE '' END
-               || CASE WHEN attidentity <> '' THEN ' AS IDENTITY' ELSE '' END,
+               || CASE WHEN attidentity <> '' THEN ' GENERATED AS IDENTITY' ELSE '' END,
            NULL, NULL, NULL, NULL
     FROM columns
     UNION ALL

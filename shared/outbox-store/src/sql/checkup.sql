@@ -5,7 +5,8 @@
 -- Returns facts: aspect, name, and value. Of aspect 'setting' the value in this session; of 'trigger' and 'rule' those that users have
 -- added to the message table; of 'autovacuum' that table, if it is off there; of 'too_many' the rights that a relay must not have, if
 -- the login has the relay's role and not the admin's; of 'tls' the protocol and the cipher, or none; of 'login' superuser or owner; of
--- 'age' how many transactions old the oldest row of the database is.
+-- 'age' how many transactions old the oldest row of the database is; of 'cache' how many ids a session reserves, if over one; of
+-- 'shut_out' an application's role and the table whose row security has no policy for it ('login_shut_out' if that stops this login).
 WITH place AS (
     SELECT n.oid, n.nspowner, m.oid AS message
     FROM pg_catalog.pg_namespace AS n
@@ -32,6 +33,24 @@ FROM place
 JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname = 'message'
 CROSS JOIN unnest(c.reloptions) AS o (option)
 WHERE o.option LIKE 'autovacuum_enabled=%' AND NOT split_part(o.option, '=', 2)::boolean
+UNION ALL
+SELECT 'cache', 'message_id_seq', s.seqcache::text
+FROM place
+JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname = 'message_id_seq'
+JOIN pg_catalog.pg_sequence AS s ON s.seqrelid = c.oid AND s.seqcache > 1
+UNION ALL
+SELECT DISTINCT CASE WHEN pg_has_role(r.oid, 'USAGE') AND row_security_active(c.oid) THEN 'login_shut_out' ELSE 'shut_out' END,
+       needed.role_name, needed.table_name
+FROM place
+CROSS JOIN (VALUES ('outbox_producer', 'message', 'a'), ('outbox_producer', 'message', 'r'), ('outbox_consumer', 'inbox', 'a'))
+    AS needed (role_name, table_name, command)
+JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname = needed.table_name AND c.relrowsecurity
+JOIN pg_catalog.pg_roles AS r ON r.rolname = needed.role_name
+WHERE NOT EXISTS (
+    SELECT FROM pg_catalog.pg_policy AS p CROSS JOIN unnest(p.polroles) AS grantee
+    WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd::text IN ('*', needed.command)
+      AND CASE WHEN grantee = 0 THEN true ELSE pg_has_role(grantee, r.oid, 'USAGE') END
+)
 UNION ALL
 SELECT 'too_many', p.name, 'message'
 FROM place

@@ -4,9 +4,9 @@
 --   $1 text  name of the outbox's schema
 -- Returns the table and the role; whether that is the login, and whether it is the owner; and the statement that shows it all rows.
 -- A role sees all rows if each command that it may run has a permissive policy USING (true), and no restrictive one with a condition.
--- A shared role also passes if one of its members does, because policies and BYPASSRLS may have been given to the login.
+-- A shared role is judged by the logins that use it here, if it has any, because policies and BYPASSRLS may have been given to those.
 WITH secured AS MATERIALIZED (
-    SELECT c.oid, c.relname, c.relowner, c.relforcerowsecurity, format('%I.%I', n.nspname, c.relname) AS place
+    SELECT c.oid, c.relname, c.relnamespace, c.relowner, c.relforcerowsecurity, format('%I.%I', n.nspname, c.relname) AS place
     FROM pg_catalog.pg_namespace AS n
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = n.oid
     WHERE n.nspname = $1::text AND c.relrowsecurity AND c.relname IN ('message', 'destination', 'inbox', 'audit', 'run', 'wake')
@@ -18,7 +18,8 @@ WITH secured AS MATERIALIZED (
     JOIN pg_catalog.pg_roles AS acting
         ON acting.oid = judged.oid
         OR judged.rolname IN ('outbox_relay', 'outbox_admin') AND judged.rolname <> current_user
-           AND pg_has_role(acting.oid, judged.oid, 'USAGE') AND NOT pg_has_role(acting.oid, t.relowner, 'USAGE')
+           AND acting.rolcanlogin AND pg_has_role(acting.oid, judged.oid, 'USAGE') AND NOT pg_has_role(acting.oid, t.relowner, 'USAGE')
+           AND has_database_privilege(acting.oid, current_database(), 'CONNECT') AND has_schema_privilege(acting.oid, t.relnamespace, 'USAGE')
 ), blind AS (
     SELECT j.oid, j.role_oid, j.rolname, bool_or(NOT policies.are_open AND policies.has_condition) AS is_restricted
     FROM judged AS j
@@ -38,7 +39,8 @@ WITH secured AS MATERIALIZED (
         WHERE command.is_granted
     ) AS policies
     GROUP BY j.oid, j.role_oid, j.rolname
-    HAVING NOT bool_or(j.is_exempt OR policies.are_open)
+    HAVING NOT coalesce(bool_and(j.is_exempt OR policies.are_open) FILTER (WHERE j.acting_oid <> j.role_oid),
+                        bool_and(j.is_exempt OR policies.are_open))
 )
 SELECT t.relname::text AS table_name, b.rolname::text AS role_name, b.rolname = current_user AS is_login, b.role_oid = t.relowner AS is_owner,
        CASE

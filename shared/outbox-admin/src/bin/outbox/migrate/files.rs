@@ -7,20 +7,26 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use outbox_store::Schema;
+
 use super::print::Script;
 use crate::args::Layout;
 use crate::exit::Failure;
+
+const FOR_SCHEMA: &str = "_for_schema_";
 
 /// A folder of migrations, which need not exist yet.
 pub(super) struct Folder {
     path: PathBuf,
     layout: Layout,
+    /// Ends the names of files for a schema that is not called `outbox`, so that one folder can serve several.
+    suffix: String,
     /// The names of the files and folders in it, at any depth, because Flyway searches subfolders too.
     names: Vec<String>,
 }
 
 impl Folder {
-    pub(super) fn read(path: &Path, layout: Layout) -> Result<Self, Failure> {
+    pub(super) fn read(path: &Path, layout: Layout, schema: &Schema) -> Result<Self, Failure> {
         let mut names = Vec::new();
         match list(path, &mut names) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -28,20 +34,32 @@ impl Folder {
             }
             _ => {}
         }
-        if layout == Layout::Flyway && names.iter().any(|name| name == "migration.sql") {
+        let is_prismas = |name: &String| name == "migration.sql" || name == "migration_lock.toml";
+        if layout == Layout::Flyway && names.iter().any(is_prismas) {
             let path = path.display();
             return Err(Failure::usage(format!(
                 "{path} has Prisma's migrations: add --layout prisma"
             )));
         }
-        Ok(Self { path: path.to_owned(), layout, names })
+        let name = schema.name().replace(|c: char| !c.is_alphanumeric(), "_");
+        let suffix = if *schema == Schema::default() {
+            String::new()
+        } else {
+            format!("{FOR_SCHEMA}{name}")
+        };
+        Ok(Self { path: path.to_owned(), layout, suffix, names })
     }
 
     /// The schema version to which the folder's files bring the outbox.
     pub(super) fn outbox_version(&self) -> Option<i32> {
         let version = |name: &String| {
-            let (version, description) = name.split_once("_outbox_v")?.1.split_once('_')?;
-            version.parse().ok().filter(|_| !description.is_empty())
+            let stem = match self.layout {
+                Layout::Flyway => name.strip_suffix(".sql")?,
+                Layout::Prisma => Some(name.as_str()).filter(|name| !name.starts_with('V'))?,
+            };
+            let (version, description) = stem.split_once("_outbox_v")?.1.split_once('_')?;
+            let suffix = description.find(FOR_SCHEMA).map_or("", |at| &description[at..]);
+            version.parse().ok().filter(|_| suffix == self.suffix)
         };
         self.names.iter().filter_map(version).max()
     }
@@ -50,7 +68,7 @@ impl Folder {
     pub(super) fn write(&self, scripts: &[Script]) -> Result<Vec<String>, Failure> {
         let (first, width) = self.next_number();
         let write = |(number, Script { name, sql }): (u128, &Script)| {
-            let name = name.replacen('V', "outbox_v", 1).replacen("__", "_", 1);
+            let name = name.replacen('V', "outbox_v", 1).replacen("__", "_", 1) + &self.suffix;
             let path = self.path.join(match self.layout {
                 Layout::Flyway => format!("V{number:0width$}__{name}.sql"),
                 Layout::Prisma => format!("{number}_{name}/migration.sql"),

@@ -26,7 +26,8 @@ pub(super) fn run(args: &Migrate, output: Output) -> Result<Exit, Failure> {
         return Ok(Exit::Ok);
     }
     let schema = schema()?;
-    let folder = args.into.as_deref().map(|path| Folder::read(path, args.layout)).transpose()?;
+    let folder =
+        args.into.as_deref().map(|path| Folder::read(path, args.layout, &schema)).transpose()?;
     // The folder's files count even if --from names an older version, so that a repeated command writes nothing twice.
     let from = args.from.max(folder.as_ref().and_then(Folder::outbox_version));
     if let Some(from) = from.filter(|&from| from > SCHEMA_VERSION) {
