@@ -1126,7 +1126,7 @@ COMMENT ON FUNCTION outbox.chosen_for IS 'Kept for the enqueue of schema version
 -- end sql/schema/compatibility.sql
 
 -- begin sql/schema/grants.sql
--- What each role may do. shared/outbox-store/src/rights.rs lists the same rights for doctor and migrate.
+-- What each role may do. shared/outbox-store/src/schema/rights.rs lists the same rights for doctor and migrate.
 --
 -- Each role is granted every function that it needs, because default privileges may close functions to PUBLIC.
 

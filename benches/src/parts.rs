@@ -3,6 +3,7 @@
 mod baseline;
 mod blocked;
 pub(crate) mod console;
+mod earlier;
 mod enqueue;
 mod history;
 mod linger;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use outbox_lambda::{Program, Settings};
+use outbox_runtime::{Program, Settings};
 use outbox_wake::Waker;
 use tokio::time::{Instant, sleep_until};
 
@@ -65,5 +65,5 @@ async fn commit_at(
 
 async fn connect() -> anyhow::Result<deadpool_postgres::Client> {
     let settings = Settings::from_env(Program::CommandLine)?;
-    Ok(outbox_lambda::pool(&settings.database)?.get().await?)
+    Ok(outbox_runtime::pool(&settings.database)?.get().await?)
 }

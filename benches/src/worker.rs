@@ -11,7 +11,7 @@ mod wire;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use outbox_lambda::{Program, Settings};
+use outbox_runtime::{Program, Settings};
 use outbox_store::{Schema, Store};
 use serde::{Deserialize, Serialize};
 
@@ -168,7 +168,7 @@ fn settings(args: &Args) -> anyhow::Result<Settings> {
 
 /// As a function has it.
 fn store(settings: &Settings) -> anyhow::Result<Store> {
-    let pool = outbox_lambda::pool(&settings.database)?;
+    let pool = outbox_runtime::pool(&settings.database)?;
     Ok(Store::new(pool, Schema::new(settings.schema.clone())?))
 }
 

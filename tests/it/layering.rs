@@ -3,43 +3,61 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use serde_json::Value;
+
+/// They promise no API.
+const INTERNAL: [&str; 3] = ["outbox-runtime", "outbox-ops", "outbox-cli"];
+
 /// A crate that only these packages may name. The tests and examples may name everything.
-const ONLY_IN: [(&str, &[&str]); 19] = [
+const ONLY_IN: &[(&str, &[&str])] = &[
     // outbox-consumer hands its user the transaction of the effect: that is the driver's.
-    ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-lambda", "outbox-consumer"]),
-    ("deadpool-postgres", &["outbox-store", "outbox-lambda", "outbox-consumer"]),
+    ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-runtime", "outbox-consumer"]),
+    ("deadpool-postgres", &["outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("refinery", &["outbox-store"]),
     ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
     ("aws-sdk-eventbridge", &["outbox-publish"]),
     ("aws-sdk-sns", &["outbox-publish"]),
-    ("aws-sdk-secretsmanager", &["outbox-lambda"]),
-    ("aws-sigv4", &["outbox-lambda"]),
-    ("aws-sdk-lambda", &["relay", "outbox-admin"]),
+    ("aws-sdk-secretsmanager", &["outbox-runtime"]),
+    ("aws-sigv4", &["outbox-runtime"]),
+    ("aws-sdk-lambda", &["relay", "outbox-cli"]),
     ("aws-sdk-s3", &["outbox-s3"]),
     ("outbox-s3", &["outbox-archive", "outbox-publish"]),
     ("lambda_runtime", &["relay", "purge", "admin"]),
-    ("clap", &["outbox-admin"]),
-    ("metrique-writer-format-emf", &["outbox-lambda"]),
-    ("opentelemetry", &["outbox-lambda", "outbox-publish"]),
-    ("opentelemetry_sdk", &["outbox-lambda"]),
-    ("opentelemetry-otlp", &["outbox-lambda"]),
-    ("outbox-archive", &["outbox-admin", "purge"]),
-    ("outbox-publish", &["outbox-engine", "relay", "outbox-admin"]),
+    ("clap", &["outbox-cli"]),
+    ("metrique-writer-format-emf", &["outbox-runtime"]),
+    ("opentelemetry", &["outbox-runtime", "outbox-publish"]),
+    ("opentelemetry_sdk", &["outbox-runtime"]),
+    ("opentelemetry-otlp", &["outbox-runtime"]),
+    ("outbox-archive", &["outbox-ops", "outbox-cli", "purge"]),
+    ("outbox-publish", &["outbox-engine", "relay", "outbox-ops", "outbox-cli", "outbox-admin"]),
+    // The facades only keep released APIs, so nothing of ours may build on them.
+    ("outbox-admin", &[]),
+    ("outbox-lambda", &[]),
+    ("outbox-relay", &[]),
+    // A crate for users would promise whatever it exposes of an internal one. Only the facades do, and they are checked.
+    ("outbox-runtime", &["outbox-ops", "outbox-cli", "outbox-lambda", "relay", "purge", "admin"]),
+    ("outbox-ops", &["outbox-cli", "outbox-admin", "relay", "purge", "admin"]),
+    ("outbox-cli", &["outbox-admin"]),
 ];
 
-/// Package name -> names of its dependencies, of `shared/` and `functions/`.
+/// The packages in `shared/` and `functions/`, each with the names of its normal dependencies.
 fn manifests() -> BTreeMap<String, Vec<String>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let folders =
-        ["shared", "functions"].into_iter().flat_map(|f| std::fs::read_dir(root.join(f)).unwrap());
-    let manifests = folders.map(|folder| {
-        let text = std::fs::read_to_string(folder.unwrap().path().join("Cargo.toml")).unwrap();
-        let name =
-            text.lines().find_map(|l| l.strip_prefix("name = \"")?.strip_suffix('"')).unwrap();
-        let dependencies =
-            text.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap();
-        let key = |line: &str| line.split([' ', '.', '=']).next().unwrap().to_owned();
-        (name.to_owned(), dependencies.lines().map(key).filter(|key| !key.is_empty()).collect())
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let output = std::process::Command::new(env!("CARGO"))
+        .args(["metadata", "--offline", "--no-deps", "--format-version", "1"])
+        .current_dir(root)
+        .output()
+        .unwrap();
+    let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let name = |of: &Value| of["name"].as_str().unwrap().to_owned();
+    let is_product = |package: &&Value| {
+        let path = Path::new(package["manifest_path"].as_str().unwrap());
+        path.starts_with(root.join("shared")) || path.starts_with(root.join("functions"))
+    };
+    let packages = metadata["packages"].as_array().unwrap().iter().filter(is_product);
+    let manifests = packages.map(|package| {
+        let dependencies = package["dependencies"].as_array().unwrap().iter();
+        (name(package), dependencies.filter(|of| of["kind"].is_null()).map(name).collect())
     });
     manifests.collect()
 }
@@ -47,10 +65,12 @@ fn manifests() -> BTreeMap<String, Vec<String>> {
 #[test]
 fn each_crate_names_only_what_its_layer_may_know() {
     let manifests = manifests();
-    assert_eq!(manifests.len(), 15, "twelve shared crates and three functions: {manifests:?}");
+    for named in ONLY_IN.iter().flat_map(|(_, allowed)| *allowed) {
+        assert!(manifests.contains_key(*named), "there is no package {named}");
+    }
     for (package, dependencies) in &manifests {
         for (dependency, allowed) in ONLY_IN {
-            let names_it = dependencies.iter().any(|d| d == dependency);
+            let names_it = dependencies.iter().any(|d| d == *dependency);
             assert!(
                 !names_it || allowed.contains(&package.as_str()),
                 "{package} must not name {dependency}"
@@ -92,10 +112,12 @@ fn the_producer_has_no_pool_migrator_or_aws_in_its_whole_tree() {
 
 #[test]
 fn the_crates_require_each_other_in_the_version_of_the_workspace() {
-    let version = concat!("version = \"", env!("CARGO_PKG_VERSION"), "\"");
     let ours = include_str!("../../Cargo.toml").lines().filter(|line| line.starts_with("outbox"));
     for line in ours {
-        assert!(line.contains(version), "{line} needs {version}");
+        let is_internal = INTERNAL.iter().any(|name| line.starts_with(name));
+        let exactly = if is_internal { "=" } else { "" };
+        let version = format!("version = \"{exactly}{}\"", env!("CARGO_PKG_VERSION"));
+        assert!(line.contains(&version), "{line} needs {version}");
     }
 }
 

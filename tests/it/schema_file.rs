@@ -54,9 +54,9 @@ async fn a_second_install_does_nothing_and_one_over_an_older_outbox_is_refused()
 async fn the_expected_catalog_is_current() {
     let db = Database::fresh().await;
     assert_eq!(db.store().differences().await.unwrap(), Some(vec![]), "run `make schema`");
-    let query = page("shared/outbox-store/src/sql/catalog.sql");
+    let query = page("shared/outbox-store/src/schema/catalog.sql");
     let n_objects = db.client.query(&query, &[&"outbox"]).await.unwrap().len();
-    let expected = page("shared/outbox-store/src/catalog/expected.ndjson");
+    let expected = page("shared/outbox-store/src/schema/catalog/expected.ndjson");
     let expected: Vec<Value> =
         expected.lines().map(|it| serde_json::from_str(it).unwrap()).collect();
     assert_eq!(expected.len(), n_objects, "run `make schema`");

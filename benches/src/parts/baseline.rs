@@ -1,12 +1,9 @@
 //! This relay against that of an earlier commit, each on its own schema.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use outbox_store::{Schema, migrations};
-use tokio_postgres::Client;
-
+use super::earlier::{commit, database, program};
 use super::{Bench, storage};
-use crate::cluster::Cluster;
 use crate::figures::{Results, count, median, median_ratio};
 use crate::{child, load};
 
@@ -38,32 +35,6 @@ pub(super) async fn run(bench: &Bench, checkout: &Path) -> anyhow::Result<Result
          per message divided by that commit's, measured as above."
     ));
     Ok(results)
-}
-
-pub(super) fn commit(checkout: &Path) -> String {
-    checkout.file_name().unwrap_or_default().to_string_lossy().into_owned()
-}
-
-/// The program whose workers are that commit's.
-pub(super) fn program(checkout: &Path) -> PathBuf {
-    checkout.join("target/release/bench")
-}
-
-/// A database with the checkout's schema, or with today's.
-pub(super) async fn database(
-    cluster: &Cluster,
-    name: &str,
-    checkout: Option<&Path>,
-) -> anyhow::Result<Client> {
-    let Some(checkout) = checkout else { return cluster.fresh(name).await };
-    cluster.empty(name).await?;
-    let client = cluster.client_of(name).await?;
-    for migration in migrations(&Schema::default()) {
-        if checkout.join(format!("sql/migrations/{}.sql", migration.name)).exists() {
-            client.batch_execute(&migration.sql).await?;
-        }
-    }
-    Ok(client)
 }
 
 /// The messages a second of each round, then and now.

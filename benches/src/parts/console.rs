@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use deadpool_postgres::{Manager, Pool};
-use outbox_admin::{FullCommand, Query};
+use outbox_ops::Request;
 use outbox_store::{Schema, Store, TimeLimits};
 use serde_json::Value;
 use tokio_postgres::{Config, NoTls};
@@ -87,12 +87,9 @@ pub(crate) async fn measure(url: &str) -> anyhow::Result<Results> {
 async fn call(store: &Store, command: &str, options: &str) -> anyhow::Result<String> {
     let mut request: Value = serde_json::from_str(options)?;
     request["command"] = command.into();
-    if let Some(query) = Query::from_json(&request)? {
-        return Ok(query.execute(store).await?.to_string());
-    }
-    let reply =
-        FullCommand::from_json(request)?.execute(store, "bench", TimeLimits::default()).await?;
-    Ok(serde_json::to_string(&reply)?)
+    let request: Request = serde_json::from_value(request)?;
+    let reply = Box::pin(request.run(store, "bench", TimeLimits::default())).await?;
+    Ok(reply.json().to_owned())
 }
 
 fn results(timings: &[Vec<Timing>]) -> Results {

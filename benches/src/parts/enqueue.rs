@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tokio::process::Command;
 
-use super::{Bench, baseline};
+use super::{Bench, earlier};
 use crate::cluster::{Cluster, program};
 use crate::figures::{Results, count, median};
 use crate::load;
@@ -26,7 +26,7 @@ pub(super) async fn run(bench: &Bench, checkout: Option<&Path>) -> anyhow::Resul
     let mut schemas = vec![("now".to_owned(), None, "enqueue_over_textbook")];
     schemas.extend(checkout.map(|checkout| {
         (
-            format!("commit {}", baseline::commit(checkout)),
+            format!("commit {}", earlier::commit(checkout)),
             Some(checkout),
             "baseline_enqueue_over_textbook",
         )
@@ -35,7 +35,7 @@ pub(super) async fn run(bench: &Bench, checkout: Option<&Path>) -> anyhow::Resul
     let head = ["schema", "bare, us", "with textbook INSERT", "with enqueue", "ratio"];
     let mut results = Results::new("What enqueue costs a producer", &head);
     for (name, checkout, figure) in schemas {
-        baseline::database(&cluster, "enqueue", checkout).await?.batch_execute(TABLES).await?;
+        earlier::database(&cluster, "enqueue", checkout).await?.batch_execute(TABLES).await?;
         let mut rounds = Vec::new();
         for _ in 0..n_rounds {
             rounds.push(round(&cluster, &scripts).await?);

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use futures_util::future::try_join_all;
 
-use super::{Bench, baseline};
+use super::{Bench, earlier};
 use crate::cluster::{Cluster, number, wal_bytes};
 use crate::figures::{Results, count};
 use crate::{child, load};
@@ -88,11 +88,11 @@ async fn disk_and_wal(
     n_relays: usize,
 ) -> anyhow::Result<(f64, f64)> {
     let n = most_messages(bench).min(most_messages(bench) * 2_000 / size);
-    let client = baseline::database(cluster, "storage", checkout).await?;
+    let client = earlier::database(cluster, "storage", checkout).await?;
     let wal_before = wal_bytes(&client).await?;
     load::enqueue(&client, n, size).await?;
     let args = bench.worker_args("drain", &cluster.url("storage"), n);
-    let program = checkout.map(baseline::program);
+    let program = checkout.map(earlier::program);
     let relays = (0..n_relays).map(|_| child::worker(program.as_deref(), &args));
     let n_sent: u64 = try_join_all(relays).await?.iter().map(|figures| figures.messages).sum();
     anyhow::ensure!(n_sent == n, "{n_sent} of {n} messages of {size} bytes were sent");

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
 use outbox_engine::Relay;
-use outbox_lambda::Program;
 use outbox_publish::{AwsPublisher, Publish};
+use outbox_runtime::Program;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -49,9 +49,9 @@ pub(super) fn relay<O: Observe>(
 ) -> anyhow::Result<Relay<Observed<O>>> {
     let settings = super::settings(args)?;
     let store = super::store(&settings)?;
-    let outbox_lambda::settings::Relay { destinations, policy, .. } = settings.relay;
+    let outbox_runtime::settings::Relay { destinations, policy, .. } = settings.relay;
     let publisher = Observed { publisher: AwsPublisher::new(&super::aws(args)), observer };
-    let claimed_by = outbox_lambda::claimed_by(Program::Relay);
+    let claimed_by = outbox_runtime::claimed_by(Program::Relay);
     Ok(Relay::new(store, publisher, destinations, policy, claimed_by))
 }
 

@@ -3,7 +3,7 @@
 use std::env;
 
 use anyhow::{Context, Result};
-use outbox_lambda::{Program, Settings};
+use outbox_runtime::{Program, Settings};
 use tokio_postgres::Client;
 use url::Url;
 
@@ -54,5 +54,5 @@ impl Database {
 /// Connects as the programs do, TLS included.
 async fn connect(url: &str) -> Result<Client> {
     let settings = Settings::from_vars(Program::CommandLine, [("OUTBOX_DATABASE_URL", url)])?;
-    Ok(outbox_lambda::connect(&settings.database).await?)
+    Ok(outbox_runtime::connect(&settings.database).await?)
 }

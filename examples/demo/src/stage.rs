@@ -41,7 +41,7 @@ pub(crate) struct Stage<'a> {
 impl Scratch {
     pub(crate) async fn new() -> Result<Self> {
         let run = Uuid::new_v4().simple().to_string().split_off(24);
-        let config = outbox_lambda::aws_config().await;
+        let config = outbox_runtime::aws_config().await;
         Ok(Self {
             logs: Logs::new(&run)?,
             database: Database::new(&run)?,

@@ -1,22 +1,20 @@
-//! The admin function: answers an operator's questions and carries out his decisions inside the network.
+//! The admin function: runs an operator's commands inside the network.
 //!
-//! The event is one of the commands of `outbox_admin`, the same verbs and names as on the command line:
-//! `{"command": "status"}`. Whoever may invoke the function may do all of them.
+//! The event is a [`Request`], with the same verbs and names as on the command line: `{"command": "status"}`. Anyone who may
+//! invoke the function may run all of them.
 
+mod log;
 mod migrate;
 
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_admin::via::{Envelope, Refusal, TIME_LIMIT};
-use outbox_admin::{
-    Doctor, Error, FullCommand, FullReply, FullRequest, Reply, TimeLimits, how_to_grant, so_far,
-};
-use outbox_lambda::settings::{Migration, wake_queue};
-use outbox_lambda::{Database, Invocation, Metrics, Program, Settings, describe, logs};
-use outbox_store::{Schema, Store};
+use outbox_ops::via::{Envelope, TIME_LIMIT};
+use outbox_ops::{Diagnosis, Doctor, Event, Failure, Fault, Reply, Request};
+use outbox_runtime::settings::{Migration, wake_queue};
+use outbox_runtime::{Invocation, Metrics, Program, Settings, logs};
+use outbox_store::{Schema, Store, TimeLimits};
 use outbox_wake::WakeQueue;
-use serde::Serialize;
 
 /// Time left for the reply when a wake is given up.
 const REPLY_MARGIN: Duration = Duration::from_millis(200);
@@ -25,11 +23,11 @@ const REPLY_MARGIN: Duration = Duration::from_millis(200);
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::from_env(Program::Admin)?;
     logs::init(&settings.logs, logs::Stream::Stdout);
-    let pool = outbox_lambda::pool(&settings.database)?;
+    let pool = outbox_runtime::pool(&settings.database)?;
     let schema = Schema::new(&settings.schema)?;
     let store = Store::new(pool, schema.clone());
     let queue = match wake_queue() {
-        Some(url) => Some(WakeQueue::new(&outbox_lambda::aws_config().await, url)),
+        Some(url) => Some(WakeQueue::new(&outbox_runtime::aws_config().await, url)),
         None => None,
     };
 
@@ -50,71 +48,67 @@ struct Function {
     metrics: Metrics,
 }
 
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Answer {
-    Command(FullReply),
-    Migrate(migrate::Report),
-    Lookup(serde_json::Value),
-    Via(Envelope),
-}
-
 impl Function {
-    async fn invoke(&self, event: LambdaEvent<FullRequest>) -> Result<Answer, Diagnostic> {
+    async fn invoke(&self, event: LambdaEvent<Event>) -> Result<Reply, Diagnostic> {
         let _invocation = Invocation::begin(&event.context.request_id);
         let is_via = event.payload.is_via;
         let answer = self.answer(event).await;
         if is_via {
-            return Ok(Answer::Via(Envelope::new(answer)));
+            return Ok(Reply::new(&Envelope::new(answer)));
         }
         answer.map_err(|error| Diagnostic { error_type: error.code, error_message: error.message })
     }
 
-    async fn answer(&self, event: LambdaEvent<FullRequest>) -> Result<Answer, Refusal> {
+    async fn answer(&self, event: LambdaEvent<Event>) -> Result<Reply, Failure> {
         let run = self.metrics.start();
-        let FullRequest { command, operator, migrate, lookup, is_via, .. } = event.payload;
+        let Event { request, operator, is_via } = event.payload;
+        let request = request.map_err(|fault| self.failure(&fault))?;
         let actor = actor(&event.context, operator.as_deref());
-        let mut deadline = outbox_lambda::deadline(event.context.deadline);
-        if is_via && migrate.is_none() {
-            deadline = deadline.min(Instant::now() + TIME_LIMIT);
-        }
-        let limits = TimeLimits::before(deadline, self.settings.relay.policy.deadline_margin);
-        let answer = if let Some(migrate) = migrate {
-            Answer::Migrate(self.migrate(migrate, &actor, limits).await?)
-        } else if let Some(lookup) = lookup {
-            let reply = lookup.execute(&self.store).await;
-            Answer::Lookup(reply.map_err(|error| self.failure_with_hint(&error))?)
-        } else {
-            let reply = self.execute(command, &actor, limits, deadline).await;
-            Answer::Command(reply.map_err(|error| self.failure_with_hint(&error))?)
+        let deadline = outbox_runtime::deadline(event.context.deadline);
+        let reply = match request {
+            Request::Migrate(command) => {
+                let migration = self.migration.as_ref();
+                migrate::run(command, migration, &self.schema, &actor, self.limits(deadline))
+                    .await?
+            }
+            request => {
+                let step_end = Instant::now() + TIME_LIMIT;
+                let deadline = if is_via { deadline.min(step_end) } else { deadline };
+                self.run(&request, &actor, deadline).await.map_err(|fault| self.failure(&fault))?
+            }
         };
         run.answered();
-        Ok(answer)
+        Ok(reply)
     }
 
-    async fn execute(
-        &self,
-        command: Result<FullCommand, Error>,
-        actor: &str,
-        limits: TimeLimits,
-        deadline: Instant,
-    ) -> Result<FullReply, Error> {
-        let mut answered = command?.execute(&self.store, actor, limits).await;
+    /// Runs a request, and does its part that needs the wake queue.
+    async fn run(&self, request: &Request, actor: &str, deadline: Instant) -> Result<Reply, Fault> {
+        let answered = Box::pin(request.run(&self.store, actor, self.limits(deadline))).await;
         let Some(queue) = &self.queue else { return answered };
-        if answered.as_ref().map_or_else(Error::needs_wake, |full| full.reply.needs_wake()) {
+        if answered.as_ref().map_or_else(Fault::needs_wake, |reply| reply.needs_wake) {
             Box::pin(wake_relay(queue, &self.metrics, deadline)).await;
         }
-        if let Ok(FullReply { reply: Reply::Diagnosis(diagnosis), .. }) = &mut answered {
-            let mut findings = std::mem::take(&mut diagnosis.findings);
+        if let Request::Doctor(_) = request {
+            let diagnosis = answered?.read().expect("the doctor replies with a diagnosis");
+            let Diagnosis { mut findings, .. } = diagnosis;
             findings.push(Box::pin(Doctor::examine_wake_queue(queue)).await);
-            *diagnosis = findings.into();
+            return Ok(Reply::new(&Diagnosis::from(findings)));
         }
         answered
     }
 
-    /// Points to `migrate` if the login or the schema may be missing.
-    fn failure_with_hint(&self, error: &Error) -> Refusal {
-        let mut failure = failure(&self.settings.database, error);
+    fn limits(&self, deadline: Instant) -> TimeLimits {
+        TimeLimits::before(deadline, self.settings.relay.policy.deadline_margin)
+    }
+
+    /// Logs the fault and explains it. It points to `migrate` if the login or the schema may be missing.
+    fn failure(&self, fault: &Fault) -> Failure {
+        let mut failure = fault.explain(&self.settings.database, Some("outbox_admin"));
+        if let Fault::TooMuch(_) = fault {
+            tracing::warn!(error = failure.message, "command timed out");
+        } else {
+            log::failed(&failure);
+        }
         if self.migration.is_some()
             && matches!(&*failure.code, "database_sign_in" | "schema_version")
         {
@@ -134,43 +128,7 @@ async fn wake_relay(queue: &WakeQueue, metrics: &Metrics, deadline: Instant) {
     }
 }
 
-/// What the invoker is told, and the log.
-fn failure(database: &Database, error: &Error) -> Refusal {
-    match error {
-        Error::Usage(problem) => {
-            tracing::warn!(error = problem, "command refused");
-            Refusal::new(error.code(), problem.clone())
-        }
-        Error::Store(error) => {
-            let hint = how_to_grant(error, "outbox_admin").map(|hint| format!("; {hint}"));
-            store_failure(database, error, hint.as_deref().unwrap_or_default())
-        }
-        Error::TooMuch(_) => {
-            let error_message = error.to_string();
-            tracing::warn!(error = error_message, "command timed out");
-            Refusal::new(error.code(), error_message)
-        }
-        Error::Interrupted { action, interrupted } => {
-            let so_far = format!("; {}", so_far(*action, interrupted));
-            store_failure(database, &interrupted.source, &so_far)
-        }
-    }
-}
-
-fn store_failure(database: &Database, error: &outbox_store::Error, so_far: &str) -> Refusal {
-    let cause = describe(database, error);
-    let mut failure = failed(cause.code(), format!("{cause}{so_far}"));
-    failure.is_transient = cause.is_transient();
-    failure
-}
-
-fn failed(code: &str, error_message: String) -> Refusal {
-    tracing::error!(error.r#type = code, error = error_message, "command failed");
-    Refusal::new(code, error_message)
-}
-
-/// Who asks, for the audit: the operator as the command says, the invoker where Lambda tells, and the request, which
-/// `CloudTrail` knows.
+/// Who asks, for the audit: the named operator, the invoker if Lambda knows it, and the request id for `CloudTrail`.
 fn actor(context: &Context, operator: Option<&str>) -> String {
     let request = &context.request_id;
     let operator = operator.map(|name| format!("{name} by ")).unwrap_or_default();

@@ -3,69 +3,53 @@
 //! Only this command reads the migration secret, and it never uses the function's own login, which may not exist yet. The host and
 //! all names come from the settings, so an invoker can't choose who gets access.
 
-use outbox_admin::via::Refusal;
-use outbox_admin::{Error, Login, Migrate, Migrated, TimeLimits};
-use outbox_lambda::connect_directly;
-use outbox_lambda::settings::Migration;
-use outbox_store::{Client, LoginStep, Schema, end_session_when_idle, set_up_login};
-use serde::Serialize;
+use outbox_ops::{Failure, Migrate, MigrateReport, Reply};
+use outbox_runtime::connect_directly;
+use outbox_runtime::settings::Migration;
+use outbox_store::{
+    Client, Login, LoginStep, Schema, TimeLimits, end_session_when_idle, set_up_login,
+};
 
-use crate::{Function, failed, failure, store_failure};
+use crate::log;
 
 const NO_SECRET: &str = "migrate needs the login of the schema's owner: set MigrationSecretArn \
     (OUTBOX_MIGRATION_SECRET_ARN) to a secret with its username and password, or run `outbox \
     migrate` on the command line";
 const DIRECT_HOST: &str =
     "set MigrationDatabaseHost (OUTBOX_MIGRATION_HOST) to the database's own host";
-const OWNER: &str = "; the login in MigrationSecretArn must own the schema, and needs CREATE on \
+const OWNER: &str = "the login in MigrationSecretArn must own the schema, and needs CREATE on \
     the database and the right to create and grant roles. On RDS, use a member of rds_superuser";
 const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished migrations are \
     kept, and the running one continues in the database. Run migrate again";
 
-#[derive(Serialize)]
-pub(crate) struct Report {
-    /// Whether the schema and the logins lack nothing.
-    ready: bool,
-    #[serde(flatten)]
-    schema: Migrated,
-    /// The SQL that was run for logins, or that a check would run.
-    logins: Vec<String>,
-    /// Logins that can't be set up.
-    problems: Vec<String>,
-}
-
-impl Function {
-    pub(crate) async fn migrate(
-        &self,
-        command: Migrate,
-        actor: &str,
-        limits: TimeLimits,
-    ) -> Result<Report, Refusal> {
-        let Some(migration) = &self.migration else {
-            return Err(failure(&self.settings.database, &Error::Usage(NO_SECRET.to_owned())));
-        };
-        tracing::info!(actor, check = command.check, "migrate started");
-        let work = async {
-            let client = connect_directly(&migration.database).await;
-            let mut client = client.map_err(|error| connection_failure(&error))?;
-            set_up(&mut client, &self.schema, migration, command).await.map_err(|error| {
-                let is_forbidden = error.is_forbidden() || error.to_string().contains(" 42501: ");
-                let hint = if is_forbidden { OWNER } else { "" };
-                store_failure(&migration.database, &error, hint)
-            })
-        };
-        let report = tokio::time::timeout(limits.time_left(), Box::pin(work)).await;
-        let report = report.map_err(|_| failed("out_of_time", OUT_OF_TIME.to_owned()))??;
-        // The invoker may have stopped waiting for the reply.
-        tracing::info!(
-            ready = report.ready,
-            result = %report.schema,
-            logins = report.logins.join("; "),
-            problems = report.problems.join("; "),
-            "migrate finished"
-        );
-        Ok(report)
-    }
+pub(crate) async fn run(
+    command: Migrate,
+    migration: Option<&Migration>,
+    schema: &Schema,
+    actor: &str,
+    limits: TimeLimits,
+) -> Result<Reply, Failure> {
+    let migration = migration.ok_or_else(|| Failure::usage(NO_SECRET)).inspect_err(log::failed)?;
+    tracing::info!(actor, check = command.check, "migrate started");
+    let work = async {
+        let mut client = connect_directly(&migration.database).await.map_err(connection_failure)?;
+        set_up(&mut client, schema, migration, command).await.map_err(|error| {
+            let failure = Failure::of_store(&migration.database, &error);
+            if error.is_forbidden() { failure.and(OWNER) } else { failure }
+        })
+    };
+    let out_of_time = |_| Err(Failure::new("out_of_time", OUT_OF_TIME.to_owned()));
+    let report = tokio::time::timeout(limits.time_left(), Box::pin(work)).await;
+    let report = report.unwrap_or_else(out_of_time).inspect_err(log::failed)?;
+    // The invoker may have stopped waiting for the reply.
+    tracing::info!(
+        ready = report.ready,
+        result = %report.schema,
+        logins = report.logins.join("; "),
+        problems = report.problems.join("; "),
+        "migrate finished"
+    );
+    Ok(Reply::new(&report))
 }
 
 async fn set_up(
@@ -73,13 +57,14 @@ async fn set_up(
     schema: &Schema,
     migration: &Migration,
     command: Migrate,
-) -> Result<Report, outbox_store::Error> {
+) -> Result<MigrateReport, outbox_store::Error> {
     end_session_when_idle(client).await?;
     let schema = command.execute(client, schema).await?;
 
     let functions = migration.iam_logins.iter().map(|(name, role)| (name, *role));
     let producers = migration.producers.iter().map(|name| (name, Login::Producer));
-    let (mut logins, mut problems) = (Vec::new(), Vec::new());
+    let mut logins = Vec::new();
+    let mut problems = Vec::new();
     for (name, role) in functions.chain(producers) {
         let create_for_iam = role != Login::Producer;
         match set_up_login(client, name, role, create_for_iam, command.check).await? {
@@ -96,21 +81,23 @@ async fn set_up(
         }
     }
     let ready = schema.is_ready() && problems.is_empty() && (!command.check || logins.is_empty());
-    Ok(Report { ready, schema, logins, problems })
+    Ok(MigrateReport { ready, schema, logins, problems })
 }
 
-fn connection_failure(error: &outbox_lambda::Error) -> Refusal {
-    let message = match error {
-        outbox_lambda::Error::Pooled { database } => {
+fn connection_failure(error: outbox_runtime::Error) -> Failure {
+    let message = match &error {
+        outbox_runtime::Error::Pooled { database } => {
             format!(
                 "the database {database} is behind a proxy or pooler; to migrate, {DIRECT_HOST}"
             )
         }
         // A proxy may refuse the owner's login before we can tell that it is one.
-        outbox_lambda::Error::SignIn { .. } => {
+        outbox_runtime::Error::SignIn { .. } => {
             format!("{error}. If that host is a proxy, {DIRECT_HOST}")
         }
         _ => error.to_string(),
     };
-    failed(error.code(), message)
+    let mut failure = Failure::from(error);
+    failure.message = message;
+    failure
 }

@@ -1,8 +1,8 @@
 //! A purge that failed.
 
 use lambda_runtime::Diagnostic;
-use outbox_admin::{PurgeError, PurgeFailure};
-use outbox_lambda::{Database, describe};
+use outbox_ops::{PurgeError, PurgeFailure};
+use outbox_runtime::{Database, describe};
 
 /// What the invoker is told, and the log.
 pub(crate) fn failure(

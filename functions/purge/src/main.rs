@@ -6,12 +6,12 @@
 mod failure;
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_admin::{Purge, PurgeReport, TimeLimits};
 use outbox_archive::Archive;
-use outbox_lambda::{
+use outbox_ops::{Purge, PurgeReport};
+use outbox_runtime::{
     AnyEvent, Invocation, Metrics, Program, Settings, aws_config, claimed_by, logs,
 };
-use outbox_store::{Schema, Store};
+use outbox_store::{Schema, Store, TimeLimits};
 
 use crate::failure::failure;
 
@@ -19,7 +19,7 @@ use crate::failure::failure;
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::from_env(Program::Purge)?;
     logs::init(&settings.logs, logs::Stream::Stdout);
-    let pool = outbox_lambda::pool(&settings.database)?;
+    let pool = outbox_runtime::pool(&settings.database)?;
     let store = Store::new(pool, Schema::new(&settings.schema)?);
     let archive = match settings.purge.archive.clone() {
         Some(location) => Some(Archive::new(&aws_config().await, location)),
@@ -49,7 +49,7 @@ async fn invoke(
 ) -> Result<PurgeReport, Diagnostic> {
     let _invocation = Invocation::begin(&context.request_id);
     let run = metrics.start();
-    let deadline = outbox_lambda::deadline(context.deadline);
+    let deadline = outbox_runtime::deadline(context.deadline);
     let limits = TimeLimits::before(deadline, settings.relay.policy.deadline_margin);
     // Whoever deploys without the setting has no archive, and would not notice.
     let archive = purge.archive.map_or("none".to_owned(), |archive| archive.location().to_string());

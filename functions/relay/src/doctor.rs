@@ -4,11 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-use outbox_admin::{Diagnosis, Doctor, Error, Finding, Login};
-use outbox_lambda::settings::wake_queue;
-use outbox_lambda::{SdkConfig, Settings, describe};
+use outbox_ops::{Diagnosis, Doctor, Fault, Finding};
 use outbox_publish::AwsPublisher;
-use outbox_store::Store;
+use outbox_runtime::settings::wake_queue;
+use outbox_runtime::{SdkConfig, Settings, describe};
+use outbox_store::{Login, Store};
 use outbox_wake::WakeQueue;
 
 const REPLY_MARGIN: Duration = Duration::from_millis(500);
@@ -42,7 +42,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
             findings.extend(Doctor::unknown_destinations(&examined.backlog, destinations));
             allowed_bytes = examined.allowed_bytes;
         }
-        Err(Error::Store(error)) => {
+        Err(Fault::Store(error)) => {
             let cause = describe(&settings.database, &error);
             findings.push(Finding::problem("database", cause.to_string()));
         }

@@ -2,7 +2,7 @@
 
 use lambda_runtime::Diagnostic;
 use outbox_engine::Error;
-use outbox_lambda::{Database, describe};
+use outbox_runtime::{Database, describe};
 
 /// What the invoker is told, and the log.
 pub(crate) fn failure(database: &Database, error: &Error) -> Diagnostic {

@@ -12,7 +12,7 @@ use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::types::InvocationType;
-use outbox_lambda::settings;
+use outbox_runtime::settings;
 use outbox_store::Store;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;

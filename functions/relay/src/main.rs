@@ -15,11 +15,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_admin::Diagnosis;
 use outbox_engine::{Error, FullReport, Relay};
-use outbox_lambda::settings::{run_interval, wake_queue};
-use outbox_lambda::{Invocation, Metrics, Program, SdkConfig, Settings, Traces, claimed_by, logs};
+use outbox_ops::Diagnosis;
 use outbox_publish::AwsPublisher;
+use outbox_runtime::settings::{run_interval, wake_queue};
+use outbox_runtime::{Invocation, Metrics, Program, SdkConfig, Settings, Traces, claimed_by, logs};
 use outbox_store::{Schema, Store};
 use outbox_wake::WakeQueue;
 use serde::Serialize;
@@ -74,12 +74,12 @@ enum Answer {
 impl Function {
     async fn new(settings: Settings, traces: Traces) -> anyhow::Result<Self> {
         let metrics = Metrics::new(&settings, Program::Relay);
-        let pool = outbox_lambda::pool(&settings.database)?;
+        let pool = outbox_runtime::pool(&settings.database)?;
         let store =
             Store::new(pool, Schema::new(&settings.schema)?).with_run_interval(run_interval());
-        let aws = outbox_lambda::aws_config().await;
+        let aws = outbox_runtime::aws_config().await;
         let publisher = AwsPublisher::new(&aws);
-        let outbox_lambda::settings::Relay { destinations, policy, enabled, fan_out } =
+        let outbox_runtime::settings::Relay { destinations, policy, enabled, fan_out } =
             settings.relay.clone();
         let names: Vec<_> =
             destinations.iter().map(|destination| destination.name.clone()).collect();
@@ -110,7 +110,7 @@ impl Function {
     }
 
     async fn invoke(&self, event: Event, context: Context) -> Result<Answer, Diagnostic> {
-        let deadline = outbox_lambda::deadline(context.deadline);
+        let deadline = outbox_runtime::deadline(context.deadline);
         let _invocation = Invocation::begin(&context.request_id);
         let answer = if event.is_doctor {
             let diagnosis = doctor::examine(&self.store, &self.settings, &self.aws, deadline);

@@ -4,7 +4,7 @@
 //! their own: each name is one that `CloudWatch` charges for.
 
 use outbox_engine::RunReport;
-use outbox_lambda::{DestinationMetrics, RunMetrics};
+use outbox_runtime::{DestinationMetrics, RunMetrics};
 
 /// What a run measured, with the destinations that the settings know. One of them that has nothing due has the age 0, unless
 /// nobody knows.

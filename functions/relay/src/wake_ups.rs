@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use outbox_engine::RunReport;
-use outbox_lambda::Metrics;
+use outbox_runtime::Metrics;
 use outbox_store::{Error, Store};
 use outbox_wake::WakeQueue;
 

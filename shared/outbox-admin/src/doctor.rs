@@ -1,29 +1,15 @@
-//! Doctor: whether the database and the login are as an outbox needs them.
-//!
-//! Facts are gathered here; what they mean is decided in the modules below, which touch nothing. Only `destinations` and
-//! `wake` call AWS, each behind the feature of that name.
+//! The released doctor.
 
-mod checkup;
 #[cfg(feature = "destinations")]
-mod destinations;
-mod finding;
-mod login;
-mod plans;
-mod schema;
-mod server;
-#[cfg(feature = "wake")]
-mod wake;
-
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use outbox_store::{Backlog, Login, Role, Store};
+use outbox_ops::Examined;
+#[cfg(any(feature = "destinations", feature = "wake"))]
+use outbox_ops::Finding;
+use outbox_store::{Login, Role, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-#[cfg(feature = "destinations")]
-pub use destinations::address;
-pub use finding::{Finding, Severity};
 
 /// How an examination is asked for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,41 +20,11 @@ pub struct Doctor {
     pub role: Option<Role>,
 }
 
-/// What was found.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Diagnosis {
-    /// Whether there is no problem; notes do not count.
-    pub healthy: bool,
-    /// Everything that was looked at.
-    pub findings: Vec<Finding>,
-}
-
-impl From<Vec<Finding>> for Diagnosis {
-    fn from(findings: Vec<Finding>) -> Self {
-        let healthy = findings.iter().all(|finding| finding.severity != Severity::Problem);
-        Self { healthy, findings }
-    }
-}
-
-/// What was found of the database, and what goes with it.
-#[derive(Clone, Debug)]
-pub struct Examined {
-    /// By whose rights the login was judged.
-    pub role: Role,
-    /// What was found.
-    pub findings: Vec<Finding>,
-    /// What waits; nothing if there is no outbox, or for a login that has no business with that.
-    pub backlog: Vec<Backlog>,
-    /// Most bytes of a message that producers may enqueue, by destination, where somebody has said it. `None` if the login may
-    /// not ask.
-    pub allowed_bytes: Option<BTreeMap<String, usize>>,
-}
-
 impl Doctor {
-    /// Looks at the database and the login. Nothing is written.
+    /// Checks the database and the login, and writes nothing.
     ///
     /// # Errors
-    /// [`Error::Store`] if the database is away. One that refuses a statement is a finding.
+    /// [`Error::Store`] if the database is down. A statement that it refuses becomes a finding.
     pub async fn examine(self, store: &Store) -> Result<Examined, Error> {
         Self::examine_as(store, self.role.map(Login::from)).await
     }
@@ -78,59 +34,33 @@ impl Doctor {
     /// # Errors
     /// As [`Doctor::examine`].
     pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, Error> {
-        let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let schema = store.schema();
-        let asked = now();
-        let examination = store.examine().await?;
-        let mut findings = server::judge(&examination, asked..=now());
-        let role = role.unwrap_or_else(|| login::role_of(&examination.member_of));
-
-        let version = store.check_version().await;
-        // After a restore without privileges the login may not even ask for the version.
-        let is_closed = version.as_ref().is_err_and(outbox_store::Error::is_forbidden);
-        let version = told(version, &mut findings)?;
-        let (mut backlog, mut allowed_bytes) = (Vec::new(), None);
-        if version.is_some() {
-            findings.push(server::outbox_is_there());
-            if let Some(differences) = told(store.differences().await, &mut findings)?.flatten() {
-                findings.extend(schema::judge(&differences));
-            }
-        }
-        if version.is_some() || is_closed {
-            let (lacking, repairs) = (store.lacking(role).await?, store.repairs().await?);
-            let has_lost = repairs.rights.iter().any(|repair| repair.of == role.group());
-            findings.push(login::judge(&examination.role, role, &lacking, has_lost));
-            findings.extend(server::judge_copy(&repairs, role));
-            // Without its rights the rest is refused, and that is said.
-            if lacking.is_empty() {
-                let plans = told(store.plans(role.into()).await, &mut findings)?;
-                findings.extend(plans::judge(&plans.unwrap_or_default(), schema));
-                if role == Login::Relay {
-                    allowed_bytes = told(store.allowed_bytes().await, &mut findings)?;
-                }
-            }
-            if matches!(role, Login::Relay | Login::Admin) {
-                backlog = told(store.backlog().await, &mut findings)?.unwrap_or_default();
-            }
-        }
-        findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
-        findings.extend(checkup::judge(&store.checkup().await?, schema));
-        findings.push(server::judge_pooler(&store.is_pooled().await));
-        Ok(Examined { role: role.into(), findings, backlog, allowed_bytes })
+        outbox_ops::Doctor::examine_as(store, role).await.map_err(Error::of)
     }
-}
 
-/// An answer, or a finding in its place.
-fn told<T>(
-    answer: Result<T, outbox_store::Error>,
-    findings: &mut Vec<Finding>,
-) -> Result<Option<T>, Error> {
-    match answer {
-        Ok(answer) => Ok(Some(answer)),
-        Err(error) if error.is_transient() => Err(error.into()),
-        Err(error) => {
-            findings.push(Finding::problem("outbox", error.to_string()));
-            Ok(None)
-        }
+    /// Reports messages whose destination is not in the settings.
+    #[cfg(feature = "destinations")]
+    pub fn unknown_destinations(
+        backlog: &[outbox_store::Backlog],
+        known: &outbox::Destinations,
+    ) -> Vec<Finding> {
+        outbox_ops::Doctor::unknown_destinations(backlog, known)
+    }
+
+    /// Checks the destinations in the order of their names, without sending a message. `allowed_bytes` is from [`Examined`].
+    #[cfg(feature = "destinations")]
+    pub async fn examine_destinations(
+        publisher: &outbox_publish::AwsPublisher,
+        destinations: &outbox::Destinations,
+        allowed_bytes: Option<&BTreeMap<String, usize>>,
+        schema: &str,
+    ) -> Vec<Finding> {
+        outbox_ops::Doctor::examine_destinations(publisher, destinations, allowed_bytes, schema)
+            .await
+    }
+
+    /// Sends a probe to the wake queue, which takes three seconds at most.
+    #[cfg(feature = "wake")]
+    pub async fn examine_wake_queue(queue: &outbox_wake::WakeQueue) -> Finding {
+        outbox_ops::Doctor::examine_wake_queue(queue).await
     }
 }

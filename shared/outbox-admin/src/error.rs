@@ -1,10 +1,8 @@
-//! What an operator's command can fail at.
+//! The released error.
 
+use outbox_ops::{Action, Fault};
 use outbox_store::Interrupted;
 use thiserror::Error;
-
-use crate::action::Action;
-use crate::repairs::MIGRATE;
 
 /// Why a command was not carried out.
 #[derive(Debug, Error)]
@@ -45,24 +43,18 @@ impl Error {
             Self::Interrupted { interrupted, .. } => interrupted.source.code(),
         }
     }
+
+    pub(crate) fn of(fault: Fault) -> Self {
+        match fault {
+            Fault::Usage(problem) => Self::Usage(problem),
+            Fault::Store(error) => Self::Store(error),
+            Fault::TooMuch(error) => Self::TooMuch(error),
+            Fault::Interrupted { action, interrupted } => Self::Interrupted { action, interrupted },
+        }
+    }
 }
 
-/// What an interrupted operation had done, and how to go on.
+/// Says what an interrupted operation has done, and how to go on.
 pub fn so_far(action: Action, interrupted: &Interrupted) -> String {
-    let Interrupted { operation, n_messages, .. } = interrupted;
-    let past = action.past();
-    format!(
-        "messages {past} so far: {n_messages} (operation {operation} in outbox.audit). Run the \
-         same command again for the rest"
-    )
-}
-
-/// What to do about a right that is missing; nothing if the error is another one.
-pub fn how_to_grant(error: &outbox_store::Error, role: &str) -> Option<String> {
-    error.is_forbidden().then(|| {
-        format!(
-            "this login needs the role {role}. Have the owner run GRANT {role} TO your_login. If \
-             it already has the role, a restore may have dropped the grants: run {MIGRATE}"
-        )
-    })
+    action.so_far(interrupted.operation, interrupted.n_messages)
 }

@@ -1,31 +1,14 @@
-//! Status: how much waits where, what ran, what the database is like, and whether anybody has to look.
-//!
-//! Facts are gathered here; what they mean is decided in `status/verdict.rs`, which touches nothing.
+//! The released status.
 
-mod json;
-mod verdict;
-
+use outbox_ops::{StatusOptions, advice_for_any, unknown_destination};
 use outbox_store::{
-    ActivePause, COUNTED_ROWS, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker,
-    Repairs, Store,
+    ActivePause, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker, Store,
 };
+use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 
-use crate::age::Age;
+use crate::convert::{FixedText, convert, fixed_text};
 use crate::error::Error;
-pub use verdict::{
-    OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, Problem, RELAY_LIMIT_SECONDS,
-    SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS,
-};
-
-/// How a status is asked for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct StatusOptions {
-    /// How long a message may be due before that is a problem; [`OLDEST_DUE_LIMIT_SECONDS`] if left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub oldest_due_limit: Option<Age>,
-}
 
 /// What an operator sees on one screen.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -74,115 +57,67 @@ pub struct Facts {
     pub database: DatabaseStatus,
 }
 
-/// Gathers what there is to know. What it costs is bounded, however long the backlog is.
+/// What somebody has to look at, or may like to know.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// The kind of problem, as a label of few values.
+    #[serde(deserialize_with = "fixed_text")]
+    pub code: FixedText,
+    /// One sentence.
+    pub text: String,
+    /// What to do next: a command, of a shell or of SQL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}
+
+/// Gathers the facts and judges them. It does a limited amount of work however long the backlog is.
 ///
 /// # Errors
 /// [`Error::Store`].
 pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Error> {
-    store.check_version().await?;
-    let database = store.database_status().await?;
-    let last_runs = store.last_runs().await?;
-    let states = store.destination_states().await?;
-    let (destinations, unknown) = store.destination_status_and_unknown(COUNTED_ROWS).await?;
-    let facts = Facts {
-        destinations,
-        pauses: states.pauses,
-        breakers: states.breakers,
-        last_runs,
-        database,
-    };
-    let mut judged = Status::new(facts, &unknown, &store.repairs().await?, options);
-    // It comes first, because every other figure may be wrong.
-    if let Some(problem) = verdict::row_security(&store.hidden_rows().await?) {
-        judged.problems.insert(0, problem);
-        judged.healthy = false;
-    }
-    Ok(judged)
+    let current = outbox_ops::status(store, options).await.map_err(Error::of)?;
+    let mut status: Status = convert(&current);
+    // They have fields that JSON leaves out.
+    status.facts.destinations = current.destinations.into_iter().map(|row| row.counts).collect();
+    Ok(status)
 }
 
-impl Status {
-    fn new(facts: Facts, unknown: &[String], repairs: &Repairs, options: StatusOptions) -> Self {
-        let limit = options
-            .oldest_due_limit
-            .map_or(OLDEST_DUE_LIMIT_SECONDS, |limit| limit.duration().as_secs_f64());
-        let (problems, notes) = verdict::verdict(&facts, unknown, repairs, limit);
-        let of = &facts.destinations;
-        let sum = |count: fn(&DestinationStatus) -> i64| of.iter().map(count).sum::<i64>();
-        Self {
-            healthy: problems.is_empty(),
-            problems,
-            notes,
-            due: sum(|of| of.backlog.due),
-            retrying: sum(|of| of.backlog.retrying),
-            scheduled: sum(|of| of.backlog.scheduled),
-            claimed: sum(|of| of.backlog.claimed),
-            dead: sum(|of| of.backlog.dead),
-            oldest_due_seconds: of
-                .iter()
-                .map(|of| of.backlog.oldest_due_seconds)
-                .fold(0.0, f64::max),
-            held_groups: sum(|of| of.backlog.held_groups),
-            held: sum(|of| of.backlog.held),
-            dead_letters: of.iter().flat_map(|of| of.dead_letters.clone()).collect(),
-            facts,
-        }
+impl Problem {
+    /// `next` with placeholders for destination and group, so that similar problems can share one piece of advice.
+    pub fn next_of_any(&self) -> Option<String> {
+        // This frozen type has only the text to go by.
+        let next = self.next.as_deref()?;
+        let is_pause_of_all = next.starts_with("outbox resume --reason");
+        let advice = advice_for_any(self.code, next.contains("--code no_route"));
+        Some(advice.filter(|_| !is_pause_of_all).unwrap_or_else(|| next.to_owned()))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::verdict::tests::{destination, healthy};
-    use super::*;
-
-    #[test]
-    fn the_counts_are_summed_and_the_oldest_age_is_the_greatest() {
-        let of = |name: &str, due: i64, age: f64| {
-            let mut of = destination(name);
-            of.backlog.due = due;
-            (of.backlog.retrying, of.backlog.scheduled, of.backlog.claimed) = (5, 2, 1);
-            of.backlog.oldest_due_seconds = age;
-            of
-        };
-        let facts = Facts { destinations: vec![of("a", 3, 1.5), of("b", 4, 0.5)], ..healthy() };
-        let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
-        let Status { due, retrying, scheduled, claimed, dead, .. } = status;
-        assert_eq!((due, retrying, scheduled, claimed, dead), (7, 10, 4, 2, 0));
-        assert!((status.oldest_due_seconds - 1.5).abs() < f64::EPSILON);
-    }
-
-    #[test]
-    fn a_dead_message_an_old_due_one_a_held_group_or_an_open_breaker_is_not_healthy() {
-        let with = |change: fn(&mut DestinationStatus)| {
-            let mut of = destination("a");
-            of.backlog.due = 3;
-            change(&mut of);
-            Facts { destinations: vec![destination("b"), of], ..healthy() }
-        };
-        for (facts, is_healthy) in [
-            (healthy(), true),
-            (with(|of| of.backlog.oldest_due_seconds = 300.0), true),
-            (with(|of| of.backlog.oldest_due_seconds = 300.1), false),
-            (with(|of| of.backlog.dead = 1), false),
-            (with(|of| (of.backlog.held_groups, of.backlog.held) = (1, 3)), false),
-            (with(|of| of.backlog.breaker_open = true), false),
-        ] {
-            let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
-            assert_eq!(status.healthy, is_healthy, "{status:?}");
-        }
-    }
-
-    #[test]
-    fn the_limit_can_be_given() {
-        let mut of = destination("a");
-        of.backlog.oldest_due_seconds = 200.0;
-        let facts = Facts { destinations: vec![of], ..healthy() };
-        for (limit, is_healthy) in [("3m", false), ("200s", true), ("1h", true)] {
-            let options = StatusOptions { oldest_due_limit: Some(limit.parse().unwrap()) };
-            assert_eq!(
-                Status::new(facts.clone(), &[], &Repairs::default(), options).healthy,
-                is_healthy,
-                "{limit}"
-            );
-        }
+impl Serialize for Status {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let destinations =
+            self.facts.destinations.iter().map(|counts| outbox_ops::DestinationRow {
+                counts: counts.clone(),
+                is_unknown: self.problems.contains(&convert(&unknown_destination(counts))),
+            });
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("healthy", &self.healthy)?;
+        map.serialize_entry("problems", &self.problems)?;
+        map.serialize_entry("notes", &self.notes)?;
+        map.serialize_entry("due", &self.due)?;
+        map.serialize_entry("retrying", &self.retrying)?;
+        map.serialize_entry("scheduled", &self.scheduled)?;
+        map.serialize_entry("claimed", &self.claimed)?;
+        map.serialize_entry("dead", &self.dead)?;
+        map.serialize_entry("oldest_due_seconds", &self.oldest_due_seconds)?;
+        map.serialize_entry("held_groups", &self.held_groups)?;
+        map.serialize_entry("held", &self.held)?;
+        map.serialize_entry("dead_letters", &self.dead_letters)?;
+        map.serialize_entry("destinations", &destinations.collect::<Vec<_>>())?;
+        map.serialize_entry("pauses", &self.facts.pauses)?;
+        map.serialize_entry("breakers", &self.facts.breakers)?;
+        map.serialize_entry("last_runs", &self.facts.last_runs)?;
+        map.serialize_entry("database", &self.facts.database)?;
+        map.end()
     }
 }

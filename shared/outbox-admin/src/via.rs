@@ -1,72 +1,65 @@
 //! What `outbox --via` and the admin function exchange. Scripts should send plain commands instead.
-//!
-//! ```text
-//! {"command": "status", "via": true} ──▶ {"outbox_admin": "VERSION", "result": {"Ok": REPLY} or {"Err": REFUSAL}}
-//! ```
-//!
-//! An older admin function refuses the field `via` before it does anything. Other functions don't answer with an envelope.
 
-pub(crate) mod fixed_text;
-mod lookup;
+use outbox_ops::Request;
+pub use outbox_ops::via::{Envelope, TIME_LIMIT};
+pub use outbox_ops::{Failure as Refusal, TAIL_LIMIT};
+use outbox_store::{Followed, Store};
+use serde::Deserialize;
+use serde_json::Value;
 
-use std::time::Duration;
+use crate::command::not_a_command;
+use crate::error::Error;
+use crate::query::{Query, read};
 
-use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
-
-pub use lookup::{Lookup, TAIL_LIMIT};
-
-/// The longest that the function works on one step of a redrive or a discard, even if its timeout is longer.
-pub const TIME_LIMIT: Duration = Duration::from_mins(1);
-
-/// Lambda's limit for a reply, less room for the envelope.
-const MAX_REPLY_BYTES: usize = 6 * 1024 * 1024 - 1024;
-
-/// The function's answer.
-#[derive(Debug, Serialize, Deserialize)]
+/// A read-only request whose reply is plain JSON.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
-pub struct Envelope {
-    /// The function's version.
-    #[serde(rename = "outbox_admin")]
-    pub version: String,
-    /// The command's reply, or why there is none.
-    pub result: Result<Box<RawValue>, Refusal>,
+pub enum Lookup {
+    /// Returns two lists of ids: the latest messages, and the latest that are pending or dead.
+    TailStart,
+    /// See [`Store::tail`].
+    TailPoll {
+        /// Messages with a higher id are new.
+        after: i64,
+        /// Messages to check for changes.
+        followed: Vec<Followed>,
+    },
+    /// See [`Store::knows_destination`].
+    KnowsDestination {
+        /// Its name.
+        destination: String,
+    },
+    /// A query of the console.
+    #[serde(skip)]
+    Query(Box<Query>),
 }
 
-/// Why a command failed.
-#[derive(Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Refusal {
-    /// The kind of error, as a label of few values.
-    pub code: String,
-    /// One sentence, without a secret.
-    pub message: String,
-    /// Whether the same command may succeed later.
-    pub is_transient: bool,
-}
-
-impl Envelope {
-    /// Wraps a result. A reply that is too large for Lambda becomes a refusal.
-    pub fn new(result: Result<impl Serialize, Refusal>) -> Self {
-        let result = result.and_then(|reply| {
-            let reply = to_raw_value(&reply).expect("a reply has string keys");
-            let n_bytes = reply.get().len();
-            if n_bytes <= MAX_REPLY_BYTES {
-                return Ok(reply);
+impl Lookup {
+    /// Reads a lookup. Returns `None` for any other command.
+    ///
+    /// # Errors
+    /// [`Error::Usage`] if its fields are wrong.
+    pub fn from_json(value: &Value) -> Result<Option<Self>, Error> {
+        match value["command"].as_str() {
+            Some("tail_start" | "tail_poll" | "knows_destination") => {
+                Self::deserialize(value).map(Some).map_err(|problem| not_a_command(&problem))
             }
-            let message = format!(
-                "the reply has {n_bytes} bytes, but Lambda returns at most 6 MB: leave out the \
-                 payload, ask for fewer messages, or connect to the database directly"
-            );
-            Err(Refusal::new("reply_too_large", message))
-        });
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), result }
+            _ => Ok(Query::from_json(value)?.map(Box::new).map(Self::Query)),
+        }
     }
-}
 
-impl Refusal {
-    /// One that is not transient.
-    pub fn new(code: &str, message: String) -> Self {
-        Self { code: code.to_owned(), message, is_transient: false }
+    /// Runs it.
+    ///
+    /// # Errors
+    /// As [`crate::execute`].
+    pub async fn execute(self, store: &Store) -> Result<Value, Error> {
+        let request = match self {
+            Self::TailStart => Request::TailStart,
+            Self::TailPoll { after, followed } => Request::TailPoll { after, followed },
+            Self::KnowsDestination { destination } => Request::KnowsDestination { destination },
+            Self::Query(query) => return query.execute(store).await,
+        };
+        read(&request, store).await
     }
 }

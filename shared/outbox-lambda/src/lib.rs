@@ -1,10 +1,8 @@
-//! What every program of the relay does first: read its settings, reach the database, set up logs.
+//! Settings, database connections, logs and metrics for your own programs around the outbox, such as a consumer.
 //!
-//! A program reads [`Settings`] once, starts its logs with [`logs::init`], builds a [`pool`] (which
-//! touches no network: a database that is down must not fail a cold start) and asks [`aws_config()`] for
-//! region, endpoints and credentials. When the store then fails, [`describe()`] has a code and one
-//! sentence for a person; [`explain()`] is the part of it that turns what a driver said into words. A
-//! function writes what each run did as [`Metrics`].
+//! A program reads its [`Settings`] once, starts its logs with [`logs::init`], and builds a [`pool`]. The pool connects only
+//! when it is used, so a database that is down doesn't fail a cold start. [`aws_config()`] finds the region, endpoints and
+//! credentials. When the store fails, [`describe()`] returns a code and one sentence.
 //!
 //! ```no_run
 //! use outbox_lambda::{Program, Settings, logs};
@@ -20,33 +18,17 @@
 //!
 //! Nothing here prints a password or a connection URL, at any log level: not in a message, not in an
 //! error's text or source, not in a `Debug` form.
+//!
+//! This crate only keeps a released API. The work is done in the internal crate `outbox-runtime`. Its types are re-exported,
+//! except for those that grow with each new setting or metric. Those are frozen copies.
 
-mod aws;
-mod carried;
-mod credentials;
-mod database;
-mod describe;
-mod error;
-mod explain;
-mod file;
-mod idle;
-mod invocation;
-mod layer;
-pub mod logs;
 mod metrics;
 pub mod settings;
-mod tls;
-mod traces;
 
-pub use aws::{aws_config, aws_config_in, sign_in};
-pub use aws_config::SdkConfig;
-pub use credentials::{Asked, Credentials, CredentialsError, Login};
-pub use database::{connect, connect_directly, pool, pool_with};
-pub use describe::{Cause, describe};
-pub use error::Error;
-pub use explain::explain;
-pub use file::{Text, plain_text};
-pub use invocation::{AnyEvent, Invocation, claimed_by, deadline};
-pub use metrics::{ALL as METRICS, DestinationMetrics, Metric, Metrics, Run, RunMetrics, Unit};
+pub use metrics::{DestinationMetrics, Metrics, Run, RunMetrics};
+pub use outbox_runtime::{
+    AnyEvent, Asked, Cause, Credentials, CredentialsError, Error, Invocation, Login, METRICS,
+    Metric, SdkConfig, Text, Traces, Unit, aws_config, aws_config_in, claimed_by, connect,
+    connect_directly, deadline, describe, explain, logs, plain_text, pool, pool_with, sign_in,
+};
 pub use settings::{Database, Program, Settings, SettingsError};
-pub use traces::Traces;

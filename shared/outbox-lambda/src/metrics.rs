@@ -1,50 +1,15 @@
-//! Metrics: each run of a function writes them to standard output, from where Lambda brings them to `CloudWatch`
-//! without a call, a permission or an endpoint.
-//!
-//! ```text
-//! let run = metrics.start();
-//! ...
-//! run.relayed(&measured);     // one line for the run, and one for the age of each destination
-//! ```
-//!
-//! A run that is dropped instead, by an error, a panic or a cancellation, has written a line that says so. Names and
-//! units are in `table.rs`, what may be in a line in `line.rs`; the format is metrique's.
+//! The released metrics, written to standard output in `CloudWatch`'s embedded format.
 
-mod line;
-mod table;
+use crate::settings::{Program, Settings};
 
-use std::io::{self, Write};
-use std::time::{Instant, SystemTime};
-
-pub use table::{ALL, Metric, Unit};
-
-use line::Measured::{Count, Seconds};
-use line::{Measured, render};
-use table::dimension;
-
-use crate::settings::{Program, Settings, wake_queue};
-
-/// Most destinations of a run that have a line of their own: each is a metric to pay for.
-const MAX_DESTINATIONS: usize = 50;
-
-/// Where a function writes its metrics. It has no state: a run's values are gone with its lines.
+/// Where a function writes its metrics.
 #[derive(Clone, Debug)]
-pub struct Metrics {
-    namespace: Option<String>,
-    service: String,
-    /// Set with wake-ups. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
-    /// The overall age is always written, because its alarm reports missing data.
-    omits_zeros: bool,
-}
+pub struct Metrics(outbox_runtime::Metrics);
 
-/// A run under way, and its clock.
+/// A run under way. If it is dropped before it is ended, it is reported as failed.
 #[must_use = "a run that is dropped has failed"]
 #[derive(Debug)]
-pub struct Run<'a> {
-    metrics: &'a Metrics,
-    started: Instant,
-    has_ended: bool,
-}
+pub struct Run<'a>(outbox_runtime::Run<'a>);
 
 /// What a run of the relay did.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -81,143 +46,63 @@ pub struct DestinationMetrics {
 }
 
 impl Metrics {
-    /// Under the function's own name, which alarms know it by.
+    /// Writes under the function's name, which the alarms use.
     pub fn new(settings: &Settings, program: Program) -> Self {
-        if settings.metrics_namespace.is_some() {
-            warn_of_dropped_metrics();
-        }
-        let service = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
-        let service = service.unwrap_or_else(|_| program.name().to_owned());
-        Self {
-            namespace: settings.metrics_namespace.clone(),
-            service,
-            omits_zeros: wake_queue().is_some(),
-        }
+        Self(outbox_runtime::Metrics::in_namespace(settings.metrics_namespace.clone(), program))
     }
 
     /// Starts the clock of a run.
     pub fn start(&self) -> Run<'_> {
-        Run { metrics: self, started: Instant::now(), has_ended: false }
+        Run(self.0.start())
     }
 
     /// Counts a failed send to the wake queue.
     pub fn wake_failed(&self) {
-        write(self.line(None, &[(&table::FAILED_WAKES, Count(1))]));
-    }
-
-    fn line(
-        &self,
-        destination: Option<&str>,
-        values: &[(&'static Metric, Measured)],
-    ) -> Option<String> {
-        let namespace = self.namespace.as_deref()?;
-        let mut dimensions = vec![(dimension::SERVICE, self.service.as_str())];
-        dimensions.extend(destination.map(|name| (dimension::DESTINATION, name)));
-        render(namespace, SystemTime::now(), &dimensions, values)
-    }
-
-    /// The lines of the destinations, and how many are left out: the oldest come first, so that those are the least of
-    /// a worry.
-    fn destination_lines(&self, destinations: &[DestinationMetrics]) -> (Vec<String>, usize) {
-        let age = |of: &&DestinationMetrics| of.oldest_due_seconds.unwrap_or_default();
-        // One without a name would be counted among the ages of all.
-        let is_named = |of: &&DestinationMetrics| !of.name.trim().is_empty();
-        let mut oldest_first: Vec<_> = destinations.iter().filter(is_named).collect();
-        oldest_first.retain(|of| !self.omits_zeros || age(of) > 0.0);
-        oldest_first.sort_by(|a, b| age(b).total_cmp(&age(a)));
-        let n_left_out = oldest_first.len().saturating_sub(MAX_DESTINATIONS);
-        let lines = oldest_first.into_iter().take(MAX_DESTINATIONS).filter_map(|of| {
-            self.line(Some(&of.name), &[(&table::BACKLOG_AGE, Seconds(of.oldest_due_seconds?))])
-        });
-        (lines.collect(), n_left_out)
+        self.0.wake_failed();
     }
 }
 
 impl Run<'_> {
     /// Ends a run of the relay.
     pub fn relayed(self, run: &RunMetrics) {
-        self.end_relay(false, run);
+        self.0.relayed(&run.current());
     }
 
     /// Ends a run of the relay as failed, and still reports what it did.
     pub fn relay_failed(self, run: &RunMetrics) {
-        self.end_relay(true, run);
+        self.0.relay_failed(&run.current());
     }
 
-    fn end_relay(mut self, has_failed: bool, run: &RunMetrics) {
-        let mut values = vec![
-            (&table::CLAIMED, Count(run.claimed)),
-            (&table::PUBLISHED, Count(run.published)),
-            (&table::RETRIED, Count(run.retried)),
-            (&table::DEAD, Count(run.dead)),
-            (&table::LOST_LEASES, Count(run.lease_lost)),
-            (&table::RELEASED, Count(run.released)),
-        ];
-        values.extend(run.oldest_due_seconds.map(|age| (&table::BACKLOG_AGE, Seconds(age))));
-        values.extend(run.held_groups.map(|n| (&table::HELD_GROUPS, Count(n))));
-        values.extend(run.open_breakers.map(|n| (&table::OPEN_BREAKERS, Count(n))));
-        self.end(has_failed, &values);
-        let (lines, n_left_out) = self.metrics.destination_lines(&run.destinations);
-        if n_left_out > 0 && !lines.is_empty() {
-            tracing::info!(
-                n_left_out,
-                "too many destinations: some get no per-destination metrics"
-            );
-        }
-        write(lines);
+    /// Ends a purge that has deleted this many messages.
+    pub fn purged(self, n_messages: u64) {
+        self.0.purged(n_messages);
     }
 
-    /// Ends a purge that has deleted so many messages.
-    pub fn purged(mut self, n_messages: u64) {
-        self.end(false, &[(&table::PURGED, Count(n_messages))]);
-    }
-
-    /// Ends a command of an operator.
-    pub fn answered(mut self) {
-        self.end(false, &[]);
-    }
-
-    fn end(&mut self, has_failed: bool, values: &[(&'static Metric, Measured)]) {
-        self.has_ended = true;
-        let mut all = vec![
-            (&table::RUNS, Count(1)),
-            (&table::FAILED_RUNS, Count(has_failed.into())),
-            (&table::DURATION, Seconds(self.started.elapsed().as_secs_f64())),
-        ];
-        all.extend_from_slice(values);
-        all.retain(|(_, value)| !(self.metrics.omits_zeros && matches!(value, Count(0))));
-        write(self.metrics.line(None, &all));
+    /// Ends an operator's command.
+    pub fn answered(self) {
+        self.0.answered();
     }
 }
 
-impl Drop for Run<'_> {
-    /// Nobody has ended it: it has failed, whatever the way.
-    fn drop(&mut self) {
-        if !self.has_ended {
-            self.end(true, &[]);
+impl RunMetrics {
+    #[allow(clippy::needless_update, reason = "a metric that is added later gets its default")]
+    fn current(&self) -> outbox_runtime::RunMetrics {
+        let destinations = self.destinations.iter().map(|of| outbox_runtime::DestinationMetrics {
+            name: of.name.clone(),
+            oldest_due_seconds: of.oldest_due_seconds,
+        });
+        outbox_runtime::RunMetrics {
+            claimed: self.claimed,
+            published: self.published,
+            retried: self.retried,
+            dead: self.dead,
+            lease_lost: self.lease_lost,
+            released: self.released,
+            oldest_due_seconds: self.oldest_due_seconds,
+            held_groups: self.held_groups,
+            open_breakers: self.open_breakers,
+            destinations: destinations.collect(),
+            ..outbox_runtime::RunMetrics::default()
         }
     }
 }
-
-/// Lambda takes a line without a level, as those of the metrics are, for `INFO`.
-fn warn_of_dropped_metrics() {
-    let level = std::env::var("AWS_LAMBDA_LOG_LEVEL").unwrap_or_default();
-    if ["WARN", "ERROR", "FATAL"].contains(&level.to_ascii_uppercase().as_str()) {
-        tracing::error!(
-            application_log_level = level,
-            "Lambda's log level drops all metrics; set ApplicationLogLevel to INFO and use \
-             OUTBOX_LOG_LEVEL to reduce logs"
-        );
-    }
-}
-
-/// Each line in one piece, so that no other line gets between. If it can't be written, nor can a log say so.
-fn write(lines: impl IntoIterator<Item = String>) {
-    let mut stdout = io::stdout().lock();
-    for line in lines {
-        drop(stdout.write_all(format!("{line}\n").as_bytes()));
-    }
-}
-
-#[cfg(test)]
-mod tests;

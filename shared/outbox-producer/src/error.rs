@@ -1,6 +1,6 @@
 //! Separates an invalid message from a failing database.
 
-use crate::sql::describe;
+use crate::sql::{describe, in_brackets};
 
 /// A failed call. The transaction is aborted, as after any failed statement.
 #[derive(Debug, thiserror::Error)]
@@ -35,8 +35,4 @@ impl Error {
             _ => Self::Database(error),
         }
     }
-}
-
-pub(crate) fn in_brackets(hint: Option<&str>) -> String {
-    hint.map(|hint| format!(" ({hint})")).unwrap_or_default()
 }

@@ -8,7 +8,6 @@ use tokio_postgres::types::{Json, Type};
 use tokio_postgres::{Error, GenericClient};
 use uuid::Uuid;
 
-use crate::error::in_brackets;
 use crate::schema::Schema;
 
 pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
@@ -69,4 +68,8 @@ pub fn describe(error: &Error) -> String {
         }
         None => format!(": {error}"),
     }
+}
+
+pub(crate) fn in_brackets(hint: Option<&str>) -> String {
+    hint.map(|hint| format!(" ({hint})")).unwrap_or_default()
 }

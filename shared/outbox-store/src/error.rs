@@ -125,7 +125,12 @@ impl Error {
 
     /// Whether the role that signed in lacks a right for it.
     pub fn is_forbidden(&self) -> bool {
-        matches!(self, Self::Database(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
+        let error = match self {
+            Self::Database(error) => Some(error),
+            Self::Migration(error) => driver_error(error),
+            _ => None,
+        };
+        error.and_then(tokio_postgres::Error::code) == Some(&SqlState::INSUFFICIENT_PRIVILEGE)
     }
 
     /// Whether a function or table that the statement needs does not exist.
@@ -185,11 +190,12 @@ fn step(error: &refinery::Error) -> String {
 
 /// What the server said of a failed migration; refinery names the migration only.
 fn cause(error: &refinery::Error) -> String {
-    let sources =
+    let said = driver_error(error).map(describe);
+    said.map(|said| format!(":{}", said.trim_start_matches(':'))).unwrap_or_default()
+}
+
+fn driver_error(error: &refinery::Error) -> Option<&tokio_postgres::Error> {
+    let mut sources =
         std::iter::successors(std::error::Error::source(error), |&source| source.source());
-    let of_driver = sources.filter_map(|source| source.downcast_ref::<tokio_postgres::Error>());
-    of_driver
-        .map(|error| format!(":{}", describe(error).trim_start_matches(':')))
-        .next()
-        .unwrap_or_default()
+    sources.find_map(|source| source.downcast_ref())
 }

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::error::Error;
 use crate::queries::QUERIES;
-use crate::schema::Schema;
+use crate::schema::name::Schema;
 
 static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::default()));
 

@@ -1,11 +1,11 @@
 //! Every statement of the store: its file, the types of its parameters and the columns it returns.
 //!
-//! To add one, write `sql/NAME.sql` and add an entry to the list below. A method of the store then finds its text in
-//! `self.sql.NAME`. `tests/it/queries.rs` checks each entry against a real server.
+//! To add one, write `NAME.sql` beside the method that runs it, and list it below under its folder. The method finds
+//! its text in `self.sql.NAME`. `tests/it/queries.rs` checks each entry against a real server.
 
 use tokio_postgres::types::Type;
 
-use crate::schema::Schema;
+use crate::schema::name::Schema;
 
 /// A statement as its file has it.
 #[derive(Clone, Copy, Debug)]
@@ -22,185 +22,203 @@ pub struct Query {
 
 /// The text of a statement's file. Two of the files are in `outbox-producer`.
 macro_rules! file_of {
-    (enqueue) => {
+    ($folder:literal, enqueue) => {
         outbox_producer::sql::ENQUEUE
     };
-    (receive) => {
+    ($folder:literal, receive) => {
         outbox_producer::sql::RECEIVE
     };
-    ($name:ident) => {
-        include_str!(concat!("sql/", stringify!($name), ".sql"))
+    ($folder:literal, $name:ident) => {
+        include_str!(concat!($folder, "/", stringify!($name), ".sql"))
     };
 }
 
-/// Turns entries of the form `name(PARAMETER TYPES) -> [columns];` into `Queries`, `QUERIES` and `ALL`.
+/// Turns entries of the form `"folder" { name(PARAMETER TYPES) -> [columns]; }` into `Queries`, `QUERIES` and `ALL`.
 macro_rules! queries {
-    ($($name:ident($($param:ident),*) -> [$($column:ident),*];)*) => {
+    ($($folder:literal { $($name:ident($($param:ident),*) -> [$($column:ident),*];)* })*) => {
         /// One field per statement: its [`Query`], or its SQL rendered for a schema.
         pub(crate) struct Queries<T> {
-            $(pub(crate) $name: T,)*
+            $($(pub(crate) $name: T,)*)*
         }
 
         pub(crate) const QUERIES: Queries<Query> = Queries {
-            $($name: Query {
+            $($($name: Query {
                 name: stringify!($name),
-                sql: file_of!($name),
+                sql: file_of!($folder, $name),
                 params: &[$(Type::$param),*],
                 columns: &[$(stringify!($column)),*],
-            },)*
+            },)*)*
         };
 
         /// Every statement, for tests and benchmarks.
-        pub const ALL: &[Query] = &[$(QUERIES.$name),*];
+        pub const ALL: &[Query] = &[$($(QUERIES.$name,)*)*];
 
         impl Queries<Query> {
             pub(crate) fn render(&self, schema: &Schema) -> Queries<String> {
-                Queries { $($name: self.$name.render(schema),)* }
+                Queries { $($($name: self.$name.render(schema),)*)* }
             }
         }
     };
 }
 
 queries! {
-    claim(UUID, TEXT, INT8, INT4, INT4, TEXT_ARRAY, INT4_ARRAY, INT8_ARRAY, INT8, BOOL) -> [
-        id, message_id, destination, message_type, message_group, payload, content_type, headers,
-        correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed, created_at, tracestate,
-        is_fresh, is_cut
-    ];
-    claim_groups(UUID, TEXT, INT8, INT4, INT4, TEXT_ARRAY, TEXT_ARRAY, INT4_ARRAY, INT8, BOOL) -> [
-        id, message_id, destination, message_type, message_group, payload, content_type, headers,
-        correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed, created_at, tracestate,
-        is_cut
-    ];
-    groups(TEXT_ARRAY, TEXT_ARRAY, INT4) -> [destination, message_group, lost_claims];
-    probe(UUID, TEXT_ARRAY, INT8) -> [name];
-    probe_unused(UUID, TEXT_ARRAY) -> [];
-    requests_failed(TEXT_ARRAY, INT4_ARRAY, TEXT_ARRAY, UUID_ARRAY, INT8) -> [name];
-    recovered(TEXT_ARRAY) -> [name];
-    mark_dispatched(UUID, INT8_ARRAY, TEXT_ARRAY) -> [id];
-    mark_retry(UUID, INT8_ARRAY, INT8_ARRAY, BOOL_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [id];
-    mark_dead(UUID, INT8_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, BOOL_ARRAY) -> [id];
-    release(UUID, INT8_ARRAY) -> [id];
-    isolate(UUID, INT8) -> [id];
-    unlocked(INT8_ARRAY) -> [id];
-    claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
-    unfinished() -> [any_unfinished];
-    not_sent(TEXT_ARRAY, INT8, INT8) -> [
-        destination, reason, error_code, n_messages, is_bounded, id, next_seconds, last_seconds
-    ];
-    due() -> [
-        destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
-        paused, failed_requests, breaker_open, probe_due
-    ];
-    purge(INT8, INT8, INT8) -> [n_deleted, n_left, last_id];
-    purge_window(INT8, INT8, INT8) -> [first_id, last_id, is_last];
-    purge_preview(INT8, INT8, INT8) -> [destination, n_messages, oldest_at];
-    purgeable(INT8, INT8, INT8, INT8, INT8) -> [
-        id, message_id, destination, message_group, message_type, content_type, correlation_id, traceparent,
-        tracestate, headers, payload, created_at, dispatched_at, broker_message_id, attempts, dispatched_on,
-        row_version
-    ];
-    purge_archived(INT8, INT8_ARRAY, TEXT_ARRAY) -> [id];
-    now() -> [now_us];
-    dead_summary(INT8_ARRAY, TEXT, TEXT, TEXT, INT8, INT8) -> [
-        destination, code, n_messages, oldest_dead_seconds
-    ];
-    dead_groups(TEXT, INT8) -> [destination, code, n_messages, oldest_dead_seconds, is_partial];
-    next_dead(TEXT, TEXT, TEXT, INT8, INT8, TEXT, INT8, INT8) -> [destination, id];
-    dead_among(INT8_ARRAY, TEXT, TEXT, TEXT, INT8, INT8) -> [destination, id];
-    next_pending(INT8_ARRAY, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8) -> [destination, message_group, id];
-    pending_summary(INT8_ARRAY, TEXT, TEXT, TEXT, BOOL) -> [destination, n_messages, oldest_seconds];
-    redrive(INT8_ARRAY, INT8, INT4, INT8, BOOL, TEXT, JSONB, TEXT, TEXT) -> [n_messages];
-    reroute(INT8_ARRAY, TEXT, INT8, BOOL, TEXT, JSONB, TEXT) -> [n_messages, n_there];
-    discard_pending(INT8_ARRAY, BOOL, TEXT, JSONB, TEXT) -> [n_messages];
-    discard(INT8_ARRAY, INT8, TEXT, JSONB, TEXT) -> [n_messages];
-    pause(TEXT, TEXT, TEXT) -> [changed];
-    resume(TEXT, TEXT, TEXT) -> [changed];
-    resume_group(TEXT, TEXT, TEXT, TEXT) -> [changed];
-    backlog() -> [
-        destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
-        held_groups, held
-    ];
-    list(TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8, BOOL, INT8, INT8, INT8) -> [
-        id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
-        dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms, n_looked_at, last_id
-    ];
-    list_unfinished(TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8, BOOL, INT8, INT8) -> [
-        id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
-        dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
-    ];
-    list_dead(TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8, BOOL, INT8, INT8) -> [
-        id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
-        dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
-    ];
-    too_many_to_list(BOOL, TEXT, INT8) -> [too_many];
-    list_copies(UUID) -> [
-        id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
-        dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
-    ];
-    show(INT8, UUID, BOOL, BOOL) -> [
-        id, message_id, destination, message_type, message_group, status, attempts, lost_claims, content_type,
-        correlation_id, traceparent, tracestate, payload_bytes, payload, header_names, headers, created_ms,
-        available_ms, first_failed_ms, locked_until_ms, dispatched_ms, dead_ms, now_ms, claimed_by,
-        broker_message_id, dead_reason, last_error_code, last_error, holds_group, paused_name, paused_by,
-        pause_reason, paused_ms, breaker_opened_ms, probe_ms, breaker_code, head_id, head_is_dead
-    ];
-    audit(INT8, INT8, INT8) -> [id, acted_ms, actor, db_user, action, selection, n_messages, reason, next];
-    audit_of(INT8_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, INT8) -> [
-        acted_ms, actor, db_user, action, reason, names_it
-    ];
-    tail(INT8, INT8_ARRAY, TEXT_ARRAY, INT8) -> [
-        id, message_id, destination, message_type, message_group, correlation_id, attempts, last_error_code,
-        dead_reason, known, state, now_ms
-    ];
-    examine() -> [server_version, encoding, database, role, takes_writes, clock_ms, member_of];
-    checkup(TEXT) -> [aspect, name, value];
-    allowed_bytes() -> [name, max_bytes];
-    lacking(TEXT, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, BOOL) -> [
-        role_name, grant_text, statement, is_member
-    ];
-    ids_behind() -> [table_name, statement];
-    catalog(TEXT) -> [object];
-    hidden_rows(TEXT) -> [table_name, role_name, is_login, is_owner, statement];
-    backend() -> [pid];
-    takes_writes() -> [takes_writes];
-    destination_status(INT8) -> [
-        destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
-        held_groups, held, is_bounded, oldest_waiting_seconds, held_group, dead_codes, age_is_bounded,
-        is_unknown
-    ];
-    destination_states() -> [
-        name, paused_at, paused_seconds, paused_by, pause_reason, opened_at, open_seconds, error_code,
-        failed_probes, probe_in_seconds
-    ];
-    database_status() -> [
-        takes_writes, schema_version, age_seconds, pid, state, application_name, hidden_sessions,
-        prepared_name, prepared_seconds, slot_name, slot_in_use, slot_age_transactions, live_rows, dead_rows,
-        table_bytes, index_bytes, vacuumed_seconds_ago
-    ];
-    knows_destination(TEXT) -> [known];
-    next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];
-    wake_sent(INT8) -> [];
-    record_run(TEXT, TEXT, INT8, TEXT, JSONB) -> [recorded];
-    last_runs() -> [function, run_by, ended_at, ended_seconds_ago, duration_seconds, error_code, report];
-    recent_runs() -> [function, run_by, ended_ms, duration_ms, error_code, n_messages];
-    activity(INT8, INT4) -> [
-        at_ms, published, failed, waiting_seconds, now_ms, last_trouble_ms, recorded_since_ms
-    ];
-    schema_version() -> [version];
-    serves_since() -> [version];
-    enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];
-    enqueued_before(UUID_ARRAY, TEXT_ARRAY) -> [id];
-    receive(TEXT, UUID) -> [is_first];
-    bench_server() -> [
-        server_version, synchronous_commit, fsync, full_page_writes, takes_writes, may_create, grant_create,
-        missing_roles, may_create_roles
-    ];
-    bench_left_over(INT8) -> [name, bytes, drop_statement];
-    bench_hold(INT8, TEXT) -> [held];
-    bench_fill(INT8, INT8, INT8, TEXT) -> [];
-    bench_round_trip() -> [one];
-    bench_written() -> [wal_bytes, next_transaction];
+    "relay" {
+        claim(UUID, TEXT, INT8, INT4, INT4, TEXT_ARRAY, INT4_ARRAY, INT8_ARRAY, INT8, BOOL) -> [
+            id, message_id, destination, message_type, message_group, payload, content_type, headers,
+            correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed, created_at, tracestate,
+            is_fresh, is_cut
+        ];
+        claim_groups(UUID, TEXT, INT8, INT4, INT4, TEXT_ARRAY, TEXT_ARRAY, INT4_ARRAY, INT8, BOOL) -> [
+            id, message_id, destination, message_type, message_group, payload, content_type, headers,
+            correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed, created_at, tracestate,
+            is_cut
+        ];
+        groups(TEXT_ARRAY, TEXT_ARRAY, INT4) -> [destination, message_group, lost_claims];
+        probe(UUID, TEXT_ARRAY, INT8) -> [name];
+        probe_unused(UUID, TEXT_ARRAY) -> [];
+        requests_failed(TEXT_ARRAY, INT4_ARRAY, TEXT_ARRAY, UUID_ARRAY, INT8) -> [name];
+        recovered(TEXT_ARRAY) -> [name];
+        mark_dispatched(UUID, INT8_ARRAY, TEXT_ARRAY) -> [id];
+        mark_retry(UUID, INT8_ARRAY, INT8_ARRAY, BOOL_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [id];
+        mark_dead(UUID, INT8_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, BOOL_ARRAY) -> [id];
+        release(UUID, INT8_ARRAY) -> [id];
+        isolate(UUID, INT8) -> [id];
+        unlocked(INT8_ARRAY) -> [id];
+        claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
+        unfinished() -> [any_unfinished];
+        not_sent(TEXT_ARRAY, INT8, INT8) -> [
+            destination, reason, error_code, n_messages, is_bounded, id, next_seconds, last_seconds
+        ];
+        due() -> [
+            destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
+            paused, failed_requests, breaker_open, probe_due
+        ];
+        next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];
+        wake_sent(INT8) -> [];
+        record_run(TEXT, TEXT, INT8, TEXT, JSONB) -> [recorded];
+        last_runs() -> [function, run_by, ended_at, ended_seconds_ago, duration_seconds, error_code, report];
+    }
+    "operator" {
+        audit(INT8, INT8, INT8) -> [id, acted_ms, actor, db_user, action, selection, n_messages, reason, next];
+        pause(TEXT, TEXT, TEXT) -> [changed];
+        resume(TEXT, TEXT, TEXT) -> [changed];
+        resume_group(TEXT, TEXT, TEXT, TEXT) -> [changed];
+    }
+    "operator/messages" {
+        now() -> [now_us];
+        dead_summary(INT8_ARRAY, TEXT, TEXT, TEXT, INT8, INT8) -> [
+            destination, code, n_messages, oldest_dead_seconds
+        ];
+        dead_groups(TEXT, INT8) -> [destination, code, n_messages, oldest_dead_seconds, is_partial];
+        next_dead(TEXT, TEXT, TEXT, INT8, INT8, TEXT, INT8, INT8) -> [destination, id];
+        dead_among(INT8_ARRAY, TEXT, TEXT, TEXT, INT8, INT8) -> [destination, id];
+        next_pending(INT8_ARRAY, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8) -> [destination, message_group, id];
+        pending_summary(INT8_ARRAY, TEXT, TEXT, TEXT, BOOL) -> [destination, n_messages, oldest_seconds];
+        redrive(INT8_ARRAY, INT8, INT4, INT8, BOOL, TEXT, JSONB, TEXT, TEXT) -> [n_messages];
+        reroute(INT8_ARRAY, TEXT, INT8, BOOL, TEXT, JSONB, TEXT) -> [n_messages, n_there];
+        discard_pending(INT8_ARRAY, BOOL, TEXT, JSONB, TEXT) -> [n_messages];
+        discard(INT8_ARRAY, INT8, TEXT, JSONB, TEXT) -> [n_messages];
+        list(TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8, BOOL, INT8, INT8, INT8) -> [
+            id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
+            dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms, n_looked_at, last_id
+        ];
+        list_unfinished(TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8, BOOL, INT8, INT8) -> [
+            id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
+            dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
+        ];
+        list_dead(TEXT, TEXT, TEXT, TEXT, TEXT, TEXT, INT8, INT8, BOOL, INT8, INT8) -> [
+            id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
+            dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
+        ];
+        too_many_to_list(BOOL, TEXT, INT8) -> [too_many];
+        list_copies(UUID) -> [
+            id, message_id, destination, message_type, message_group, status, attempts, created_ms, available_ms,
+            dispatched_ms, dead_ms, dead_reason, last_error_code, correlation_id, now_ms
+        ];
+        show(INT8, UUID, BOOL, BOOL) -> [
+            id, message_id, destination, message_type, message_group, status, attempts, lost_claims, content_type,
+            correlation_id, traceparent, tracestate, payload_bytes, payload, header_names, headers, created_ms,
+            available_ms, first_failed_ms, locked_until_ms, dispatched_ms, dead_ms, now_ms, claimed_by,
+            broker_message_id, dead_reason, last_error_code, last_error, holds_group, paused_name, paused_by,
+            pause_reason, paused_ms, breaker_opened_ms, probe_ms, breaker_code, head_id, head_is_dead
+        ];
+        audit_of(INT8_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, INT8) -> [
+            acted_ms, actor, db_user, action, reason, names_it
+        ];
+        tail(INT8, INT8_ARRAY, TEXT_ARRAY, INT8) -> [
+            id, message_id, destination, message_type, message_group, correlation_id, attempts, last_error_code,
+            dead_reason, known, state, now_ms
+        ];
+    }
+    "operator/status" {
+        backlog() -> [
+            destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
+            held_groups, held
+        ];
+        destination_status(INT8) -> [
+            destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
+            held_groups, held, is_bounded, oldest_waiting_seconds, held_group, dead_codes, age_is_bounded,
+            is_unknown
+        ];
+        destination_states() -> [
+            name, paused_at, paused_seconds, paused_by, pause_reason, opened_at, open_seconds, error_code,
+            failed_probes, probe_in_seconds
+        ];
+        database_status() -> [
+            takes_writes, schema_version, age_seconds, pid, state, application_name, hidden_sessions,
+            prepared_name, prepared_seconds, slot_name, slot_in_use, slot_age_transactions, live_rows, dead_rows,
+            table_bytes, index_bytes, vacuumed_seconds_ago
+        ];
+        knows_destination(TEXT) -> [known];
+        recent_runs() -> [function, run_by, ended_ms, duration_ms, error_code, n_messages];
+        activity(INT8, INT4) -> [
+            at_ms, published, failed, waiting_seconds, now_ms, last_trouble_ms, recorded_since_ms
+        ];
+    }
+    "operator/doctor" {
+        examine() -> [server_version, encoding, database, role, takes_writes, clock_ms, member_of];
+        checkup(TEXT) -> [aspect, name, value];
+        allowed_bytes() -> [name, max_bytes];
+        backend() -> [pid];
+    }
+    "operator/purge" {
+        purge(INT8, INT8, INT8) -> [n_deleted, n_left, last_id];
+        purge_window(INT8, INT8, INT8) -> [first_id, last_id, is_last];
+        purge_preview(INT8, INT8, INT8) -> [destination, n_messages, oldest_at];
+        purgeable(INT8, INT8, INT8, INT8, INT8) -> [
+            id, message_id, destination, message_group, message_type, content_type, correlation_id, traceparent,
+            tracestate, headers, payload, created_at, dispatched_at, broker_message_id, attempts, dispatched_on,
+            row_version
+        ];
+        purge_archived(INT8, INT8_ARRAY, TEXT_ARRAY) -> [id];
+    }
+    "operator/bench" {
+        bench_server() -> [
+            server_version, synchronous_commit, fsync, full_page_writes, takes_writes, may_create, grant_create,
+            missing_roles, may_create_roles
+        ];
+        bench_left_over(INT8) -> [name, bytes, drop_statement];
+        bench_hold(INT8, TEXT) -> [held];
+        bench_fill(INT8, INT8, INT8, TEXT) -> [];
+        bench_round_trip() -> [one];
+        bench_written() -> [wal_bytes, next_transaction];
+    }
+    "schema" {
+        lacking(TEXT, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, BOOL) -> [
+            role_name, grant_text, statement, is_member
+        ];
+        ids_behind() -> [table_name, statement];
+        catalog(TEXT) -> [object];
+        hidden_rows(TEXT) -> [table_name, role_name, is_login, is_owner, statement];
+    }
+    "." {
+        schema_version() -> [version];
+        serves_since() -> [version];
+        takes_writes() -> [takes_writes];
+        enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];
+        enqueued_before(UUID_ARRAY, TEXT_ARRAY) -> [id];
+        receive(TEXT, UUID) -> [is_first];
+    }
 }
 
 /// Opens the transaction of a guarded statement. The settings leave only index scans and nested loops, because the

@@ -1,42 +1,12 @@
-//! The schema's name and version.
-//!
-//! The types wrap those of `outbox-producer`, because the semver check can't follow a re-export from another crate.
+//! Installing, upgrading, checking and repairing the schema, and its roles.
 
-use thiserror::Error;
-
-/// The number of the latest migration.
-pub const SCHEMA_VERSION: i32 = 16;
-
-/// The schema that holds the outbox; `outbox` unless configured.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Schema(pub(crate) outbox_producer::Schema);
-
-/// A name that can't be a schema's.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error(transparent)]
-pub struct SchemaError(outbox_producer::SchemaError);
-
-impl Schema {
-    /// A schema of that name, which is quoted wherever it is used: `My-Schema` works.
-    ///
-    /// # Errors
-    /// [`SchemaError`] for an empty name, one over Postgres's 63 bytes, or one with a character that can't be quoted.
-    pub fn new(name: impl Into<String>) -> Result<Self, SchemaError> {
-        outbox_producer::Schema::new(name).map(Self).map_err(SchemaError)
-    }
-
-    /// The name as given.
-    pub fn name(&self) -> &str {
-        self.0.name()
-    }
-
-    /// The name as an identifier of SQL, quoted.
-    pub(crate) fn quoted(&self) -> String {
-        self.0.quoted()
-    }
-
-    /// Puts this schema in place of `outbox` in the SQL.
-    pub(crate) fn render(&self, sql: &str) -> String {
-        self.0.render(sql)
-    }
-}
+pub(crate) mod catalog;
+pub(crate) mod hidden;
+mod installed;
+pub(crate) mod migrate;
+pub(crate) mod name;
+pub(crate) mod repair;
+pub(crate) mod rights;
+pub(crate) mod role;
+pub(crate) mod script;
+pub(crate) mod set_up;

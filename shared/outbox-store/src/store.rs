@@ -7,7 +7,7 @@ use deadpool_postgres::Pool;
 use crate::connection;
 use crate::error::Error;
 use crate::queries::{QUERIES, Queries};
-use crate::schema::{SCHEMA_VERSION, Schema};
+use crate::schema::name::{SCHEMA_VERSION, Schema};
 
 /// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
 ///

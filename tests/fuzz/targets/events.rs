@@ -6,9 +6,9 @@
 mod event;
 
 use outbox::NewMessage;
-use outbox_admin::{Action, Command, FullRequest, Reach};
 use outbox_fuzz::Dice;
-use outbox_lambda::AnyEvent;
+use outbox_ops::{Action, Event, Fault, Request};
+use outbox_runtime::AnyEvent;
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
@@ -70,27 +70,27 @@ fn any_event_starts_a_run_and_only_one_that_names_a_helper_a_helpers() {
 fn any_event_of_the_admin_function_is_a_command_or_is_refused_in_words() {
     bolero::check!().for_each(|bytes: &[u8]| {
         let event = Dice::new(bytes).nearly(&COMMANDS);
-        let FullRequest { command, operator, .. } = read(&event);
+        let Event { request, operator, .. } = read(&event);
         assert!(operator.is_none_or(|name| (1..=128).contains(&name.chars().count())));
-        match command {
-            Ok(full) => survives_the_way_to_json_and_back(&full.command, &full.reach),
+        match request {
+            Ok(request) => survives_the_way_to_json_and_back(&request),
             Err(error) => {
                 let text = error.to_string();
                 let says_how = ["for example ", "command line", "allowed: {"];
                 assert!(says_how.iter().any(|said| text.contains(said)), "{text}");
-                assert_eq!(error.code(), "usage");
+                assert!(matches!(error, Fault::Usage(_)));
             }
         }
     });
 }
 
-fn survives_the_way_to_json_and_back(command: &Command, reach: &Reach) {
-    let json = serde_json::to_value(command).unwrap();
-    assert_eq!(&Command::from_json(json).unwrap(), command);
-    if let Command::Redrive(operation) | Command::Discard(operation) = command {
+fn survives_the_way_to_json_and_back(request: &Request) {
+    let json = serde_json::to_value(request).unwrap();
+    assert_eq!(&serde_json::from_value::<Request>(json).unwrap(), request);
+    if let Request::Redrive(operation) | Request::Discard(operation) = request {
         for action in [Action::Redrive, Action::Discard] {
-            let Ok(()) = operation.check_with(action, reach) else { continue };
-            assert!(operation.ids.iter().all(|id| *id > 0));
+            let Ok(()) = operation.check(action) else { continue };
+            assert!(operation.ids().iter().all(|id| *id > 0));
             assert!(operation.dry_run || !operation.reason.trim().is_empty());
             assert!(operation.rate.is_none_or(|rate| (1..=10_000).contains(&rate)));
         }

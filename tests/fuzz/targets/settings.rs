@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
 use outbox_fuzz::Dice;
-use outbox_lambda::settings::{Allowed, Program, Settings, all};
+use outbox_runtime::settings::{Allowed, Program, Settings, all};
 
 /// A password, as an operator has one: it is found again in any form of an error.
 const SECRET: &str = "S3cr3tC4n4ry";

@@ -1,11 +1,11 @@
 //! `docs/codes.md`.
 
 use anyhow::ensure;
-use outbox_admin::meaning::{CLASSES, RUN_FAILURES, Row};
+use outbox_ops::meaning::{CLASSES, RUN_FAILURES, Row};
 
 use crate::markdown::{self, code_list, table};
 
-const SOURCE: &str = "shared/outbox-admin/src/meaning.rs";
+const SOURCE: &str = "shared/outbox-ops/src/meaning.rs";
 
 const INTRO: &str = "# Error codes
 

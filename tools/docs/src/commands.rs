@@ -1,9 +1,8 @@
 //! `docs/commands.md`: the short help of every verb.
 
 use clap::builder::PossibleValue;
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 
-use crate::cli::args::Args;
 use crate::markdown::{self, code, table};
 
 const INTRO: &str = "# Commands
@@ -11,7 +10,7 @@ const INTRO: &str = "# Commands
 Add `--help` to any command for details. [operations.md](operations.md) says when to use which, and how to call the admin function.";
 
 pub(crate) fn page() -> String {
-    let mut program = Args::command().disable_help_subcommand(true);
+    let mut program = outbox_cli::definition().disable_help_subcommand(true);
     program.build();
     let mut blocks = vec![INTRO.to_owned()];
     blocks.extend(program.get_after_help().map(ToString::to_string));
@@ -30,7 +29,7 @@ pub(crate) fn page() -> String {
         explained.extend(new.clone());
         blocks.extend(arguments(new));
     }
-    markdown::page("shared/outbox-admin/src/bin/outbox/args.rs", &blocks)
+    markdown::page("shared/outbox-cli/src/args.rs", &blocks)
 }
 
 fn rows(command: &Command, is_wanted: fn(&Arg) -> bool) -> Vec<[String; 2]> {

@@ -9,14 +9,8 @@ mod commands;
 mod markdown;
 mod metrics;
 mod parameters;
+mod replies;
 mod settings;
-
-/// The definition of the command line. It is part of a binary, so it cannot be imported.
-#[path = "../../../shared/outbox-admin/src/bin/outbox"]
-#[allow(dead_code, unused_imports, reason = "only its help is read here")]
-mod cli {
-    pub(crate) mod args;
-}
 
 use std::fs;
 use std::path::Path;
@@ -43,6 +37,7 @@ fn main() -> anyhow::Result<()> {
         ("docs/metrics.md", metrics::page()),
         ("docs/parameters.md", parameters::page(&template).context("infra/template.yaml")?),
         ("docs/commands.md", commands::page()),
+        ("shared/outbox-cli/ui/replies.d.ts", replies::declarations()),
     ];
     for (name, text) in files {
         let path = root.join(name);

@@ -1,7 +1,7 @@
 //! `docs/metrics.md`.
 
 use outbox::telemetry::{CONVENTIONS, SPANS};
-use outbox_lambda::METRICS;
+use outbox_runtime::METRICS;
 
 use crate::markdown::{self, code, code_list, table};
 
@@ -48,7 +48,7 @@ pub(crate) fn page() -> String {
         table(["Span", "Kind", "Covers", "Attributes"], spans),
     ];
     markdown::page(
-        "shared/outbox-lambda/src/metrics/table.rs or shared/outbox/src/telemetry.rs",
+        "shared/outbox-runtime/src/telemetry/metrics/table.rs or shared/outbox/src/telemetry.rs",
         &blocks,
     )
 }

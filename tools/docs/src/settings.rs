@@ -1,6 +1,6 @@
 //! `docs/settings.md` and `.env.example`.
 
-use outbox_lambda::settings::{SECTIONS, Setting, WhenUnset};
+use outbox_runtime::settings::{SECTIONS, Setting, WhenUnset};
 
 use crate::markdown::{self, code, table};
 
@@ -36,7 +36,7 @@ pub(crate) fn page() -> String {
         blocks.push(format!("## {section}"));
         blocks.push(table(["Setting", "Meaning", "Default", "Allowed"], rows));
     }
-    markdown::page("shared/outbox-lambda/src/settings/table.rs", &blocks)
+    markdown::page("shared/outbox-runtime/src/settings/table.rs", &blocks)
 }
 
 pub(crate) fn env_example() -> String {

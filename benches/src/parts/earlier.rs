@@ -1,0 +1,34 @@
+//! A checkout of an earlier commit: its name, its program and its schema.
+
+use std::path::{Path, PathBuf};
+
+use outbox_store::{Schema, migrations};
+use tokio_postgres::Client;
+
+use crate::cluster::Cluster;
+
+pub(super) fn commit(checkout: &Path) -> String {
+    checkout.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// The program whose workers are that commit's.
+pub(super) fn program(checkout: &Path) -> PathBuf {
+    checkout.join("target/release/bench")
+}
+
+/// A database with the checkout's schema, or with today's.
+pub(super) async fn database(
+    cluster: &Cluster,
+    name: &str,
+    checkout: Option<&Path>,
+) -> anyhow::Result<Client> {
+    let Some(checkout) = checkout else { return cluster.fresh(name).await };
+    cluster.empty(name).await?;
+    let client = cluster.client_of(name).await?;
+    for migration in migrations(&Schema::default()) {
+        if checkout.join(format!("sql/migrations/{}.sql", migration.name)).exists() {
+            client.batch_execute(&migration.sql).await?;
+        }
+    }
+    Ok(client)
+}

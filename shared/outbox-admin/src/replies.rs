@@ -1,0 +1,117 @@
+//! The released replies that have grown since.
+
+use outbox_ops::PastAction as Deed;
+use outbox_store::{DeadCount, Message};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use crate::convert::{FixedText, convert, fixed_text};
+
+/// What a redrive did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Redriven {
+    /// Messages that are pending again, or wait for another destination now.
+    pub redriven: u64,
+    /// Messages that match and stay as they were: somebody else held their rows, or, of pending ones, a relay has tried them or
+    /// one before them in their group stays. `None` if they could not be counted.
+    pub skipped: Option<u64>,
+    /// Its name in the `selection` of `outbox.audit`.
+    pub operation: Uuid,
+}
+
+/// What a discard did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Discarded {
+    /// Messages that are gone.
+    pub discarded: u64,
+    /// Messages that match and are still there, because somebody else held their rows; `None` if they could not be
+    /// counted.
+    pub skipped: Option<u64>,
+    /// Its name in the `selection` of `outbox.audit`.
+    pub operation: Uuid,
+}
+
+/// What a redrive or a discard would take.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Preview {
+    /// How many messages.
+    pub matched: i64,
+    /// The dead ones by destination and code.
+    pub dead_letters: Vec<DeadCount>,
+}
+
+/// What there is to know.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Shown {
+    /// The messages; none if they are not in the outbox.
+    pub messages: Vec<ShownMessage>,
+    /// What operators did, the latest first, as far as the latest rows of `outbox.audit` say.
+    pub audit: Vec<Deed>,
+    /// What to do if there is no message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+}
+
+/// A message. Times are in UTC, by the database's clock.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
+pub struct ShownMessage {
+    pub id: i64,
+    pub message_id: Uuid,
+    pub destination: String,
+    pub message_type: String,
+    pub message_group: Option<String>,
+    /// `pending`, `claimed`, `dispatched` or `dead`.
+    pub status: String,
+    /// What it waits for, a sentence each; nothing if it is finished.
+    pub waits_for: Vec<String>,
+    /// What can be typed next.
+    pub next: Vec<String>,
+    pub attempts: i32,
+    pub lost_claims: i32,
+    pub created_at: String,
+    /// How long ago that was, in seconds.
+    pub age_seconds: i64,
+    pub available_at: Option<String>,
+    pub claimed_by: Option<String>,
+    pub locked_until: Option<String>,
+    pub first_failed_at: Option<String>,
+    pub last_error: Option<LastError>,
+    pub dispatched_at: Option<String>,
+    pub broker_message_id: Option<String>,
+    pub dead_at: Option<String>,
+    pub dead_reason: Option<String>,
+    pub holds_group: bool,
+    pub correlation_id: Option<String>,
+    pub traceparent: Option<String>,
+    pub tracestate: Option<String>,
+    pub content_type: String,
+    pub header_names: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub headers: Option<Box<RawValue>>,
+    pub payload_bytes: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<String>,
+}
+
+/// The latest failure, and what it means.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastError {
+    /// Its code, as in docs/codes.md.
+    pub code: Option<String>,
+    /// Its text.
+    pub text: Option<String>,
+    /// What the code means.
+    #[serde(deserialize_with = "fixed_text")]
+    pub meaning: FixedText,
+    /// What to do.
+    #[serde(deserialize_with = "fixed_text")]
+    pub advice: FixedText,
+}
+
+impl From<Message> for ShownMessage {
+    fn from(message: Message) -> Self {
+        convert(&outbox_ops::ShownMessage::from(message))
+    }
+}

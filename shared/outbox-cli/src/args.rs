@@ -1,0 +1,388 @@
+//! What can be typed. The comments here are the program's help.
+
+#![expect(clippy::doc_markdown, reason = "help shows names as they are, without backticks")]
+
+mod bench;
+mod doctor;
+mod messages;
+mod migrate;
+mod ui;
+
+use std::path::PathBuf;
+
+use clap::{Parser, Subcommand, ValueEnum, value_parser};
+use outbox_ops::{Age, operator_name};
+
+pub(crate) use bench::Bench;
+pub(crate) use doctor::Doctor;
+pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
+pub(crate) use migrate::{Layout, Migrate};
+pub(crate) use ui::Ui;
+
+/// Run, inspect and repair a transactional outbox in Postgres
+#[derive(Debug, Parser)]
+#[command(name = "outbox", version, after_help = SETTINGS_AND_EXIT_CODES, max_term_width = 80)]
+pub(crate) struct Args {
+    /// Output format
+    #[arg(long, global = true, display_order = 100, value_enum, default_value_t = Form::Table)]
+    pub(crate) output: Form,
+    /// Go through the admin function (name or ARN) instead of the database
+    ///
+    /// Uses your AWS credentials and needs only lambda:InvokeFunction. Ignores the database
+    /// settings. OUTBOX_VIA sets a default. Not for enqueue, relay, purge or bench.
+    #[arg(long, global = true, display_order = 101, value_name = "FUNCTION")]
+    pub(crate) via: Option<String>,
+    #[command(subcommand)]
+    pub(crate) verb: Verb,
+}
+
+const SETTINGS_AND_EXIT_CODES: &str = "\
+Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for relay and \
+doctor also OUTBOX_DESTINATIONS. `outbox settings` lists them all.
+
+Exit codes: 0 ok, 1 a problem was found, 2 wrong usage or settings, 3 the database or the admin function cannot be reached.";
+
+/// Form of an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Form {
+    /// Text and tables
+    Table,
+    /// One JSON document
+    Json,
+    /// One JSON object per line
+    Ndjson,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Create or upgrade the outbox schema
+    ///
+    /// Also repairs functions, views, triggers, indexes, owners, grants and sequences. If it is
+    /// interrupted, run it again. Connect directly to Postgres, not through a transaction pooler.
+    Migrate(Migrate),
+    /// Enqueue messages from a JSON file
+    ///
+    /// Each object needs destination, message_type and payload, and may have any other argument of
+    /// outbox.enqueue. Times without an offset are UTC. Archives (gzipped or not) and the JSON
+    /// output of `outbox show` work too.
+    ///
+    /// With one object per line, every 1,000 messages are committed together. A bad line stops the
+    /// command and rolls back its transaction. Messages with a message_id are safe to enqueue
+    /// again.
+    Enqueue(Enqueue),
+    /// Publish due messages until stopped
+    ///
+    /// Logs a report every minute, and keeps retrying while the database is down. On SIGTERM or
+    /// SIGINT it finishes the requests in flight, releases its other messages and exits 0. A second
+    /// signal stops it at once.
+    Relay(Relay),
+    /// Delete dispatched messages older than OUTBOX_RETENTION_HOURS
+    ///
+    /// Archives them first if OUTBOX_ARCHIVE is set.
+    Purge(Purge),
+    /// Show the backlog, the last runs and any problems
+    ///
+    /// Exits 1 if there is a problem, and says how to fix it. Problems include dead or overdue
+    /// messages, an open circuit breaker, a failed run, no relay run for ten minutes, a read-only
+    /// database and a transaction open for an hour.
+    Status(Status),
+    /// Check that a relay process on this host or container is alive
+    ///
+    /// A liveness probe for `outbox relay --health-port`. Needs no settings. Exits 1 if the relay
+    /// doesn't answer, or if no run has ended for OUTBOX_LEASE_SECONDS plus five minutes.
+    ///
+    /// A database outage, a backlog, dead messages and OUTBOX_ENABLED=false don't fail it, because
+    /// a restart would not help. Use `outbox status` for alerts.
+    Health(Health),
+    /// Check the database, the login, and each queue and topic
+    ///
+    /// Changes nothing. Exits 1 if it finds a problem; notes don't count.
+    ///
+    /// Run it with the relay's settings and credentials. It tests the permission to send with an
+    /// empty request. To inspect the destinations it also needs sqs:GetQueueAttributes,
+    /// sns:GetTopicAttributes, sns:ListSubscriptionsByTopic and sns:GetSubscriptionAttributes.
+    ///
+    /// For roles other than relay it checks only the database.
+    Doctor(Doctor),
+    /// List messages, newest first
+    ///
+    /// A message must match every filter. --correlation-id, --type and --code have no index, so the
+    /// search stops after 10 s and prints how to continue. For payloads and headers, use `outbox
+    /// show`.
+    List(List),
+    /// Show a message's history, why it waits and what to do
+    ///
+    /// A message id shows the message at each of its destinations. Exits 1 if there is no such
+    /// message.
+    Show(Show),
+    /// Follow messages as they are enqueued, fail, are sent or die
+    ///
+    /// Follows new messages, and the latest 500 that are pending or dead, until interrupted. Each
+    /// poll is one small query.
+    Tail(Tail),
+    /// Retry dead messages, or move messages to another destination
+    ///
+    /// Select messages by id, by filters (all must match) or with --all. Asks for confirmation
+    /// unless you pass ids or --yes. Commits 5,000 messages at a time, each batch with a row in
+    /// outbox.audit. If it stops early, run it again.
+    ///
+    /// To fix a mistyped destination, move its dead messages with --to, then its pending ones with
+    /// --pending --to. A message is not moved if the new destination already has its message id.
+    ///
+    /// Exits 1 if nothing matched, an id did not match, or messages were skipped.
+    Redrive(Redrive),
+    /// Delete dead messages permanently
+    ///
+    /// Selects messages and exits like redrive. Asks for confirmation unless you pass --yes. The
+    /// message ids are recorded in outbox.audit. A group that a deleted message blocked continues.
+    Discard(Discard),
+    /// Stop publishing to one destination, or to all
+    ///
+    /// Takes effect at the next claim. Producers can still enqueue. Exits 1 if it was already
+    /// paused.
+    Pause(Pause),
+    /// End a pause, close a circuit breaker or unblock a group
+    ///
+    /// Ending the pause of all destinations does not end pauses of single ones, or the other way
+    /// round. Exits 1 if there was nothing to resume.
+    Resume(Resume),
+    /// Serve a console for your browser on this machine
+    Ui(Ui),
+    /// Measure database and relay throughput in a temporary schema
+    ///
+    /// Each round times the claim and mark statements alone, and the whole relay with a stub
+    /// publisher. SQS and SNS are not measured. Other load on the machine or the server affects the
+    /// results.
+    ///
+    /// Your outbox is not touched. The schema outbox_bench_... is dropped at the end, also after an
+    /// error or Ctrl-C. If a killed bench leaves it behind, the next one prints how to drop it.
+    ///
+    /// Needs CREATE on the database and a direct connection (no transaction pooler). Asks for
+    /// confirmation, because the WAL it writes also reaches replicas and WAL archives.
+    Bench(Bench),
+    /// Print every setting with its meaning, default and an example
+    ///
+    /// The output is a commented .env file.
+    Settings,
+    /// Print a shell completion script
+    Completions(Completions),
+    /// Print the man page, or write one per command
+    Man(Man),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Enqueue {
+    /// File to read; - for standard input
+    #[arg(long, value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// Start at this line, to continue after an error
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
+    pub(crate) from_line: u64,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Relay {
+    /// Stop when nothing is left to send, and print a summary
+    ///
+    /// Waits for messages that another relay has claimed (up to OUTBOX_LEASE_SECONDS if it was
+    /// killed), and for retries due within 30 s of the last success.
+    ///
+    /// Exits 0 if only scheduled, newly enqueued or dead messages remain. Otherwise it prints what
+    /// is left and why, and exits 1.
+    #[arg(long)]
+    pub(crate) until_drained: bool,
+    /// Answer `outbox health` on this port of 127.0.0.1; 0 picks and logs a free one
+    #[arg(long, value_name = "PORT", conflicts_with = "until_drained")]
+    pub(crate) health_port: Option<u16>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Health {
+    /// The relay's --health-port
+    #[arg(long)]
+    pub(crate) port: u16,
+    /// Also exit 1 until the relay has reached a writable database once, to stop a bad rollout
+    #[arg(long)]
+    pub(crate) ready: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Purge {
+    /// Only count the messages and show where they would be archived
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Status {
+    /// Report messages due for longer than this, such as 90s (default: 5m)
+    #[arg(long, value_name = "AGE")]
+    pub(crate) oldest_due_limit: Option<Age>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Pause {
+    /// Destination to pause (default: all)
+    #[arg(value_name = "DESTINATION")]
+    pub(crate) destination: Option<String>,
+    /// Reason to record in outbox.audit
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) who: Who,
+}
+
+/// Who asks.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Who {
+    /// Your name for outbox.audit, if you use a shared account
+    #[arg(long, value_name = "NAME", value_parser = operator_name)]
+    pub(crate) operator: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Resume {
+    /// Destination to resume; omit it to end the pause of all destinations
+    #[arg(value_name = "DESTINATION")]
+    pub(crate) destination: Option<String>,
+    /// Let this group continue past its dead message, which stays dead
+    #[arg(long, value_name = "GROUP")]
+    pub(crate) group: Option<String>,
+    /// Reason to record in outbox.audit
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) who: Who,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Redrive {
+    #[command(flatten)]
+    pub(crate) selected: Selected,
+    /// Move the messages to this destination
+    #[arg(long, value_name = "DESTINATION")]
+    pub(crate) to: Option<String>,
+    /// Messages per second per destination, 1 to 10000 (default: no limit)
+    ///
+    /// Later messages of a group wait for the redriven ones.
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub(crate) rate: Option<i64>,
+    /// Give each message a new message_id
+    ///
+    /// A FIFO queue or topic drops a message whose id it accepted in the last five minutes. A new
+    /// id avoids that, but consumers can no longer recognise a duplicate. A producer that enqueues
+    /// the old id again creates a second message. Both ids are recorded in outbox.audit. With --to,
+    /// a message is still not moved if that destination has its old id.
+    #[arg(long)]
+    pub(crate) new_dedup_id: bool,
+    #[command(flatten)]
+    pub(crate) terms: Terms,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Discard {
+    #[command(flatten)]
+    pub(crate) selected: Selected,
+    #[command(flatten)]
+    pub(crate) terms: Terms,
+}
+
+/// Which messages.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Selected {
+    /// Ids from `outbox list`
+    #[arg(value_name = "ID")]
+    pub(crate) ids: Vec<i64>,
+    /// Only this destination
+    #[arg(long, value_name = "NAME")]
+    pub(crate) destination: Option<String>,
+    /// Only messages whose last error has this code
+    #[arg(long)]
+    pub(crate) code: Option<String>,
+    /// Only this message group
+    #[arg(long)]
+    pub(crate) group: Option<String>,
+    /// Only messages dead for longer than this, such as 30m or "1day 12h"
+    #[arg(long, value_name = "AGE")]
+    pub(crate) dead_before: Option<Age>,
+    /// Only messages dead for at most this long
+    #[arg(long, value_name = "AGE")]
+    pub(crate) dead_after: Option<Age>,
+    /// Select all messages; filters still apply
+    #[arg(long)]
+    pub(crate) all: bool,
+    /// Select pending messages that were never attempted, instead of dead ones; needs ids or
+    /// --destination
+    #[arg(long)]
+    pub(crate) pending: bool,
+    /// With --pending, include attempted messages, which may already have been delivered
+    #[arg(long, requires = "pending")]
+    pub(crate) tried: bool,
+}
+
+/// On what terms something is done to them.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Terms {
+    /// Only count the matches; needs no --reason
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Reason to record in outbox.audit
+    #[arg(long, value_name = "TEXT", required_unless_present = "dry_run")]
+    pub(crate) reason: Option<String>,
+    /// Don't ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) who: Who,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_well_formed_and_its_help_fits_a_terminal() {
+        let mut command = Args::command();
+        command.build();
+        command.clone().debug_assert();
+        let mut helps = vec![command.render_long_help().to_string()];
+        for verb in command.get_subcommands_mut() {
+            // A longer one would take a second line in the list of verbs.
+            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
+            assert!(about.chars().count() <= 65, "{about}");
+            helps.extend([verb.render_help().to_string(), verb.render_long_help().to_string()]);
+        }
+        for line in helps.iter().flat_map(|help| help.lines()) {
+            assert!(line.chars().count() <= 80, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_verb_takes_the_output_before_and_behind_it() {
+        for args in
+            [["outbox", "--output", "json", "status"], ["outbox", "status", "--output", "json"]]
+        {
+            assert_eq!(Args::try_parse_from(args).unwrap().output, Form::Json);
+        }
+    }
+
+    #[test]
+    fn a_redrive_or_a_discard_demands_a_reason_unless_it_only_looks() {
+        for verb in ["redrive", "discard"] {
+            let error = Args::try_parse_from(["outbox", verb, "7"]).unwrap_err();
+            assert_eq!(error.exit_code(), 2);
+            assert!(error.to_string().contains("--reason"), "{error}");
+            assert!(Args::try_parse_from(["outbox", verb, "7", "--dry-run"]).is_ok());
+        }
+    }
+
+    #[test]
+    fn an_age_that_is_none_is_refused_with_an_example() {
+        let args = ["outbox", "redrive", "--dead-before", "2", "--dry-run"];
+        let error = Args::try_parse_from(args).unwrap_err();
+        assert_eq!(error.exit_code(), 2);
+        assert!(error.to_string().contains("1s to 3650days, for example 30m"), "{error}");
+    }
+}

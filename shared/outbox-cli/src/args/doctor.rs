@@ -1,0 +1,19 @@
+//! What `outbox doctor` takes.
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use outbox_store::Login;
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct Doctor {
+    /// Role to check the login for (default: the role it is a member of)
+    #[arg(long = "as", value_name = "ROLE", value_parser = role())]
+    pub(crate) role: Option<Login>,
+}
+
+fn role() -> impl TypedValueParser<Value = Login> {
+    let roles = [Login::Relay, Login::Purge, Login::Admin, Login::Producer, Login::Consumer];
+    PossibleValuesParser::new(roles.map(Login::as_str)).map(move |name| {
+        let known = roles.into_iter().find(|role| role.as_str() == name);
+        known.expect("only these names are possible")
+    })
+}

@@ -1,0 +1,92 @@
+//! What a failed invocation means to the operator: an exit code, and a sentence that says what to do.
+
+use std::error::Error;
+use std::iter;
+
+use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
+use aws_sdk_lambda::operation::invoke::InvokeError;
+use outbox_ops::{Effect, Failure};
+use outbox_runtime::{SdkConfig, sign_in};
+use serde_json::Value;
+
+use crate::output::plain;
+
+pub(super) const WHICH: &str = "use the stack's output AdminFunctionArn";
+
+/// For a failure after which the function may have run.
+pub(super) fn in_doubt(failure: Failure, effect: Effect) -> Failure {
+    match effect {
+        Effect::Reads => failure,
+        Effect::Changes => failure.and("the change may have been made: check outbox status"),
+        Effect::Migrates => failure.and("the migration may have run: see outbox migrate --check"),
+    }
+}
+
+/// Lambda refused the request, or did not answer.
+pub(super) async fn not_invoked(
+    name: &str,
+    aws: &SdkConfig,
+    error: &SdkError<InvokeError>,
+    effect: Effect,
+) -> Failure {
+    let status = error.raw_response().map(|response| response.status().as_u16());
+    // Credentials can expire during a tail or while the console is open.
+    if matches!(error, SdkError::DispatchFailure(failure) if failure.is_other())
+        && let Err(advice) = sign_in(aws).await
+    {
+        return Failure::usage(advice);
+    }
+    let cause = cause(error);
+    let mut failure = match (status, error.code()) {
+        (_, Some("ExpiredTokenException" | "UnrecognizedClientException")) => Failure::usage(
+            "your AWS credentials are expired or invalid: renew them, for example with aws sso login",
+        ),
+        (_, Some("AccessDeniedException" | "AccessDenied")) => Failure::unreachable(format!(
+            "you may not invoke {name}: check AWS_PROFILE, or ask for lambda:InvokeFunction on \
+             that function ({cause})"
+        )),
+        (_, Some("ResourceNotFoundException")) => {
+            let region = aws.region().map(ToString::to_string).unwrap_or_default();
+            Failure::usage(format!(
+                "there is no function {name} in {region}: check AWS_PROFILE, and {WHICH}"
+            ))
+        }
+        (Some(429), _) => Failure::unreachable(format!(
+            "Lambda throttled {name}: try again, or check the concurrency limits of the \
+             function and the account"
+        )),
+        (Some(400), _) => Failure::usage(format!("cannot invoke {name}: {cause}")),
+        (Some(401..500), _) => Failure::unreachable(format!("cannot invoke {name}: {cause}")),
+        _ => in_doubt(Failure::unreachable(format!("no reply from {name}: {cause}")), effect),
+    };
+    failure.is_transient = matches!(status, None | Some(200 | 409 | 429 | 500..));
+    failure
+}
+
+/// The function returned an error instead of an envelope.
+pub(super) fn crashed(name: &str, payload: &[u8], effect: Effect) -> Failure {
+    let error: Value = serde_json::from_slice(payload).unwrap_or_default();
+    if error["errorType"] == "usage" {
+        return Failure::usage(format!(
+            "the admin function {name} is too old for --via: deploy this release, or connect \
+             to the database directly"
+        ));
+    }
+    let said = plain(error["errorMessage"].as_str().unwrap_or("no reason given"));
+    let failure = Failure::problem(format!(
+        "the function {name} failed ({said}): check its log, and that it is the admin function"
+    ));
+    in_doubt(failure, effect)
+}
+
+/// Lambda's code and message, or else the innermost error.
+fn cause(error: &SdkError<InvokeError>) -> String {
+    if let Some(code) = error.code() {
+        return plain(&format!("{code}: {}", error.message().unwrap_or("no message")));
+    }
+    if let Some(response) = error.raw_response() {
+        return format!("unreadable response with HTTP status {}", response.status());
+    }
+    let innermost = iter::successors(error.source(), |&source| source.source()).last();
+    plain(&innermost.map_or_else(|| error.to_string(), ToString::to_string))
+}

@@ -1,0 +1,129 @@
+//! Invokes the admin function. `Invoke` is the only request, so one permission is enough.
+
+use std::cell::RefCell;
+use std::env;
+use std::time::Duration;
+
+use aws_sdk_lambda::config::retry::RetryConfig;
+use aws_sdk_lambda::config::timeout::TimeoutConfig;
+use aws_sdk_lambda::primitives::Blob;
+use aws_sdk_lambda::{Client, Config};
+use outbox_ops::via::{Envelope, TIME_LIMIT};
+use outbox_ops::{Effect, Event, Failure, Reply, Request};
+use outbox_runtime::{SdkConfig, aws_config_in, sign_in};
+use serde_json::Value;
+
+use super::errors::{WHICH, crashed, in_doubt, not_invoked};
+use crate::output::plain;
+
+/// Lambda's longest timeout, which the template sets for migrations.
+const MIGRATION_TIME: Duration = Duration::from_mins(15);
+
+/// Time for a cold start and the network.
+const SLACK: Duration = Duration::from_secs(15);
+
+const OUR_VERSION: &str = env!("CARGO_PKG_VERSION");
+
+pub(crate) struct AdminFunction {
+    /// As the operator gave it.
+    name: String,
+    aws: SdkConfig,
+    client: Client,
+    /// The version in its latest reply.
+    version: RefCell<String>,
+}
+
+impl AdminFunction {
+    pub(super) async fn open(name: &str) -> Result<Self, Failure> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:$".contains(c);
+        // The value is not shown, because it may be a database URL.
+        if name.is_empty() || !name.chars().all(is_allowed) {
+            return Err(
+                Failure::usage("--via and OUTBOX_VIA take a function's name or ARN").and(WHICH)
+            );
+        }
+        // Any event would start a run of these two.
+        if name.split(':').any(|part| part.ends_with("-relay") || part.ends_with("-purge")) {
+            return Err(Failure::usage(format!("{name} is not the admin function")).and(WHICH));
+        }
+        let aws = match name.strip_prefix("arn:").and_then(|arn| arn.split(':').nth(2)) {
+            Some(region) if !region.is_empty() => {
+                let aws = Box::pin(aws_config_in(region)).await;
+                sign_in(&aws).await.map_err(Failure::usage)?;
+                aws
+            }
+            _ => Box::pin(crate::aws::sign_in(Some(&format!("the function {name}")))).await?,
+        };
+        Ok(Self {
+            name: name.to_owned(),
+            client: Client::new(&aws),
+            aws,
+            version: RefCell::default(),
+        })
+    }
+
+    /// The name, the region, and the account or profile if known. Stacks in different places often share a name.
+    pub(super) fn label(&self) -> String {
+        let (name, owner) = match self.name.split_once(":function:") {
+            Some((prefix, name)) => (name, prefix.rsplit(':').next().map(str::to_owned)),
+            // Keys in the environment take precedence over a profile.
+            None if env::var_os("AWS_ACCESS_KEY_ID").is_some() => (self.name.as_str(), None),
+            None => (self.name.as_str(), env::var("AWS_PROFILE").ok()),
+        };
+        let region = self.aws.region().map(ToString::to_string);
+        let place: Vec<String> = region.into_iter().chain(owner).collect();
+        format!("{name} ({})", place.join(", "))
+    }
+
+    /// Sends a request, or one step of it.
+    pub(super) async fn send(&self, request: &Request, actor: &str) -> Result<Reply, Failure> {
+        let event = Event::via(request, &plain(actor));
+        let Envelope { version, result, .. } = self.invoke(&event, request.effect()).await?;
+        let is_other_release = version != OUR_VERSION;
+        self.version.replace(version);
+        match result {
+            Ok(reply) => Ok(reply.into()),
+            // Another release may not know a verb or an option of ours.
+            Err(failure) if is_other_release && failure.code == "usage" => {
+                Err(failure.and(&self.mismatch()))
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// The failure for a reply that doesn't have the form of this release.
+    pub(super) fn unreadable_reply(&self, effect: Effect) -> Failure {
+        in_doubt(Failure::usage(self.mismatch()), effect)
+    }
+
+    fn mismatch(&self) -> String {
+        format!(
+            "the admin function {} (version {}) does not match this program (version \
+             {OUR_VERSION}): use the same release for both",
+            self.name,
+            plain(&self.version.borrow()),
+        )
+    }
+
+    async fn invoke(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {
+        let time = SLACK + if effect == Effect::Migrates { MIGRATION_TIME } else { TIME_LIMIT };
+        let timeouts = TimeoutConfig::builder().read_timeout(time).operation_timeout(time);
+        let mut config = Config::builder().timeout_config(timeouts.build());
+        if effect != Effect::Reads {
+            // A request without a reply may still have run.
+            config = config.retry_config(RetryConfig::disabled());
+        }
+        let invoke =
+            self.client.invoke().function_name(&self.name).payload(Blob::new(event.to_string()));
+        let output = match Box::pin(invoke.customize().config_override(config).send()).await {
+            Ok(output) => output,
+            Err(error) => return Err(not_invoked(&self.name, &self.aws, &error, effect).await),
+        };
+        let payload = output.payload().map(Blob::as_ref).unwrap_or_default();
+        if output.function_error().is_some() {
+            return Err(crashed(&self.name, payload, effect));
+        }
+        let wrong = || Failure::usage(format!("{} is not the admin function", self.name));
+        serde_json::from_slice(payload).map_err(|_| wrong().and(WHICH))
+    }
+}

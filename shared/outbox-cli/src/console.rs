@@ -1,0 +1,58 @@
+//! `outbox ui`: serves the pages in this crate's folder `ui` on the loopback.
+//!
+//! The pages post requests, in the admin function's JSON, to `/command`, and the [`Backend`] runs them. GET only serves files.
+
+mod access;
+mod files;
+mod routes;
+
+use std::convert::Infallible;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use outbox_ops::Failure;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{LocalSet, spawn_local};
+
+use self::access::Access;
+use self::routes::Console;
+use crate::args;
+use crate::backend::Backend;
+use crate::exit::Exit;
+
+pub(crate) async fn run(args: args::Ui, via: Option<&str>) -> Result<Exit, Failure> {
+    let backend = Backend::open(via).await?;
+    let cannot_listen = |error| {
+        Failure::usage(format!("cannot listen on port {}: {error}; try --port 0", args.port))
+    };
+    let listener =
+        TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(cannot_listen)?;
+    let access = Access::new(listener.local_addr().map_err(cannot_listen)?.port());
+    access.print_link(&format!("Console for {}. Ctrl-C stops it.", backend.name()));
+    let console = Rc::new(Console { args, access, backend });
+    let accept = async {
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => drop(spawn_local(serve(Rc::clone(&console), stream))),
+                // Out of file descriptors, until idle connections time out.
+                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            }
+        }
+    };
+    LocalSet::new().run_until(accept).await
+}
+
+async fn serve(console: Rc<Console>, stream: TcpStream) {
+    let service = service_fn(|request| async {
+        Ok::<_, Infallible>(routes::respond(&console, request).await)
+    });
+    // An error here means that the browser has gone away.
+    _ = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .serve_connection(TokioIo::new(stream), service)
+        .await;
+}

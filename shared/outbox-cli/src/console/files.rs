@@ -1,0 +1,44 @@
+//! The console's files, compiled into the program.
+
+macro_rules! files {
+    ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../ui/", $name)))),*] };
+}
+
+const FILES: &[(&str, &str)] = files![
+    "index.html",
+    "icon.svg",
+    "style.css",
+    "action.js",
+    "api.js",
+    "app.js",
+    "chart.js",
+    "libraries.js",
+    "parts.js",
+    "words.js",
+    "pages/audit.js",
+    "pages/dead.js",
+    "pages/destinations.js",
+    "pages/message.js",
+    "pages/overview.js",
+    "pages/search.js",
+    "vendor/LICENSES.txt",
+    "vendor/hooks.umd.js",
+    "vendor/htm.umd.js",
+    "vendor/preact.umd.js",
+    "vendor/uPlot.iife.min.js",
+    "vendor/uPlot.min.css",
+];
+
+/// Returns the media type and the content.
+pub(super) fn find(path: &str) -> Option<(&'static str, &'static str)> {
+    let wanted = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
+    let (_, content) = FILES.iter().find(|(name, _)| *name == wanted)?;
+    let media_type = match wanted.rsplit('.').next()? {
+        "html" => "text/html; charset=utf-8",
+        "css" => "text/css",
+        "js" => "text/javascript",
+        "svg" => "image/svg+xml",
+        _ => "text/plain; charset=utf-8",
+    };
+    Some((media_type, content))
+}

@@ -1,0 +1,184 @@
+//! Checks and answers one HTTP request. Nothing is logged.
+
+use std::rc::Rc;
+
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::header::{CONTENT_TYPE, HeaderValue, SET_COOKIE};
+use hyper::{Method, Response, StatusCode};
+use indicatif::ProgressBar;
+use outbox_ops::{FailureKind, Reply, Request};
+use serde_json::{Value, json};
+use tokio::task::spawn_local;
+
+use super::access::{Access, is_same_origin};
+use super::files;
+use crate::args;
+use crate::backend::Backend;
+
+const MAX_BODY_BYTES: usize = 64 * 1024;
+
+const JSON: &str = "application/json";
+
+const HEADERS: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+    ),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+/// What all connections share.
+pub(super) struct Console {
+    pub(super) args: args::Ui,
+    pub(super) access: Access,
+    pub(super) backend: Backend,
+}
+
+type HttpRequest = hyper::Request<Incoming>;
+
+struct Refusal(StatusCode, String);
+
+type Answer = Result<Response<String>, Refusal>;
+
+pub(super) async fn respond(console: &Rc<Console>, request: HttpRequest) -> Response<String> {
+    let mut response = route(console, request).await.unwrap_or_else(|Refusal(status, error)| {
+        let mut response = ok(JSON, json!({ "error": error }).to_string());
+        *response.status_mut() = status;
+        response
+    });
+    for (name, value) in HEADERS {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn route(console: &Rc<Console>, request: HttpRequest) -> Answer {
+    let (head, body) = request.into_parts();
+    let not_found = || refuse(StatusCode::NOT_FOUND, "no such page");
+    if !console.access.is_own_host(&head.headers) {
+        return refuse(StatusCode::FORBIDDEN, "use the address that outbox ui printed");
+    }
+    if head.method == Method::GET {
+        let Some((media_type, content)) = files::find(head.uri.path()) else { return not_found() };
+        return Ok(ok(media_type, content.to_owned()));
+    }
+    if head.method != Method::POST || !is_same_origin(&head.headers) {
+        return refuse(StatusCode::FORBIDDEN, "only the console's own pages may send this");
+    }
+    match head.uri.path() {
+        "/sign-in" => sign_in(console, &read(body).await?),
+        "/command" if console.access.is_signed_in(&head.headers) => {
+            command(Rc::clone(console), read(body).await?).await
+        }
+        "/command" => not_signed_in(),
+        _ => not_found(),
+    }
+}
+
+fn sign_in(console: &Console, request: &Value) -> Answer {
+    let token = request["token"].as_str().unwrap_or_default();
+    let Some((cookie, key)) = console.access.sign_in(token) else { return not_signed_in() };
+    let session =
+        json!({ "key": key, "name": console.backend.name(), "read_only": console.args.read_only });
+    let mut response = ok(JSON, session.to_string());
+    response.headers_mut().insert(SET_COOKIE, cookie.parse().expect("the cookie is ASCII"));
+    Ok(response)
+}
+
+async fn command(console: Rc<Console>, body: Value) -> Answer {
+    allow(body["command"].as_str().unwrap_or_default(), console.args.read_only)?;
+    let request: Request = serde_json::from_value(body)
+        .or_else(|error| refuse(StatusCode::BAD_REQUEST, &error.to_string()))?;
+    // In its own task, so that closing the tab does not stop a redrive halfway.
+    let task = spawn_local(async move {
+        console.backend.run(request, &console.args.who, &ProgressBar::hidden()).await
+    });
+    match task.await {
+        Ok(Ok((reply, None))) => Ok(ok(JSON, reply.json().to_owned())),
+        Ok(Ok((reply, Some(warning)))) => Ok(ok(JSON, with_note(&reply, warning).to_string())),
+        Ok(Err(failure)) if failure.kind() == FailureKind::Usage => {
+            refuse(StatusCode::BAD_REQUEST, &failure.message)
+        }
+        Ok(Err(failure)) => refuse(StatusCode::BAD_GATEWAY, &failure.message),
+        Err(_) => {
+            refuse(StatusCode::INTERNAL_SERVER_ERROR, "the command crashed; see the terminal")
+        }
+    }
+}
+
+/// The console offers only the commands that its pages send.
+fn allow(command: &str, is_read_only: bool) -> Result<(), Refusal> {
+    match command {
+        "status" | "activity" | "dead" | "search" | "show" | "audit" | "knows_destination" => {
+            Ok(())
+        }
+        _ if is_read_only => {
+            refuse(StatusCode::FORBIDDEN, "this console was started with --read-only")
+        }
+        "redrive" | "discard" | "pause" | "resume" => Ok(()),
+        _ => refuse(StatusCode::BAD_REQUEST, "the console has no such command"),
+    }
+}
+
+/// Adds a warning about the wake to the reply's `note`.
+fn with_note(reply: &Reply, warning: String) -> Value {
+    let mut reply = json!(reply);
+    reply["note"] = match reply["note"].as_str() {
+        Some(note) => format!("{note}; {warning}").into(),
+        None => warning.into(),
+    };
+    reply
+}
+
+async fn read(body: Incoming) -> Result<Value, Refusal> {
+    let Ok(body) = Limited::new(body, MAX_BODY_BYTES).collect().await else {
+        return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request is larger than 64 KiB");
+    };
+    serde_json::from_slice(&body.to_bytes())
+        .or_else(|_| refuse(StatusCode::BAD_REQUEST, "the request is not JSON"))
+}
+
+fn ok(media_type: &'static str, body: String) -> Response<String> {
+    let mut response = Response::new(body);
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    response
+}
+
+fn not_signed_in() -> Answer {
+    let advice = "this browser is not signed in. Open the latest link that outbox ui printed; each link works once";
+    refuse(StatusCode::UNAUTHORIZED, advice)
+}
+
+fn refuse<T>(status: StatusCode, error: &str) -> Result<T, Refusal> {
+    Err(Refusal(status, error.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(command: &str, is_read_only: bool) -> Option<StatusCode> {
+        allow(command, is_read_only).err().map(|Refusal(status, _)| status)
+    }
+
+    #[test]
+    fn a_read_only_console_refuses_every_change() {
+        for command in ["redrive", "discard", "pause", "resume"] {
+            assert_eq!(refusal(command, false), None);
+            assert_eq!(refusal(command, true), Some(StatusCode::FORBIDDEN));
+        }
+        assert_eq!(refusal("status", true), None);
+    }
+
+    #[test]
+    fn no_console_migrates() {
+        assert_eq!(refusal("migrate", false), Some(StatusCode::BAD_REQUEST));
+        assert_eq!(refusal("migrate", true), Some(StatusCode::FORBIDDEN));
+    }
+}

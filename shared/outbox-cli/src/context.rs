@@ -1,0 +1,84 @@
+//! What every verb needs: the settings, the logs, the store, and what an error means to the user.
+
+use std::env;
+use std::fs;
+use std::io::{self, IsTerminal};
+use std::process;
+
+use outbox_ops::{Failure, Fault};
+use outbox_runtime::settings::{LogFormat, run_interval};
+use outbox_runtime::{Program, Settings, logs};
+use outbox_store::{Schema, Store};
+use tracing::level_filters::LevelFilter;
+
+use crate::args::Who;
+
+pub(crate) struct Context {
+    pub(crate) settings: Settings,
+    pub(crate) schema: Schema,
+    /// The role that has the rights for the verb; `None` if only the schema's owner has them.
+    pub(crate) role: Option<&'static str>,
+}
+
+impl Context {
+    /// Reads the settings and starts the logs, which go to standard error: at this level and, on a
+    /// terminal, as text, unless the settings say otherwise.
+    pub(crate) fn new(program: Program, level: LevelFilter) -> Result<Self, Failure> {
+        let settings = Settings::from_env(program)?;
+        let is_set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
+        let mut logs = settings.logs;
+        if !is_set("OUTBOX_LOG_LEVEL") {
+            logs.level = level;
+        }
+        if !is_set("OUTBOX_LOG_FORMAT") && io::stderr().is_terminal() {
+            logs.format = LogFormat::Text;
+        }
+        logs::init(&logs, logs::Stream::Stderr);
+        let schema = Schema::new(&settings.schema);
+        let schema = schema.map_err(|error| Failure::usage(error.to_string()))?;
+        let role = if program == Program::Relay { "outbox_relay" } else { "outbox_admin" };
+        Ok(Self { settings, schema, role: Some(role) })
+    }
+
+    /// For a verb whose answer says everything, so that only errors are logged.
+    pub(crate) fn quiet(program: Program) -> Result<Self, Failure> {
+        Self::new(program, LevelFilter::ERROR)
+    }
+
+    /// The store; nothing is connected yet.
+    pub(crate) fn store(&self) -> Result<Store, Failure> {
+        let pool = outbox_runtime::pool(&self.settings.database)?;
+        Ok(Store::new(pool, self.schema.clone()).with_run_interval(run_interval()))
+    }
+
+    /// What a failed command means to the user.
+    pub(crate) fn failure(&self, fault: impl Into<Fault>) -> Failure {
+        fault.into().explain(&self.settings.database, self.role)
+    }
+
+    /// What a failed statement means to the user.
+    pub(crate) fn store_failure(&self, error: &outbox_store::Error) -> Failure {
+        Failure::of_store(&self.settings.database, error).with_grant_hint(error, self.role)
+    }
+}
+
+/// The name of this machine, or of the container.
+fn host_name() -> String {
+    let from_file = |_| fs::read_to_string("/proc/sys/kernel/hostname");
+    let name = env::var("HOSTNAME").or_else(from_file).unwrap_or_default();
+    if name.trim().is_empty() { "localhost".to_owned() } else { name.trim().to_owned() }
+}
+
+/// The name on claimed rows and runs. It keeps the end of a long name, because that identifies a pod.
+pub(crate) fn process_name() -> String {
+    let host = host_name();
+    let from = host.ceil_char_boundary(host.len().saturating_sub(28));
+    format!("{}/{}", &host[from..], process::id())
+}
+
+/// Who asks, for the audit: `ada@host`, or `ada by root@host`.
+pub(crate) fn actor(who: &Who) -> String {
+    let user = env::var("USER").or_else(|_| env::var("LOGNAME"));
+    let operator = who.operator.as_ref().map(|name| format!("{name} by ")).unwrap_or_default();
+    format!("{operator}{}@{}", user.as_deref().unwrap_or("somebody"), host_name())
+}

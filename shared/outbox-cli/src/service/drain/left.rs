@@ -1,0 +1,96 @@
+//! What is left in words: how much, where, why, and what to do about it.
+
+use outbox_ops::{age_in_words, for_a_shell};
+use outbox_store::{NotSent, NotSentReason as Reason};
+
+use crate::output::messages;
+
+/// `2 messages for orders are behind the dead message 7 of their group (AccessDenied)`.
+pub(super) fn sentence(of: &NotSent) -> String {
+    let at_least = if of.is_bounded { "at least " } else { "" };
+    let n_messages = messages(of.messages.unsigned_abs());
+    let code = of.error_code.as_deref().unwrap_or("an unknown error");
+    let in_time = |seconds: Option<f64>| age_in_words(seconds.unwrap_or_default().max(0.1));
+    let (next, last, id) = (in_time(of.next_seconds), in_time(of.last_seconds), of.id);
+    let why = match of.reason {
+        Reason::NotInSettings => "this relay's settings don't have the destination".to_owned(),
+        Reason::Paused => "the destination is paused".to_owned(),
+        Reason::AllPaused => "all destinations are paused".to_owned(),
+        Reason::BreakerOpen => format!("requests fail with {code}, next try in {next}"),
+        Reason::BehindDead => format!("behind the dead message {id} of their group ({code})"),
+        Reason::BehindScheduled => {
+            format!("behind message {id} of their group, which is due in {next}")
+        }
+        Reason::Scheduled => format!("scheduled, the first is due in {next}"),
+        Reason::Newer => "enqueued since this relay started".to_owned(),
+        Reason::Claimed => format!("claimed by another relay, for up to {last}"),
+        Reason::Retrying => format!("message {id} failed with {code}, next attempt in {next}"),
+        Reason::Due => "due, but not claimed".to_owned(),
+        other => format!("{other:?}"),
+    };
+    format!("{at_least}{n_messages} for {}: {why}", of.destination)
+}
+
+/// What a person can do, as a command where there is one.
+pub(super) fn next_step(of: &NotSent) -> Option<String> {
+    let (id, destination) = (of.id, for_a_shell(&of.destination));
+    Some(match of.reason {
+        Reason::NotInSettings => format!(
+            "add it to OUTBOX_DESTINATIONS, or start the relay that serves it.\n\
+             If the name is a typo, move the messages:\n\
+             outbox redrive --pending --destination {destination} --to DESTINATION --reason \
+             \"...\""
+        ),
+        Reason::Paused => format!("outbox resume {destination} --reason \"...\""),
+        Reason::AllPaused => "outbox resume --reason \"...\"".to_owned(),
+        Reason::BreakerOpen => "outbox doctor".to_owned(),
+        Reason::BehindDead => {
+            format!("outbox redrive {id} --reason \"...\", or outbox discard {id} --reason \"...\"")
+        }
+        Reason::BehindScheduled | Reason::Retrying | Reason::Due => format!("outbox show {id}"),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(crate) fn left(reason: Reason, next_seconds: Option<f64>) -> NotSent {
+        let left = serde_json::json!({
+            "destination": "customer orders", "reason": reason, "error_code": "AccessDenied", "messages": 2, "id": 7,
+            "next_seconds": next_seconds, "last_seconds": next_seconds,
+        });
+        serde_json::from_value(left).unwrap()
+    }
+
+    #[test]
+    fn what_is_left_is_told_with_its_number_its_destination_and_its_cause() {
+        let told = |reason| sentence(&left(reason, Some(90.0)));
+        for (reason, cause) in [
+            (Reason::BreakerOpen, "AccessDenied"),
+            (Reason::BehindDead, "message 7"),
+            (Reason::BehindScheduled, "1 min 30 s"),
+            (Reason::Claimed, "1 min 30 s"),
+            (Reason::Retrying, "AccessDenied"),
+        ] {
+            let told = told(reason);
+            assert!(told.starts_with("2 messages for customer orders: "), "{told}");
+            assert!(told.contains(cause), "{told}");
+        }
+        let mut many = left(Reason::Due, Some(0.0));
+        many.is_bounded = true;
+        assert!(sentence(&many).starts_with("at least 2 messages"));
+    }
+
+    #[test]
+    fn the_next_step_is_a_command_that_can_be_copied() {
+        let next = |reason| next_step(&left(reason, None));
+        assert_eq!(
+            next(Reason::Paused).unwrap(),
+            "outbox resume 'customer orders' --reason \"...\""
+        );
+        assert!(next(Reason::BehindDead).unwrap().starts_with("outbox redrive 7 --reason \"...\""));
+        assert_eq!(next(Reason::Scheduled), None);
+    }
+}

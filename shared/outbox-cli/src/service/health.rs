@@ -1,0 +1,146 @@
+//! `outbox health`, and the listener in `outbox relay` that answers it with one word.
+//!
+//! A failed probe restarts the relay, so it fails only if a restart can help. It uses a port and not a
+//! file, because containers often have no writable folder.
+
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use outbox_ops::Failure;
+use outbox_store::Store;
+use serde_json::json;
+
+use crate::args;
+use crate::exit::Exit;
+use crate::output::Output;
+
+/// For connecting, and again for the answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Covers a run of one minute, the pause after a failure and the database's timeouts. The lease is
+/// added, because a failed mark is retried until the lease ends.
+const STUCK_AFTER: Duration = Duration::from_mins(5);
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) fn run(args: &args::Health, output: Output) -> Result<Exit, Failure> {
+    let port = args.port;
+    let no_relay = |why: &str| {
+        Failure::problem(format!("no relay answers on port {port} ({why})"))
+            .and(&format!("check that it runs with --health-port {port}"))
+    };
+    let state = request_state(port).map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => no_relay("timed out"),
+        kind => no_relay(&kind.to_string()),
+    })?;
+    let (healthy, meaning) = match state.as_str() {
+        "starting" => (!args.ready, "the relay has not reached a writable database yet"),
+        "running" => (true, "for the backlog and the database, see outbox status"),
+        "disabled" => (true, "OUTBOX_ENABLED is false"),
+        "stuck" => (false, "no run has ended for too long; restart the relay"),
+        _ => return Err(no_relay("unexpected answer")),
+    };
+    output
+        .show(&json!({ "healthy": healthy, "state": state }), || format!("{state}: {meaning}"))?;
+    Ok(if healthy { Exit::Ok } else { Exit::Problem })
+}
+
+fn request_state(port: u16) -> io::Result<String> {
+    let stream = TcpStream::connect_timeout(&loopback(port), TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    io::read_to_string(stream.take(16))
+}
+
+/// Answers probes until the process ends. It has its own thread, so that a busy relay answers in time.
+pub(crate) fn listen(
+    port: u16,
+    state: impl Fn() -> &'static str + Send + 'static,
+) -> Result<(), Failure> {
+    let cannot = |error| Failure::usage(format!("cannot listen on --health-port {port}: {error}"));
+    let listener = TcpListener::bind(loopback(port)).map_err(cannot)?;
+    let port = listener.local_addr().map_err(cannot)?.port();
+    tracing::info!(port, "listening for health probes");
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            match stream {
+                Ok(mut stream) => _ = stream.write_all(state().as_bytes()),
+                Err(_) => thread::sleep(RETRY_PAUSE),
+            }
+        }
+    });
+    Ok(())
+}
+
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// The relay's progress, shared with the listener.
+#[derive(Clone)]
+pub(crate) struct Heartbeat {
+    stuck_after: Duration,
+    progress: Arc<Mutex<Progress>>,
+}
+
+struct Progress {
+    last_beat: Instant,
+    reached_database: bool,
+}
+
+impl Heartbeat {
+    pub(crate) fn new(lease: Duration) -> Self {
+        let progress = Progress { last_beat: Instant::now(), reached_database: false };
+        Self { stuck_after: STUCK_AFTER + lease, progress: Arc::new(Mutex::new(progress)) }
+    }
+
+    /// Records that a run starts, whether or not the last one failed.
+    pub(crate) fn beat(&self, now: Instant) {
+        self.progress().last_beat = now;
+    }
+
+    /// Makes the relay ready without waiting a minute for its first run. The runs log the errors.
+    pub(crate) async fn wait_for_database(self, store: Store) {
+        while store.check_version().await.is_err() || store.check_takes_writes().await.is_err() {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        self.progress().reached_database = true;
+    }
+
+    pub(crate) fn state(&self, now: Instant) -> &'static str {
+        let progress = self.progress();
+        if now > progress.last_beat + self.stuck_after {
+            "stuck"
+        } else if progress.reached_database {
+            "running"
+        } else {
+            "starting"
+        }
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relay_is_stuck_after_its_lease_and_five_minutes_without_a_new_run() {
+        let start = Instant::now();
+        let minute = |n| start + Duration::from_mins(n);
+        let heartbeat = Heartbeat::new(Duration::from_hours(1));
+        heartbeat.beat(start);
+        assert_eq!(heartbeat.state(minute(65)), "starting");
+        assert_eq!(heartbeat.state(minute(66)), "stuck");
+
+        heartbeat.progress().reached_database = true;
+        assert_eq!(heartbeat.state(minute(66)), "stuck");
+        heartbeat.beat(minute(66));
+        assert_eq!(heartbeat.state(minute(67)), "running");
+    }
+}

@@ -1,0 +1,16 @@
+//! One module for each verb: it turns the arguments into a request, and the reply into text. `relay`, `health` and `ui` have
+//! folders of their own.
+
+pub(crate) mod bench;
+pub(crate) mod doctor;
+pub(crate) mod enqueue;
+pub(crate) mod list;
+pub(crate) mod manual;
+pub(crate) mod migrate;
+pub(crate) mod operation;
+pub(crate) mod pause;
+pub(crate) mod purge;
+pub(crate) mod settings;
+pub(crate) mod show;
+pub(crate) mod status;
+pub(crate) mod tail;

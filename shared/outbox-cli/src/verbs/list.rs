@@ -1,0 +1,155 @@
+//! `outbox list`
+
+use outbox_ops::{Failure, Item, List, Page, Request, age_in_words};
+
+use crate::args;
+use crate::backend::Backend;
+use crate::colour::Colour;
+use crate::exit::Exit;
+use crate::output::{Output, hanging, messages, text_table, width, wrapped};
+
+pub(crate) async fn run(
+    args: args::List,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let list = of(args);
+    list.check().map_err(|error| Failure::usage(error.to_string()))?;
+    let page: Page = Backend::open(via).await?.ask(Request::List(Box::new(list))).await?;
+    output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
+    Ok(Exit::Ok)
+}
+
+fn of(args: args::List) -> List {
+    let args::List { status, destination, message_type, group, correlation_id, .. } = args;
+    List {
+        status: status.map(Into::into),
+        destination,
+        message_type,
+        message_group: group,
+        correlation_id,
+        message_id: args.message_id,
+        code: args.code,
+        since: args.since,
+        until: args.until,
+        oldest_first: args.oldest_first,
+        after: args.after,
+        limit: Some(args.limit),
+    }
+}
+
+fn text(page: &Page, width: usize, colour: Colour) -> String {
+    let mut lines = Vec::new();
+    if page.messages.is_empty() {
+        lines.push("no message matches".to_owned());
+    } else {
+        let (table, is_narrow) = table(&page.messages, width);
+        for (number, line) in table.lines().enumerate() {
+            let item = number.checked_sub(2).and_then(|number| page.messages.get(number));
+            lines.push(colour.by_status(item.map_or("", |item| &item.status), line));
+            lines.extend(item.filter(|_| is_narrow).map(|item| names(item, width)));
+        }
+    }
+    lines.extend(remarks(page).iter().flat_map(|remark| wrapped(remark, width)));
+    lines.join("\n")
+}
+
+/// Returns a line for each message, and whether the terminal is too narrow for the names. They then go below the line,
+/// uncut, so that they can be copied.
+fn table(messages: &[Item], width: usize) -> (String, bool) {
+    let header = ["id", "status", "attempts", "age", "last error", "destination", "type", "group"];
+    let in_order = |order: &[usize]| {
+        let header: Vec<&str> = order.iter().map(|&column| header[column]).collect();
+        let rows = messages.iter().map(row);
+        text_table(&header, rows.map(|row| order.iter().map(|&n| row[n].clone()).collect()))
+    };
+    let whole = in_order(&[0, 1, 5, 6, 7, 2, 3, 4]);
+    let is_narrow = whole.lines().any(|line| line.chars().count() > width);
+    (if is_narrow { in_order(&[0, 1, 2, 3, 4]) } else { whole }, is_narrow)
+}
+
+/// `order.placed.v1 to orders, group customer-7`
+fn names(item: &Item, width: usize) -> String {
+    let group = item.message_group.as_ref().map(|group| format!(", group {group}"));
+    let text =
+        format!("{} to {}{}", item.message_type, item.destination, group.unwrap_or_default());
+    hanging("    ", &text, width)
+}
+
+fn row(item: &Item) -> Vec<String> {
+    #[expect(clippy::cast_precision_loss, reason = "an age in seconds")]
+    let age = age_in_words(item.age_seconds.max(1) as f64);
+    let group = item.message_group.clone().unwrap_or_else(|| "-".to_owned());
+    let error = item.last_error_code.as_deref().or(item.dead_reason.as_deref()).unwrap_or("-");
+    vec![
+        item.id.to_string(),
+        item.status.clone(),
+        item.attempts.to_string(),
+        age,
+        error.to_owned(),
+        item.destination.clone(),
+        item.message_type.clone(),
+        group,
+    ]
+}
+
+/// How to go on.
+fn remarks(page: &Page) -> Vec<String> {
+    let mut remarks = Vec::new();
+    if let Some(next) = page.next {
+        remarks.push(if page.ended_early {
+            let n_found = messages(page.messages.len() as u64);
+            format!(
+                "the search stopped after 10 s with {n_found} found: add filters, or continue \
+                 with --after {next}"
+            )
+        } else {
+            format!("there may be more: continue with --after {next}")
+        });
+    }
+    if page.messages.iter().any(|item| item.status == "dead") {
+        remarks.push("to see why a message is dead and what to do, run outbox show ID".to_owned());
+    }
+    remarks
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    /// Names as long as people choose them.
+    fn item() -> Item {
+        Item {
+            id: 4_127_003,
+            message_id: Uuid::nil(),
+            destination: "shop-order-events-production".into(),
+            message_type: "com.example.shop.order.placed.v1".into(),
+            message_group: Some("3f2b8c1e-7f5e-4c55-9d59-0f6d1a2b3c4d".into()),
+            status: "dead".into(),
+            attempts: 10,
+            created_at: "2026-11-30T18:00:00.000Z".into(),
+            age_seconds: 90_000,
+            available_at: None,
+            dispatched_at: None,
+            dead_at: None,
+            dead_reason: Some("attempts_exhausted".into()),
+            last_error_code: None,
+            correlation_id: None,
+        }
+    }
+
+    #[test]
+    fn on_a_narrow_terminal_no_line_is_too_long_and_no_name_is_cut() {
+        let page = Page { messages: vec![item(), item()], next: Some(4), ended_early: false };
+        let narrow = text(&page, 80, Colour::Off);
+        assert!(narrow.lines().all(|line| line.chars().count() <= 80), "{narrow}");
+        let Item { destination, message_type, message_group, .. } = item();
+        for name in [destination, message_type, message_group.unwrap()] {
+            assert_eq!(narrow.matches(&name).count(), 2, "{narrow}");
+        }
+        let wide = text(&page, usize::MAX, Colour::Off);
+        assert_eq!(wide.lines().count(), 6, "a line for each: {wide}");
+    }
+}

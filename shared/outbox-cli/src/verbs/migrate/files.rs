@@ -1,0 +1,125 @@
+//! `outbox migrate --print-sql --into FOLDER`: numbered files among a team's own migrations.
+//!
+//! A name has the folder's number and then the outbox's version, so that the next release knows where to continue.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use outbox_ops::Failure;
+use outbox_store::Schema;
+use serde::Serialize;
+
+use crate::args::Layout;
+
+const FOR_SCHEMA: &str = "_for_schema_";
+
+/// SQL that a tool runs as one migration.
+#[derive(Serialize)]
+pub(super) struct Script {
+    /// As a file of `sql/migrations` is named: `V16__install`.
+    pub(super) name: String,
+    pub(super) sql: String,
+}
+
+/// A folder of migrations, which need not exist yet.
+pub(super) struct Folder {
+    path: PathBuf,
+    layout: Layout,
+    /// Ends the names of files for a schema that is not called `outbox`, so that one folder can serve several.
+    suffix: String,
+    /// The names of the files and folders in it, at any depth, because Flyway searches subfolders too.
+    names: Vec<String>,
+}
+
+impl Folder {
+    pub(super) fn read(path: &Path, layout: Layout, schema: &Schema) -> Result<Self, Failure> {
+        let mut names = Vec::new();
+        match list(path, &mut names) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(Failure::usage(format!("cannot read {}: {error}", path.display())));
+            }
+            _ => {}
+        }
+        let is_prismas = |name: &String| name == "migration.sql" || name == "migration_lock.toml";
+        if layout == Layout::Flyway && names.iter().any(is_prismas) {
+            let path = path.display();
+            return Err(Failure::usage(format!(
+                "{path} has Prisma's migrations: add --layout prisma"
+            )));
+        }
+        let name = schema.name().replace(|c: char| !c.is_alphanumeric(), "_");
+        let suffix = if *schema == Schema::default() {
+            String::new()
+        } else {
+            format!("{FOR_SCHEMA}{name}")
+        };
+        Ok(Self { path: path.to_owned(), layout, suffix, names })
+    }
+
+    /// The schema version to which the folder's files bring the outbox.
+    pub(super) fn outbox_version(&self) -> Option<i32> {
+        let version = |name: &String| {
+            let stem = match self.layout {
+                Layout::Flyway => name.strip_suffix(".sql")?,
+                Layout::Prisma => Some(name.as_str()).filter(|name| !name.starts_with('V'))?,
+            };
+            let (version, description) = stem.split_once("_outbox_v")?.1.split_once('_')?;
+            let suffix = description.find(FOR_SCHEMA).map_or("", |at| &description[at..]);
+            version.parse().ok().filter(|_| suffix == self.suffix)
+        };
+        self.names.iter().filter_map(version).max()
+    }
+
+    /// Writes one file for each script, and returns their paths.
+    pub(super) fn write(&self, scripts: &[Script]) -> Result<Vec<String>, Failure> {
+        let (first, width) = self.next_number();
+        let write = |(number, Script { name, sql }): (u128, &Script)| {
+            let name = name.replacen('V', "outbox_v", 1).replacen("__", "_", 1) + &self.suffix;
+            let path = self.path.join(match self.layout {
+                Layout::Flyway => format!("V{number:0width$}__{name}.sql"),
+                Layout::Prisma => format!("{number}_{name}/migration.sql"),
+            });
+            let folder = path.parent().unwrap_or(&self.path);
+            let written = fs::create_dir_all(folder).and_then(|()| fs::write(&path, sql));
+            let path = path.display().to_string();
+            written.map_err(|error| Failure::problem(format!("cannot write {path}: {error}")))?;
+            Ok(path)
+        };
+        (first..).zip(scripts).map(write).collect()
+    }
+
+    /// The number that sorts after all others, and the digits to which the folder pads its numbers.
+    fn next_number(&self) -> (u128, usize) {
+        let prefix = if self.layout == Layout::Flyway { "V" } else { "" };
+        let number = |name: &String| {
+            let digits = name.strip_prefix(prefix)?.split(|c: char| !c.is_ascii_digit()).next()?;
+            Some((digits.parse::<u128>().ok()?.saturating_add(1), digits.len()))
+        };
+        let (next, width) = self.names.iter().filter_map(number).max().unwrap_or((1, 1));
+        match self.layout {
+            Layout::Flyway => (next, width),
+            Layout::Prisma => (next.max(timestamp()), width),
+        }
+    }
+}
+
+fn list(folder: &Path, names: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        names.push(entry.file_name().to_string_lossy().into_owned());
+        if entry.file_type()?.is_dir() {
+            list(&entry.path(), names)?;
+        }
+    }
+    Ok(())
+}
+
+/// Now in UTC, as Prisma writes it: 20270115093000.
+fn timestamp() -> u128 {
+    let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+    now.chars()
+        .filter_map(|c| c.to_digit(10))
+        .fold(0, |number, digit| number * 10 + u128::from(digit))
+}

@@ -1,0 +1,150 @@
+//! `outbox redrive` and `outbox discard`: count, ask, do it, and report.
+
+mod summary;
+
+use std::io::{self, IsTerminal};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
+
+use crate::args::{self, Selected, Terms, Who};
+use crate::backend::Backend;
+use crate::exit::Exit;
+use crate::output::{Output, messages, plain};
+use crate::prompt::{ask, can_ask};
+use summary::{Summary, selected};
+
+pub(crate) async fn redrive(
+    args: args::Redrive,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let args::Redrive { selected, to, rate, new_dedup_id, terms } = args;
+    let operation = Operation { to, rate, new_dedup_id, ..operation(selected, &terms) };
+    // An operator who types ids has looked at each message.
+    let is_agreed = terms.yes || operation.ids.is_some();
+    carry_out(Action::Redrive, &operation, is_agreed, &terms.who, via, output).await
+}
+
+pub(crate) async fn discard(
+    args: args::Discard,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let args::Discard { selected, terms } = args;
+    let operation = operation(selected, &terms);
+    carry_out(Action::Discard, &operation, terms.yes, &terms.who, via, output).await
+}
+
+/// The options that both verbs have.
+fn operation(selected: Selected, terms: &Terms) -> Operation {
+    let mut ids = selected.ids;
+    // An id that is given twice counts once.
+    ids.sort_unstable();
+    ids.dedup();
+    Operation {
+        ids: (!ids.is_empty()).then_some(ids),
+        destination: selected.destination,
+        code: selected.code,
+        message_group: selected.group,
+        dead_before: selected.dead_before,
+        dead_after: selected.dead_after,
+        all: selected.all,
+        pending: selected.pending,
+        tried: selected.tried,
+        dry_run: terms.dry_run,
+        reason: terms.reason.clone().unwrap_or_default(),
+        ..Operation::default()
+    }
+}
+
+async fn carry_out(
+    action: Action,
+    operation: &Operation,
+    is_agreed: bool,
+    who: &Who,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    operation.check(action).map_err(|error| Failure::usage(error.to_string()))?;
+    let is_agreed = is_agreed || operation.dry_run;
+    if !is_agreed && !can_ask() {
+        let verb = action.name();
+        return Err(Failure::usage(format!("not a terminal: pass --yes to confirm the {verb}")));
+    }
+    let backend = Backend::open(via).await?;
+    let is_to_unused = match operation.to.clone() {
+        Some(destination) => {
+            !backend.ask::<bool>(Request::KnowsDestination { destination }).await?
+        }
+        None => false,
+    };
+    let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
+    let hidden = ProgressBar::hidden();
+    let count = backend.execute::<Preview>(dry_run, who, &hidden);
+    let summary = Summary::new(action, operation, is_to_unused);
+    if operation.dry_run {
+        let preview = count.await?;
+        return summary.of_dry_run(&preview).show(&preview, output);
+    }
+
+    let bar = if !is_agreed {
+        let preview = count.await?;
+        if !agrees(action, &preview, operation.to.as_deref(), is_to_unused)? {
+            return Err(Failure::problem(format!("nothing was {}", action.past())));
+        }
+        progress_bar(&preview)
+    } else if io::stderr().is_terminal() && operation.ids.is_none() {
+        // Only the bar needs this count, so the command runs even if counting fails.
+        count.await.map_or_else(|_| ProgressBar::hidden(), |preview| progress_bar(&preview))
+    } else {
+        ProgressBar::hidden()
+    };
+    let request = request(action, operation.clone());
+    match action {
+        Action::Redrive => {
+            let reply: Redriven = backend.execute(request, who, &bar).await?;
+            summary.of_redrive(&reply).show(&reply, output)
+        }
+        Action::Discard => {
+            let reply: Discarded = backend.execute(request, who, &bar).await?;
+            summary.of_discard(&reply).show(&reply, output)
+        }
+    }
+}
+
+fn request(action: Action, operation: Operation) -> Request {
+    match action {
+        Action::Redrive => Request::Redrive(Box::new(operation)),
+        Action::Discard => Request::Discard(Box::new(operation)),
+    }
+}
+
+/// It appears after the first step, so a short operation shows none.
+fn progress_bar(preview: &Preview) -> ProgressBar {
+    let style = ProgressStyle::with_template("{elapsed} {bar:32} {pos} of {len} messages");
+    let bar = ProgressBar::new(preview.matched.unsigned_abs());
+    bar.with_style(style.expect("the template is well formed"))
+}
+
+fn agrees(
+    action: Action,
+    preview: &Preview,
+    to: Option<&str>,
+    is_to_unused: bool,
+) -> Result<bool, Failure> {
+    if preview.matched == 0 {
+        return Ok(true);
+    }
+    let matched = messages(preview.matched.unsigned_abs());
+    let question = match (action, to) {
+        (Action::Redrive, None) => format!("Redrive {matched}?"),
+        (Action::Redrive, Some(to)) => {
+            let note =
+                if is_to_unused { " (no message has used this destination yet)" } else { "" };
+            format!("Move {matched} to {}{note}?", plain(to))
+        }
+        (Action::Discard, _) => format!("Delete {matched} permanently?"),
+    };
+    ask(&format!("{}\n{question}", selected(preview)))
+}

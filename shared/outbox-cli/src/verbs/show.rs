@@ -1,0 +1,151 @@
+//! `outbox show`
+
+use std::io::{self, ErrorKind, Write};
+
+use outbox_ops::{Failure, PastAction, Request, Show, Shown, ShownMessage};
+
+use crate::args::{self, Which};
+use crate::backend::Backend;
+use crate::colour::{Colour, DIM};
+use crate::exit::Exit;
+use crate::output::{Output, hanging, plain, width, wrapped};
+
+pub(crate) async fn run(
+    args: &args::Show,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let (id, message_id) = match args.which {
+        Which::Id(id) => (Some(id), None),
+        Which::MessageId(message_id) => (None, Some(message_id)),
+    };
+    let payload = args.payload || args.payload_only;
+    let show = Show { id, message_id, payload, headers: args.headers };
+    let shown: Shown = Backend::open(via).await?.ask(Request::Show(show)).await?;
+    if args.payload_only {
+        return write_payload(&shown);
+    }
+    output.show(&shown, || text(&shown, width(), Colour::for_stdout()))?;
+    Ok(if shown.messages.is_empty() { Exit::Problem } else { Exit::Ok })
+}
+
+/// The payload as it is, without a line end that it does not have.
+fn write_payload(shown: &Shown) -> Result<Exit, Failure> {
+    let payload = match shown.messages.as_slice() {
+        [ShownMessage { payload: Some(payload), .. }] => payload,
+        [_] => {
+            return Err(Failure::problem("the message has no payload".to_owned()));
+        }
+        [] => return Err(Failure::problem(format!("no such message: {}", advice(shown)))),
+        several => {
+            let ids: Vec<_> = several.iter().map(|message| message.id.to_string()).collect();
+            let ids = ids.join(", ");
+            return Err(Failure::usage(format!(
+                "several messages have that message id: pass one of these row ids instead: {ids}"
+            )));
+        }
+    };
+    let mut stdout = io::stdout();
+    match stdout.write_all(payload.as_bytes()).and_then(|()| stdout.flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(Failure::problem(format!("cannot write the payload: {error}")))
+        }
+        _ => Ok(Exit::Ok),
+    }
+}
+
+fn advice(shown: &Shown) -> &str {
+    shown.advice.as_deref().unwrap_or("see outbox list")
+}
+
+fn text(shown: &Shown, width: usize, colour: Colour) -> String {
+    let messages = shown.messages.iter();
+    let mut parts: Vec<String> =
+        messages.map(|message| of_message(message, width, colour)).collect();
+    if shown.messages.is_empty() {
+        parts.push(hanging("", &format!("no such message: {}", advice(shown)), width));
+    }
+    if !shown.audit.is_empty() {
+        let actions =
+            shown.audit.iter().map(|of| hanging("  ", &audit_line(of), width)).collect::<Vec<_>>();
+        parts.push(format!("audit log, newest first:\n{}", actions.join("\n")));
+    }
+    parts.join("\n\n")
+}
+
+fn audit_line(past: &PastAction) -> String {
+    let PastAction { acted_at, actor, db_user, action, reason, names_it } = past;
+    let of = if *names_it { "" } else { " (in bulk; may include this message)" };
+    format!("{acted_at}  {action}{of} by {actor} ({db_user}): {reason}")
+}
+
+fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
+    let mut lines = Vec::new();
+    let label = |name: &str| colour.paint(DIM, &format!("{name:<15}"));
+    let mut say = |name: &str, value: &str| {
+        if !value.is_empty() {
+            let name = label(name);
+            let value = wrapped(value, width.saturating_sub(16)).join(&format!("\n{:16}", ""));
+            lines.push(format!("{name} {value}"));
+        }
+    };
+    let or_none = |text: &Option<String>| text.clone().unwrap_or_default();
+    say("message", &format!("{} ({})", message.id, message.message_id));
+    say("destination", &message.destination);
+    say("type", &message.message_type);
+    say("group", &or_none(&message.message_group));
+    say("correlation id", &or_none(&message.correlation_id));
+    say("traceparent", &or_none(&message.traceparent));
+    say("content type", &message.content_type);
+    say("headers", &message.header_names.join(", "));
+    say("payload", &format!("{} bytes", message.payload_bytes));
+    say("enqueued", &message.created_at);
+    say("available", &or_none(&message.available_at));
+    say("attempts", &message.attempts.to_string());
+    if message.lost_claims > 0 {
+        say("lost claims", &message.lost_claims.to_string());
+    }
+    say("first failed", &or_none(&message.first_failed_at));
+    say("claimed by", &or_none(&message.claimed_by));
+    say("lease until", &or_none(&message.locked_until));
+    say("dispatched", &or_none(&message.dispatched_at));
+    say("broker's id", &or_none(&message.broker_message_id));
+    say("dead since", &or_none(&message.dead_at));
+    say("dead reason", &or_none(&message.dead_reason));
+    let status = colour.by_status(&message.status, &message.status);
+    lines.insert(1, format!("{} {status}", label("status")));
+    lines.extend(error_and_what_to_do(message, width));
+    if let Some(headers) = &message.headers {
+        lines.push(format!("\nheaders:\n{}", plain(headers.get())));
+    }
+    if let Some(payload) = &message.payload {
+        let shown: Vec<String> = payload.split('\n').map(plain).collect();
+        lines.push(format!("\npayload:\n{}", shown.join("\n")));
+    }
+    lines.join("\n")
+}
+
+fn error_and_what_to_do(message: &ShownMessage, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(error) = &message.last_error {
+        let code = error.code.as_deref().unwrap_or("without a code");
+        let text = error.text.as_deref().unwrap_or("no text");
+        lines.push(String::new());
+        lines.push(hanging("last error: ", &format!("{code}: {text}"), width));
+        if message.status == "dispatched" {
+            lines.push("  resolved: a later attempt was accepted".to_owned());
+        } else {
+            lines.push(hanging("  it means: ", &error.meaning, width));
+            lines.push(hanging("  what to do: ", &error.advice, width));
+        }
+    }
+    if !message.waits_for.is_empty() {
+        lines.push("\nit waits for:".to_owned());
+        lines.extend(message.waits_for.iter().map(|what| hanging("  ", what, width)));
+    }
+    if !message.next.is_empty() {
+        lines.push("\nnext:".to_owned());
+        lines.extend(message.next.iter().map(|command| format!("  {}", plain(command))));
+    }
+    lines
+}

@@ -1,0 +1,23 @@
+//! `outbox status`
+
+pub(crate) mod screen;
+
+use outbox_ops::{Failure, Request, Status, StatusOptions};
+
+use crate::args;
+use crate::backend::Backend;
+use crate::colour::Colour;
+use crate::exit::Exit;
+use crate::output::Output;
+
+pub(crate) async fn run(
+    args: &args::Status,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let options = StatusOptions { oldest_due_limit: args.oldest_due_limit };
+    let status: Status = Backend::open(via).await?.ask(Request::Status(options)).await?;
+    let lines: Vec<_> = status.destinations.iter().map(|row| &row.counts).collect();
+    output.show_list(&status, &lines, || screen::text(&status, Colour::for_stdout()))?;
+    Ok(if status.healthy { Exit::Ok } else { Exit::Problem })
+}

@@ -1,0 +1,130 @@
+//! `outbox tail`: polls the outbox, and prints what changed.
+
+mod follow;
+
+use std::io::{self, ErrorKind, Write};
+use std::time::Duration;
+
+use outbox_ops::{Failure, Request, TAIL_LIMIT};
+use outbox_store::Seen;
+
+use crate::args::{Becomes, Form, Tail};
+use crate::backend::Backend;
+use crate::colour::Colour;
+use crate::exit::{self, Exit};
+use crate::output::{Output, plain};
+use crate::service::engine::stop_at_signal;
+
+use follow::{Event, Following};
+
+/// Longest wait between two tries while the database is away.
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+pub(crate) async fn run(
+    args: &Tail,
+    via: Option<&str>,
+    Output(form): Output,
+) -> Result<Exit, Failure> {
+    if form == Form::Json {
+        return Err(Failure::usage("tail does not support --output json: use --output ndjson"));
+    }
+    tokio::select! {
+        biased;
+        stopped = interrupted() => stopped.map(|()| Exit::Ok),
+        ended = follow(args, via, form) => ended,
+    }
+}
+
+/// Waits for Ctrl-C. A container's first process must also handle SIGTERM, or Linux drops it.
+async fn interrupted() -> Result<(), Failure> {
+    if std::process::id() == 1 {
+        stop_at_signal()?.cancelled().await;
+    } else {
+        _ = tokio::signal::ctrl_c().await;
+    }
+    Ok(())
+}
+
+/// Ends when nobody reads any more.
+async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Failure> {
+    let interval = args.interval.duration();
+    let backend = Backend::open(via).await?;
+    let mut following = begin(&backend).await?;
+    let colour = Colour::for_stdout();
+    let mut pause = interval;
+    loop {
+        match poll(&backend, &following).await {
+            Ok((seen, is_full)) => {
+                pause = interval;
+                let events = following.take(seen);
+                let wanted = events.iter().filter(|event| is_wanted(args, event));
+                for event in wanted {
+                    if !write_line(&line(event, form, colour))? {
+                        return Ok(Exit::Ok);
+                    }
+                }
+                // A burst is caught up with at once.
+                if is_full {
+                    continue;
+                }
+            }
+            Err(failure) if failure.is_transient => {
+                exit::report(&failure.and("retrying"));
+                pause = (pause * 2).min(LONGEST_PAUSE.max(interval));
+            }
+            Err(failure) => return Err(failure),
+        }
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Follows the messages that are already there, without printing them.
+async fn begin(backend: &Backend) -> Result<Following, Failure> {
+    let (latest, kept): (Vec<i64>, Vec<i64>) = backend.ask(Request::TailStart).await?;
+    let mut following = Following::new(&latest, kept);
+    let (seen, _) = poll(backend, &following).await?;
+    following.learn(seen);
+    Ok(following)
+}
+
+/// Returns the new and changed messages, and whether there may be more new ones.
+async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bool), Failure> {
+    let (after, followed) = following.question();
+    let seen: Vec<Seen> = backend.ask(Request::TailPoll { after, followed }).await?;
+    let n_new = seen.iter().filter(|seen| seen.id > after).count() as u64;
+    Ok((seen, n_new >= TAIL_LIMIT.unsigned_abs()))
+}
+
+fn is_wanted(args: &Tail, event: &Event) -> bool {
+    let becomes = match event.what {
+        "dispatched" => Becomes::Dispatched,
+        "dead" => Becomes::Dead,
+        _ => Becomes::Pending,
+    };
+    args.status.is_none_or(|wanted| wanted == becomes)
+        && args.destination.as_ref().is_none_or(|wanted| *wanted == event.destination)
+}
+
+fn line(event: &Event, form: Form, colour: Colour) -> String {
+    if form == Form::Ndjson {
+        return serde_json::to_string(event)
+            .expect("an event has string keys and writes to memory");
+    }
+    let Event { seen_at, what, id, destination, message_type, .. } = event;
+    let group = event.message_group.as_ref().map(|group| format!("  group {group}"));
+    let code = event.code.as_ref().map(|code| format!("  {code}"));
+    let more = [group, code].into_iter().flatten().collect::<String>();
+    let line =
+        plain(&format!("{seen_at}  {what:<10}  {id:>8}  {destination}  {message_type}{more}"));
+    colour.by_status(what, &line)
+}
+
+/// Writes a line at once; false if nobody reads it any more.
+fn write_line(line: &str) -> Result<bool, Failure> {
+    let mut stdout = io::stdout();
+    match writeln!(stdout, "{line}").and_then(|()| stdout.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Failure::problem(format!("cannot write the output: {error}"))),
+    }
+}

@@ -1,0 +1,37 @@
+//! Wakes the relay after a verb has made messages ready to send. A failed wake is only a warning, because the change is committed.
+
+use std::io::{self, Write};
+use std::time::Duration;
+
+use outbox_ops::age_in_words;
+use outbox_runtime::aws_config;
+use outbox_runtime::settings::wake_queue;
+use outbox_store::Store;
+use outbox_wake::WakeQueue;
+
+/// Does nothing without a wake queue. Returns a warning if the wake fails.
+pub(crate) async fn wake_relay() -> Option<String> {
+    let url = wake_queue()?;
+    // A `Waker` waits only a second, which is too short to fetch a person's credentials as well.
+    let send =
+        async { WakeQueue::new(&aws_config().await, url).send("wake", Duration::ZERO).await };
+    let error = Box::pin(send).await.err()?;
+    Some(format!("{error}; the messages wait for the relay's next run"))
+}
+
+/// Like [`wake_relay`], but also warns if there is no wake queue and the timer is slow. A producer's login can't look that up.
+pub(crate) async fn wake_or_check_timer(store: &Store) -> Option<String> {
+    if wake_queue().is_some() {
+        return wake_relay().await;
+    }
+    let interval = store.last_runs().await.ok()?.relay?.interval_seconds();
+    let wait = age_in_words(interval.filter(|&seconds| seconds > 60.0)?);
+    let advice = "with wake-ups, set OUTBOX_WAKE_QUEUE_URL here too";
+    Some(format!("the relay may not run for up to {wait}; {advice}"))
+}
+
+pub(crate) fn warn(warning: Option<&str>) {
+    if let Some(warning) = warning {
+        _ = writeln!(io::stderr(), "outbox: {warning}");
+    }
+}

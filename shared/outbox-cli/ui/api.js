@@ -1,0 +1,88 @@
+// Talks to `outbox ui`. src/console/access.rs explains the token and the key.
+
+import { useLayoutEffect, useRef, useState } from "./libraries.js";
+
+/** @returns {{key?: string, name?: string, read_only?: boolean}} */
+export const session = () => JSON.parse(localStorage.getItem("outbox") ?? "{}");
+
+/** Exchanges the link's token, if it has one. After a failure, the first command explains what to do. */
+export async function signIn() {
+  const token = location.hash.match(/^#token=(\w+)/)?.[1];
+  if (!token) return;
+  history.replaceState(null, "", "#/");
+  const signedIn = await post("/sign-in", { token }).catch(() => null);
+  if (signedIn) localStorage.setItem("outbox", JSON.stringify(signedIn));
+}
+
+/**
+ * @template {keyof Replies} C @param {C} command @param {object} options
+ * @param {string} [advice] Added to the error if there is no reply.
+ * @returns {Promise<Replies[C]>}
+ */
+export const send = (command, options, advice) => post("/command", { ...options, command }, advice);
+
+/** Makes all live data load again now. */
+export const refresh = () => dispatchEvent(new Event("refresh"));
+
+/**
+ * Runs a command, and repeats it while the tab is visible. An error keeps the last reply.
+ * @template {keyof Replies} C @param {C} command @param {object} options
+ * @param {number} seconds The pause between replies. With 0, only `refresh` repeats it.
+ * @returns {Live<Replies[C]>}
+ */
+export function useLive(command, options = {}, seconds = 3) {
+  const request = JSON.stringify([command, options]);
+  const [state, setState] = useState({ request });
+  const [round, setRound] = useState(0);
+  const again = () => document.hidden || setRound((n) => n + 1);
+  useEvent("refresh", again);
+  useEvent("visibilitychange", () => seconds && again());
+  useLayoutEffect(() => {
+    const began = performance.now();
+    let isCurrent = true;
+    /** @param {Live<Replies[C]>} result */
+    const update = (result) => setState((last) => ({ ...(last.request === request && last), ...result, request }));
+    let timer = setTimeout(() => update({ error: "still waiting for an answer" }), 10_000);
+    /** @param {Live<Replies[C]>} result */
+    const show = (result) => {
+      if (!isCurrent) return;
+      clearTimeout(timer);
+      update(result);
+      // A slow database gets longer pauses.
+      const pause = Math.max(seconds * 1000, Math.min(10 * (performance.now() - began), 30_000));
+      if (seconds) timer = setTimeout(again, pause);
+    };
+    send(command, options).then(
+      (data) => show({ data, error: undefined, at: new Date().toISOString() }),
+      (error) => show({ error: error.message }),
+    );
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [request, round]);
+  const { request: answered, ...live } = state;
+  return answered === request ? live : {};
+}
+
+/** @param {string} name @param {(event: Event) => unknown} listener */
+export function useEvent(name, listener) {
+  // Subscribes once, because a listener that is replaced during an event misses it.
+  const subscriber = useRef({ handleEvent: listener }).current;
+  subscriber.handleEvent = listener;
+  useLayoutEffect(() => {
+    addEventListener(name, subscriber);
+    return () => removeEventListener(name, subscriber);
+  }, []);
+}
+
+/** @param {string} path @param {object} body */
+async function post(path, body, advice = "") {
+  const headers = { "content-type": "application/json", "outbox-key": session().key ?? "" };
+  const response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) }).catch(() => {
+    throw new Error(`the program outbox ui does not answer. Start it again, and open the link that it prints${advice}`);
+  });
+  const reply = await response.json();
+  if (!response.ok) throw new Error(reply.error);
+  return reply;
+}

@@ -1,0 +1,34 @@
+// Who did what, and why.
+
+import { useLive } from "../api.js";
+import { html } from "../libraries.js";
+import { badge, empty, loaded, table } from "../parts.js";
+import { count, link, time } from "../words.js";
+
+/** @type {Column<AuditRow>[]} */
+const COLUMNS = [
+  ["When", (entry) => time(entry.acted_at)],
+  ["Who", (entry) => html`${entry.actor}<small>as ${entry.db_user}</small>`],
+  ["Action", (entry) => badge(entry.action)],
+  ["Selection", selection],
+  ["Reason", (entry) => entry.reason],
+  ["Messages", (entry) => entry.n_messages > 0 && count(entry.n_messages), "number"],
+];
+
+/** @param {{query: Query}} props */
+export function Audit({ query }) {
+  return loaded(
+    useLive("audit", { after: Number(query.after) || undefined }),
+    ({ entries, next }) => html`
+      ${entries.length ? table("Audit", entries, COLUMNS) : empty("No entries. Redrives, re-routes, discards and pauses appear here.")}
+      ${next && html`<p><a href=${link("audit", { after: next })}>Older entries</a></p>`}`,
+  );
+}
+
+/** @param {AuditRow} entry */
+function selection(entry) {
+  const parts = Object.entries(entry.selection).filter(([name, value]) => value && name !== "operation");
+  /** @param {unknown} value */
+  const brief = (value) => (Array.isArray(value) ? value.slice(0, 10).join(", ") + (value.length > 10 ? ", …" : "") : String(value));
+  return parts.length ? parts.map(([name, value]) => html`<div>${name}: ${brief(value)}</div>`) : "all";
+}

@@ -1,0 +1,58 @@
+// Dead letters by destination and error. An action takes all that match, not only those on the page.
+
+import { buttons } from "../action.js";
+import { useLive } from "../api.js";
+import { html } from "../libraries.js";
+import { badge, empty, field, filters, loaded, useFirst } from "../parts.js";
+import { age, count, counted, link, sentence } from "../words.js";
+
+const PARTIAL = "There are too many dead letters to count, so newer causes may be missing here.";
+
+/** @param {{query: Query}} props */
+export function Dead({ query }) {
+  const destination = query.destination || undefined;
+  const code = query.code || undefined;
+  const live = useLive("dead", { destination });
+  const groups = live.data?.groups.filter((group) => !code || group.code === code) ?? [];
+  const [shown, more] = useFirst(groups, 20);
+  const total = groups.reduce((sum, group) => sum + group.messages, 0);
+  const fields = [field("Destination", "destination", { defaultValue: destination }), field("Error code", "code", { defaultValue: code })];
+  return html`
+    ${filters("dead", fields)}
+    ${loaded(live, ({ meanings, is_partial }) => {
+      if (!total && !is_partial) return empty(destination || code ? "No dead letter matches." : "There are no dead letters.");
+      return html`
+        <div class="heading">
+          <p>${total > 0 && `${is_partial ? "At least " : ""}${counted(total)}, ${counted(groups.length, "cause")}`}</p>
+          <p class="actions">${(groups.length > 1 || is_partial) && actions(["Redrive", "Discard"], destination, code, is_partial, "all")}</p>
+        </div>
+        ${is_partial && html`<p class="box warn">${PARTIAL} <a href=${link("search", { status: "dead", destination, code })}>List the newest</a></p>`}
+        ${shown.map((group) => card(group, meanings[group.code ?? ""], is_partial))}
+        ${more}`;
+    })}`;
+}
+
+/** @param {DeadCount} group @param {Meaning} meaning @param {boolean} isPartial */
+function card({ destination, code, messages, oldest_dead_seconds }, { meaning, advice, can_redrive }, isPartial) {
+  /** @type {Button[]} */
+  const verbs = can_redrive ? ["Redrive", "Re-route", "Discard"] : ["Discard"];
+  // No filter selects "no code", so such a group has no actions of its own.
+  return html`
+    <article class="box" key=${JSON.stringify([destination, code])}>
+      <div class="heading">
+        <h2>${destination} ${badge(code ?? "no code", "bad")}</h2>
+        <span><b>${count(messages, isPartial)}</b> dead, the oldest for ${age(oldest_dead_seconds)}</span>
+      </div>
+      <dl><dt>Meaning</dt><dd>${sentence(meaning)}</dd><dt>What to do</dt><dd>${sentence(advice)}</dd></dl>
+      <p class="actions">
+        ${code && actions(verbs, destination, code, isPartial)}
+        <a href=${link("search", { status: "dead", destination, code })}>List the messages</a>
+      </p>
+    </article>`;
+}
+
+/** @param {Button[]} verbs @param {string | undefined} destination @param {string | undefined} code */
+function actions(verbs, destination, code, isLarge = false, suffix = "") {
+  const what = ["all dead letters", destination && `of ${destination}`, code && `with ${code}`].filter(Boolean).join(" ");
+  return buttons(verbs, what, { destination, code, all: true }, { suffix, isLarge });
+}

@@ -1,0 +1,137 @@
+// One message: what it waits for, its story, its copies, and its payload on request.
+
+import { buttons } from "../action.js";
+import { useLive } from "../api.js";
+import { html, useState } from "../libraries.js";
+import { badge, empty, loaded } from "../parts.js";
+import { count, counted, link, sentence, time } from "../words.js";
+
+/** Browsers freeze while they lay out many megabytes. */
+const SHOWN_CHARACTERS = 262_144;
+
+/** @param {{query: Query}} props */
+export function MessagePage({ query }) {
+  const which = /^\d+$/.test(query.id) ? { id: Number(query.id) } : { message_id: query.id };
+  return loaded(useLive("show", which), ({ messages: [message], audit, advice }) => {
+    if (!message) return html`${empty(`Message #${query.id} is not in the outbox: ${advice}.`)}${story(audit.map(stepOf))}`;
+    return html`
+      ${summary(message)}
+      <div class="columns">
+        <section class="box"><h2>Story</h2>${story([...events(message), ...actionsOn(message, audit).map(stepOf)])}</section>
+        <section class="box"><h2>Details</h2>${details(message)}</section>
+      </div>
+      <${Payload} ...${message} />`;
+  });
+}
+
+/** @param {ShownMessage} message */
+function summary(message) {
+  const { id, message_type, destination, message_group, status, waits_for, holds_group, can_redrive, ahead_id } = message;
+  const error = message.last_error;
+  const what = `message #${id}`;
+  const isDead = status === "dead";
+  return html`
+    <section class="box">
+      <h2>${message_type} #${id} to ${destination} ${badge(status)}</h2>
+      ${facts({
+        "Waits for": waits_for.map(sentence).join(" "),
+        "Last error": error && html`<code>${error.code}</code><div>${error.text}</div>`,
+        Meaning: error && sentence(error.meaning),
+        "What to do": status !== "dispatched" && error && sentence(error.advice),
+      })}
+      <p class="actions">
+        ${isDead && buttons(can_redrive ? ["Redrive", "Re-route", "Discard"] : ["Discard"], what, { ids: [id] })}
+        ${status === "pending" && buttons(["Re-route", "Discard"], what, { ids: [id], pending: true })}
+        ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
+        ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}
+        ${ahead_id && html`<a href=${link("message", { id: ahead_id })}>The message ahead of it</a>`}
+      </p>
+    </section>`;
+}
+
+/** @typedef {{at: string | null, text: string, isUndated?: boolean}} Step */
+
+/** The row keeps its first failure and who claimed it last, but not when. @param {ShownMessage} message @returns {Step[]} */
+function events({ created_at, first_failed_at, claimed_by, attempts, lost_claims, dead_at, dispatched_at, ...message }) {
+  const claims = `${counted(attempts, "attempt")}${lost_claims ? `, ${lost_claims} without a result` : ""}`;
+  const claimedAt = claimed_by && (first_failed_at ?? dead_at ?? dispatched_at ?? created_at);
+  return [
+    { at: created_at, text: "Enqueued" },
+    { at: claimedAt, text: `Claimed, last by ${claimed_by} (${claims})`, isUndated: true },
+    { at: first_failed_at, text: "First failed" },
+    { at: message.status === "pending" ? message.available_at : null, text: "Due" },
+    { at: dead_at, text: `Given up (${message.dead_reason})` },
+    { at: dispatched_at, text: "Dispatched" },
+  ];
+}
+
+/** Leaves out what can't have touched this message, and an operation's further batches.
+ * @param {ShownMessage} message @param {PastAction[]} audit */
+function actionsOn({ dispatched_at }, audit) {
+  const end = dispatched_at ? Date.parse(dispatched_at) : Infinity;
+  return audit
+    .filter(({ action, names_it, acted_at }) => action !== "discard" && (names_it || Date.parse(acted_at) <= end))
+    .filter(({ action, reason, names_it }, n, all) => names_it || action !== all[n + 1]?.action || reason !== all[n + 1].reason);
+}
+
+/** @param {PastAction} past @returns {Step} */
+const stepOf = ({ acted_at, action, actor, reason, names_it }) => ({
+  at: acted_at,
+  text: `${names_it ? "A" : "May have been part of a"} ${action} by ${actor}: ${reason}`,
+});
+
+/** @param {Step[]} steps */
+function story(steps) {
+  const known = steps.flatMap(({ at, ...step }) => (at ? [{ at, ...step }] : [])).sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+  return html`<ol class="story">${known.map(({ at, text, isUndated }) => html`<li>${text}<small>${!isUndated && time(at)}</small></li>`)}</ol>`;
+}
+
+/** @param {ShownMessage} message */
+function details({ correlation_id, message_group: group, ...message }) {
+  return facts({
+    "Message id": message.message_id,
+    "Correlation id": correlation_id && html`<a href=${link("search", { correlation_id })}>${correlation_id}</a>`,
+    Group: group && html`<a href=${link("search", { group })}>${group}</a>`,
+    "Trace id": message.traceparent?.split("-")[1] ?? "none",
+    "Id at AWS": message.broker_message_id,
+    Headers: message.header_names.join(", "),
+    Copies: html`<${Copies} ...${message} />`,
+  });
+}
+
+/** The same message id at other destinations. @param {ShownMessage} message */
+function Copies({ id, message_id }) {
+  return loaded(useLive("search", { message_id }, 10), ({ messages }) => {
+    const others = messages.filter((copy) => copy.id !== id);
+    if (!others.length) return "none at other destinations";
+    return others.map(
+      ({ id, destination, status }) => html`<div><a href=${link("message", { id })}>${destination}</a> ${badge(status)}</div>`,
+    );
+  });
+}
+
+/** @param {ShownMessage} message */
+function Payload({ id, payload_bytes, content_type }) {
+  const [isShown, setShown] = useState(false);
+  return html`
+    <section class="box">
+      <h2>Payload</h2>
+      <p class="actions">
+        <button onClick=${() => setShown(!isShown)}>${isShown ? "Hide" : "Show"} payload</button>
+        ${counted(payload_bytes, "byte")} of ${content_type}
+      </p>
+      ${isShown && html`<${PayloadText} id=${id} />`}
+    </section>`;
+}
+
+/** @param {{id: number}} props */
+function PayloadText({ id }) {
+  return loaded(useLive("show", { id, payload: true }, 0), ({ messages }) => {
+    const text = messages[0]?.payload ?? "";
+    const cut = `Only the first ${count(SHOWN_CHARACTERS)} characters are shown. For all, run outbox show ${id} --payload.`;
+    return html`${text.length > SHOWN_CHARACTERS && empty(cut)}<pre>${text.slice(0, SHOWN_CHARACTERS)}</pre>`;
+  });
+}
+
+/** @param {Record<string, View>} values Empty ones are left out. */
+const facts = (values) => html`<dl>${Object.entries(values).map(([name, value]) => value && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;

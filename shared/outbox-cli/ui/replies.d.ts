@@ -1,0 +1,288 @@
+// Generated: edit the replies in shared/outbox-ops, then run make docs.
+
+type ActivePause = {
+  destination: string;
+  since: string;
+  seconds: number;
+  by: string;
+  reason: string;
+};
+
+type ActivityPoint = {
+  at: string;
+  published: number;
+  failed: number;
+  waiting_seconds: number | null;
+};
+
+type ActivityReport = {
+  now: string;
+  step_seconds: number;
+  points: Array<ActivityPoint>;
+  runs: Array<ActivityRun>;
+  last_trouble_at: string | null;
+  recorded_since: string | null;
+};
+
+type ActivityRun = {
+  function: string;
+  run_by: string;
+  ended_at: string;
+  duration_ms: number;
+  error_code: string | null;
+  messages: number;
+};
+
+type AuditPage = {
+  entries: Array<AuditRow>;
+  next: number | null;
+};
+
+type AuditRow = {
+  id: number;
+  acted_at: string;
+  actor: string;
+  db_user: string;
+  action: string;
+  selection: Record<string, unknown>;
+  n_messages: number;
+  reason: string;
+};
+
+type DatabaseStatus = {
+  takes_writes: boolean;
+  schema_version: number;
+  oldest_transaction: OpenTransaction | null;
+  hidden_sessions: number;
+  prepared_transaction: PreparedTransaction | null;
+  replication_slot: SlotHorizon | null;
+  storage: TableStorage;
+};
+
+type DeadCount = {
+  destination: string;
+  code: string | null;
+  messages: number;
+  oldest_dead_seconds: number;
+};
+
+type DeadLetters = {
+  groups: Array<DeadCount>;
+  is_partial: boolean;
+  meanings: { [key in string]: Meaning };
+};
+
+type DestinationRow = {
+  is_unknown?: boolean;
+  is_bounded?: boolean;
+  age_is_bounded?: boolean;
+  destination: string;
+  due: number;
+  retrying: number;
+  scheduled: number;
+  claimed: number;
+  dead: number;
+  oldest_due_seconds: number;
+  paused: boolean;
+  breaker_open: boolean;
+  held_groups: number;
+  held: number;
+};
+
+type Discarded = {
+  discarded: number;
+  skipped: number | null;
+  operation: string;
+};
+
+type Item = {
+  id: number;
+  message_id: string;
+  destination: string;
+  message_type: string;
+  message_group: string | null;
+  status: string;
+  attempts: number;
+  created_at: string;
+  age_seconds: number;
+  available_at: string | null;
+  dispatched_at: string | null;
+  dead_at: string | null;
+  dead_reason: string | null;
+  last_error_code: string | null;
+  correlation_id: string | null;
+};
+
+type LastError = {
+  code: string | null;
+  text: string | null;
+  meaning: string;
+  advice: string;
+};
+
+type LastRun = {
+  run_by: string;
+  ended_at: string;
+  ended_seconds_ago: number;
+  duration_seconds: number;
+  error_code: string | null;
+  report: Record<string, unknown>;
+};
+
+type LastRuns = {
+  relay: LastRun | null;
+  purge: LastRun | null;
+};
+
+type Meaning = {
+  meaning: string;
+  advice: string;
+  can_redrive: boolean;
+};
+
+type OpenBreaker = {
+  destination: string;
+  since: string;
+  seconds: number;
+  error_code: string | null;
+  failed_probes: number;
+  probe_in_seconds: number;
+};
+
+type OpenTransaction = {
+  age_seconds: number;
+  pid: number;
+  state: string | null;
+  application_name: string | null;
+};
+
+type Page = {
+  messages: Array<Item>;
+  next: number | null;
+  ended_early: boolean;
+};
+
+type PastAction = {
+  acted_at: string;
+  actor: string;
+  db_user: string;
+  action: string;
+  reason: string;
+  names_it: boolean;
+};
+
+type Paused = {
+  paused: boolean;
+  note?: string | null;
+};
+
+type PendingCount = {
+  destination: string;
+  messages: number;
+  oldest_seconds: number;
+};
+
+type PreparedTransaction = {
+  name: string;
+  age_seconds: number;
+};
+
+type Preview = {
+  matched: number;
+  dead_letters: Array<DeadCount>;
+  pending?: Array<PendingCount>;
+};
+
+type Problem = {
+  code: string;
+  text: string;
+  next?: string | null;
+  destination?: string | null;
+};
+
+type Redriven = {
+  redriven: number;
+  skipped: number | null;
+  operation: string;
+  already_there?: number;
+};
+
+type Resumed = {
+  resumed: boolean;
+  note?: string | null;
+};
+
+type Shown = {
+  messages: Array<ShownMessage>;
+  audit: Array<PastAction>;
+  advice?: string | null;
+};
+
+type ShownMessage = {
+  id: number;
+  message_id: string;
+  destination: string;
+  message_type: string;
+  message_group: string | null;
+  status: string;
+  waits_for: Array<string>;
+  next: Array<string>;
+  can_redrive?: boolean;
+  ahead_id?: number | null;
+  attempts: number;
+  lost_claims: number;
+  created_at: string;
+  age_seconds: number;
+  available_at: string | null;
+  claimed_by: string | null;
+  locked_until: string | null;
+  first_failed_at: string | null;
+  last_error: LastError | null;
+  dispatched_at: string | null;
+  broker_message_id: string | null;
+  dead_at: string | null;
+  dead_reason: string | null;
+  holds_group: boolean;
+  correlation_id: string | null;
+  traceparent: string | null;
+  tracestate: string | null;
+  content_type: string;
+  header_names: Array<string>;
+  headers?: Record<string, unknown>;
+  payload_bytes: number;
+  payload?: string | null;
+};
+
+type SlotHorizon = {
+  name: string;
+  in_use: boolean;
+  age_transactions: number;
+};
+
+type Status = {
+  healthy: boolean;
+  problems: Array<Problem>;
+  notes: Array<Problem>;
+  due: number;
+  retrying: number;
+  scheduled: number;
+  claimed: number;
+  dead: number;
+  oldest_due_seconds: number;
+  held_groups: number;
+  held: number;
+  dead_letters: Array<DeadCount>;
+  destinations: Array<DestinationRow>;
+  pauses: Array<ActivePause>;
+  breakers: Array<OpenBreaker>;
+  last_runs: LastRuns;
+  database: DatabaseStatus;
+};
+
+type TableStorage = {
+  live_rows: number;
+  dead_rows: number;
+  table_bytes: number;
+  index_bytes: number;
+  vacuumed_seconds_ago: number | null;
+};

@@ -1,0 +1,50 @@
+//! The audit, a page at a time: who did what, and why.
+
+use outbox_store::Store;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::failure::Fault;
+use crate::moment::time;
+
+/// The reply to `audit`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct AuditPage {
+    /// The operations, newest first.
+    pub entries: Vec<AuditRow>,
+    /// Pass it as `after` for older ones.
+    pub next: Option<i64>,
+}
+
+/// One operation, with all its batches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[expect(missing_docs, reason = "the columns of outbox.audit, where each has its comment")]
+pub struct AuditRow {
+    pub id: i64,
+    pub acted_at: String,
+    pub actor: String,
+    pub db_user: String,
+    pub action: String,
+    #[cfg_attr(feature = "_typescript", ts(type = "Record<string, unknown>"))]
+    pub selection: Value,
+    pub n_messages: i64,
+    pub reason: String,
+}
+
+pub(crate) async fn page(store: &Store, after: Option<i64>) -> Result<AuditPage, Fault> {
+    store.check_version().await?;
+    let (operations, next) = store.audit(after).await?;
+    let entries = operations.into_iter().map(|operation| AuditRow {
+        id: operation.id,
+        acted_at: time(operation.acted_ms),
+        actor: operation.actor,
+        db_user: operation.db_user,
+        action: operation.action,
+        selection: operation.selection,
+        n_messages: operation.n_messages,
+        reason: operation.reason,
+    });
+    Ok(AuditPage { entries: entries.collect(), next })
+}

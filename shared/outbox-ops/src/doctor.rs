@@ -1,0 +1,136 @@
+//! Doctor: whether the database and the login are as an outbox needs them.
+//!
+//! Facts are gathered here; what they mean is decided in the modules below, which touch nothing. Only `destinations` and
+//! `wake` call AWS, each behind the feature of that name.
+
+mod checkup;
+#[cfg(feature = "destinations")]
+mod destinations;
+mod finding;
+mod login;
+mod plans;
+mod schema;
+mod server;
+#[cfg(feature = "wake")]
+mod wake;
+
+use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use outbox_store::{Backlog, Login, Role, Store};
+use serde::{Deserialize, Serialize};
+
+use crate::failure::Fault;
+#[cfg(feature = "destinations")]
+pub use destinations::address;
+pub use finding::{Finding, Severity};
+
+/// The options of `doctor`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Doctor {
+    /// The role to check the login for. The default is the role that it is a member of.
+    #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
+    pub role: Option<Login>,
+}
+
+/// What was found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Diagnosis {
+    /// Whether there is no problem; notes do not count.
+    pub healthy: bool,
+    /// Everything that was looked at.
+    pub findings: Vec<Finding>,
+}
+
+impl From<Vec<Finding>> for Diagnosis {
+    fn from(findings: Vec<Finding>) -> Self {
+        let healthy = findings.iter().all(|finding| finding.severity != Severity::Problem);
+        Self { healthy, findings }
+    }
+}
+
+/// What was found of the database, and what goes with it.
+#[derive(Clone, Debug)]
+pub struct Examined {
+    /// By whose rights the login was judged.
+    pub role: Role,
+    /// What was found.
+    pub findings: Vec<Finding>,
+    /// What waits; nothing if there is no outbox, or for a login that has no business with that.
+    pub backlog: Vec<Backlog>,
+    /// Most bytes of a message that producers may enqueue, by destination, where somebody has said it. `None` if the login may
+    /// not ask.
+    pub allowed_bytes: Option<BTreeMap<String, usize>>,
+}
+
+impl Doctor {
+    pub(crate) async fn run(self, store: &Store) -> Result<Diagnosis, Fault> {
+        Ok(Self::examine_as(store, self.role).await?.findings.into())
+    }
+
+    /// Checks the database and the login, and writes nothing.
+    ///
+    /// # Errors
+    /// [`Fault::Store`] if the database is down. A statement that it refuses becomes a finding.
+    pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, Fault> {
+        let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let schema = store.schema();
+        let asked = now();
+        let examination = store.examine().await?;
+        let mut findings = server::judge(&examination, asked..=now());
+        let role = role.unwrap_or_else(|| login::role_of(&examination.member_of));
+
+        let version = store.check_version().await;
+        // After a restore without privileges the login may not even ask for the version.
+        let is_closed = version.as_ref().is_err_and(outbox_store::Error::is_forbidden);
+        let version = or_finding(version, &mut findings)?;
+        let mut backlog = Vec::new();
+        let mut allowed_bytes = None;
+        if version.is_some() {
+            findings.push(server::outbox_is_there());
+            if let Some(differences) =
+                or_finding(store.differences().await, &mut findings)?.flatten()
+            {
+                findings.extend(schema::judge(&differences));
+            }
+        }
+        if version.is_some() || is_closed {
+            let lacking = store.lacking(role).await?;
+            let repairs = store.repairs().await?;
+            let has_lost = repairs.rights.iter().any(|repair| repair.of == role.group());
+            findings.push(login::judge(&examination.role, role, &lacking, has_lost));
+            findings.extend(server::judge_copy(&repairs, role));
+            // Missing rights are reported above, and would make the rest fail.
+            if lacking.is_empty() {
+                let plans = or_finding(store.plans(role.into()).await, &mut findings)?;
+                findings.extend(plans::judge(&plans.unwrap_or_default(), schema));
+                if role == Login::Relay {
+                    allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;
+                }
+            }
+            if matches!(role, Login::Relay | Login::Admin) {
+                backlog = or_finding(store.backlog().await, &mut findings)?.unwrap_or_default();
+            }
+        }
+        findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
+        findings.extend(checkup::judge(&store.checkup().await?, schema));
+        findings.push(server::judge_pooler(&store.is_pooled().await));
+        Ok(Examined { role: role.into(), findings, backlog, allowed_bytes })
+    }
+}
+
+/// Returns the answer, or adds its error to the findings.
+fn or_finding<T>(
+    answer: Result<T, outbox_store::Error>,
+    findings: &mut Vec<Finding>,
+) -> Result<Option<T>, Fault> {
+    match answer {
+        Ok(answer) => Ok(Some(answer)),
+        Err(error) if error.is_transient() => Err(error.into()),
+        Err(error) => {
+            findings.push(Finding::problem("outbox", error.to_string()));
+            Ok(None)
+        }
+    }
+}

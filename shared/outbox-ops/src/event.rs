@@ -1,0 +1,201 @@
+//! The admin function's event: a request, who sends it, and whether the reply goes into an envelope.
+
+use std::fmt;
+
+use serde::{Deserialize, Deserializer};
+use serde_json::{Value, json};
+
+use crate::failure::Fault;
+use crate::protocol::Request;
+
+/// Shown to an invoker whose event is not a request.
+pub const EXAMPLES: &[&str] = &[
+    r#"{"command": "status"}"#,
+    r#"{"command": "doctor"}"#,
+    r#"{"command": "list", "status": "dead", "destination": "orders", "limit": 20}"#,
+    r#"{"command": "show", "id": 7, "payload": true}"#,
+    r#"{"command": "redrive", "ids": [7], "reason": "queue repaired"}"#,
+    r#"{"command": "redrive", "destination": "orders", "all": true, "reason": "queue repaired"}"#,
+    r#"{"command": "redrive", "pending": true, "destination": "ordres", "to": "orders", "reason": "misspelt"}"#,
+    r#"{"command": "discard", "destination": "orders", "code": "too_large", "dry_run": true}"#,
+    r#"{"command": "pause", "destination": "orders", "reason": "consumer is being repaired"}"#,
+    r#"{"command": "resume", "destination": "orders", "reason": "consumer is back"}"#,
+    r#"{"command": "resume", "destination": "orders", "message_group": "customer-7", "reason": "order 42 is void"}"#,
+    r#"{"command": "activity", "hours": 24}"#,
+    r#"{"command": "audit"}"#,
+    r#"{"command": "search", "correlation_id": "order-42"}"#,
+    r#"{"command": "dead", "destination": "orders"}"#,
+    r#"{"command": "migrate", "check": true}"#,
+];
+
+/// Verbs that only the program `outbox` has.
+const COMMAND_LINE_ONLY: [&str; 4] = ["tail", "enqueue", "relay", "bench"];
+
+const MAX_OPERATOR_CHARS: usize = 128;
+
+/// An event, as far as it could be read.
+///
+/// Reading never fails, even for an empty text. Otherwise Lambda's runtime would answer, and not list the commands.
+#[derive(Debug)]
+pub struct Event {
+    /// The request, or why there is none.
+    pub request: Result<Request, Fault>,
+    /// The person who asks, for the audit.
+    pub operator: Option<String>,
+    /// Whether the reply goes into an [`Envelope`](crate::via::Envelope).
+    pub is_via: bool,
+}
+
+impl Event {
+    /// The event that `outbox --via` sends. It shortens the operator's name to what the function accepts.
+    pub fn via(request: &Request, operator: &str) -> Value {
+        let mut event = json!(request);
+        event["operator"] = operator.chars().take(MAX_OPERATOR_CHARS).collect::<String>().into();
+        event["via"] = true.into();
+        event
+    }
+
+    fn read(mut event: Value) -> Self {
+        let mut take = |name| event.as_object_mut()?.remove(name);
+        let is_via = take("via") == Some(json!(true));
+        let operator = take("operator").map(|name| match name {
+            Value::String(name) => operator_name(&name),
+            other => Err(wrong_operator(&other.to_string())),
+        });
+        match operator.transpose() {
+            Ok(operator) => Self { request: read_request(event), operator, is_via },
+            Err(problem) => Self { request: Err(Fault::Usage(problem)), operator: None, is_via },
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Event {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match Value::deserialize(deserializer) {
+            Ok(event) => Self::read(event),
+            Err(problem) => {
+                Self { request: Err(not_a_command(&problem)), operator: None, is_via: false }
+            }
+        })
+    }
+}
+
+fn read_request(event: Value) -> Result<Request, Fault> {
+    if let Some(verb) = event["command"].as_str().filter(|verb| COMMAND_LINE_ONLY.contains(verb)) {
+        let instead = if verb == "tail" { "; use list instead" } else { "" };
+        return Err(Fault::Usage(format!(
+            "{verb} needs the program outbox on the command line{instead}"
+        )));
+    }
+    serde_json::from_value(event).map_err(|problem| not_a_command(&problem))
+}
+
+/// The `outbox --via` of commit 73e9e41 recognises this error by its first three words.
+fn not_a_command(problem: &dyn fmt::Display) -> Fault {
+    Fault::Usage(format!("not a command: {problem}; allowed: {}", EXAMPLES.join(" or ")))
+}
+
+/// Checks and trims an operator's name.
+///
+/// # Errors
+/// A sentence that says which names are allowed.
+pub fn operator_name(name: &str) -> Result<String, String> {
+    let name = name.trim();
+    let has_allowed_length = (1..=MAX_OPERATOR_CHARS).contains(&name.chars().count());
+    if has_allowed_length && !name.chars().any(char::is_control) {
+        Ok(name.to_owned())
+    } else {
+        Err(wrong_operator(&format!("{name:?}")))
+    }
+}
+
+fn wrong_operator(given: &str) -> String {
+    format!(
+        "the operator {given} is not allowed; allowed: 1 to {MAX_OPERATOR_CHARS} characters, for \
+         example \"ada\""
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::StatusOptions;
+
+    /// As Lambda's runtime reads an event.
+    fn read(event: &str) -> Event {
+        Event::deserialize(&mut serde_json::Deserializer::from_str(event)).unwrap()
+    }
+
+    fn refusal(event: &str) -> String {
+        match read(event).request {
+            Err(Fault::Usage(text)) => text,
+            other => panic!("{event}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn the_examples_are_requests() {
+        for example in EXAMPLES {
+            assert!(read(example).request.is_ok(), "{example}");
+        }
+    }
+
+    #[test]
+    fn any_other_event_is_refused_with_its_mistake_and_the_examples() {
+        for (event, named) in [
+            (r#"{"command": "stats"}"#, "`stats`"),
+            (r#"{"command": "status", "destination": "orders"}"#, "`destination`"),
+            (r#"{"command": "doctor", "as": "owner"}"#, "`owner`"),
+            (r#"{"command": "redrive", "id": 7, "reason": "r"}"#, "`id`"),
+            (r#"{"command": "redrive", "ids": "7", "reason": "r"}"#, "\"7\""),
+            (r#"{"command": "redrive", "ids": null, "code": "c", "reason": "r"}"#, "null"),
+            (r#"{"command": "redrive", "dead_before": "2", "reason": "r"}"#, "the age \"2\""),
+            (r#"{"command": "list", "status": "lost"}"#, "`lost`"),
+            (r#"{"command": "list", "since": "2"}"#, "the time \"2\""),
+            (r#"{"command": "show", "id": "7"}"#, "\"7\""),
+            (r#"{"command": "resume", "key": "customer-7", "reason": "r"}"#, "`key`"),
+            ("{}", "`command`"),
+            ("null", "null"),
+            ("", "EOF"),
+            ("status", "line 1"),
+            (r#"{"command": "status""#, "EOF"),
+        ] {
+            let text = refusal(event);
+            assert!(text.starts_with("not a command: ") && text.contains(named), "{text}");
+            assert!(EXAMPLES.iter().all(|example| text.contains(example)), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_operator_is_read_beside_the_request_and_must_be_a_name() {
+        let event = read(r#"{"command": "status", "operator": " ada "}"#);
+        assert_eq!(event.request.unwrap(), Request::Status(StatusOptions::default()));
+        assert_eq!(event.operator.as_deref(), Some("ada"));
+        for wrong in ["7", "null", "\" \"", "\"a\\nb\""] {
+            let text = refusal(&format!(r#"{{"command": "status", "operator": {wrong}}}"#));
+            assert!(text.contains("the operator ") && text.contains("for example"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_verb_of_the_command_line_is_refused_by_name() {
+        for verb in COMMAND_LINE_ONLY {
+            let text = refusal(&json!({ "command": verb }).to_string());
+            assert!(text.contains(verb) && text.contains("command line"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_event_of_via_is_read_back_even_with_a_long_name() {
+        let request = Request::Audit { after: Some(7) };
+        let event = read(&Event::via(&request, &"a".repeat(200)).to_string());
+        assert!(event.is_via);
+        assert_eq!(event.request.unwrap(), request);
+        assert_eq!(event.operator.unwrap().len(), MAX_OPERATOR_CHARS);
+    }
+
+    #[test]
+    fn a_refused_event_of_via_still_gets_an_envelope() {
+        assert!(read(r#"{"command": "stats", "via": true}"#).is_via);
+    }
+}

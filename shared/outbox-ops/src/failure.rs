@@ -1,0 +1,221 @@
+//! How a request fails.
+//!
+//! A verb returns a [`Fault`], which still holds the driver's error. [`Fault::explain`] turns that into the [`Failure`] that
+//! the command line, the console and the admin function pass on.
+
+use outbox_runtime::{Database, SettingsError, describe};
+use outbox_store::{Interrupted, Progress};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::messages::action::Action;
+use crate::repairs::MIGRATE;
+
+/// What stopped a verb.
+#[derive(Debug, thiserror::Error)]
+pub enum Fault {
+    /// The request makes no sense. Nothing was done.
+    #[error("{0}")]
+    Usage(String),
+    /// The database was not reached, or refused.
+    #[error(transparent)]
+    Store(#[from] outbox_store::Error),
+    /// The server gave up, because there is too much to read. Nothing was changed.
+    #[error(
+        "{0}; too many pending messages to search: filter by destination, or drop the status \
+         filter"
+    )]
+    TooMuch(outbox_store::Error),
+    /// A redrive or a discard stopped halfway. Its changes stay, and the same request does the rest.
+    #[error("{interrupted}; {}", action.so_far(interrupted.operation, interrupted.n_messages))]
+    Interrupted {
+        /// What was being done.
+        action: Action,
+        /// How far it came, and why it stopped.
+        interrupted: Interrupted,
+    },
+}
+
+/// Why a command failed, as the operator learns it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// The kind of error, as a label of few values.
+    pub code: String,
+    /// One sentence, without a secret.
+    pub message: String,
+    /// Whether the same command may succeed later.
+    pub is_transient: bool,
+    /// The redrive or discard whose partial result the message reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation: Option<Uuid>,
+}
+
+/// The groups of failures that exit codes and HTTP statuses tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    /// The command or a setting is wrong.
+    Usage,
+    /// The database or the admin function cannot be reached.
+    Unreachable,
+    /// Any other failure.
+    Problem,
+}
+
+impl Fault {
+    /// Whether the request may have made messages ready to send before it failed.
+    pub fn needs_wake(&self) -> bool {
+        matches!(self, Self::Interrupted { .. })
+    }
+
+    /// Says what went wrong and what to do. `role` has the rights for the request; `None` if only the schema's owner has.
+    pub fn explain(&self, database: &Database, role: Option<&str>) -> Failure {
+        match self {
+            Self::Usage(problem) => Failure::usage(problem),
+            Self::Store(error) => Failure::of_store(database, error).with_grant_hint(error, role),
+            Self::TooMuch(error) => Failure::new(error.code(), self.to_string()),
+            Self::Interrupted { action, interrupted } => {
+                let Interrupted { operation, n_messages, source } = interrupted;
+                let failure = Failure::of_store(database, source).with_grant_hint(source, role);
+                failure.with_partial_result(*action, *operation, *n_messages)
+            }
+        }
+    }
+}
+
+impl Failure {
+    /// A failure that is not transient.
+    pub fn new(code: &str, message: String) -> Self {
+        Self { code: code.to_owned(), message, is_transient: false, operation: None }
+    }
+
+    /// The command or a setting is wrong.
+    pub fn usage(message: impl Into<String>) -> Self {
+        Self::new("usage", message.into())
+    }
+
+    /// The admin function cannot be reached.
+    pub fn unreachable(message: impl Into<String>) -> Self {
+        Self::new("unreachable", message.into())
+    }
+
+    /// A problem with a message, a file or the outbox.
+    pub fn problem(message: impl Into<String>) -> Self {
+        Self::new("problem", message.into())
+    }
+
+    /// A failed statement, or a failed connection to that database.
+    pub fn of_store(database: &Database, error: &outbox_store::Error) -> Self {
+        let cause = describe(database, error);
+        Self { is_transient: cause.is_transient(), ..Self::new(cause.code(), cause.to_string()) }
+    }
+
+    /// Which group its code belongs to.
+    pub fn kind(&self) -> FailureKind {
+        match self.code.as_str() {
+            "usage" | "settings" | "ca_file" | "database_pooled" => FailureKind::Usage,
+            "unreachable" => FailureKind::Unreachable,
+            code if self.is_transient || code.starts_with("database_") => FailureKind::Unreachable,
+            _ => FailureKind::Problem,
+        }
+    }
+
+    /// Adds to the message.
+    #[must_use]
+    pub fn and(mut self, more: &str) -> Self {
+        self.message.push_str("; ");
+        self.message.push_str(more);
+        self
+    }
+
+    /// Adds what the earlier steps of a redrive or a discard did, unless the failed step has reported that.
+    #[must_use]
+    pub fn after_steps(self, action: Action, earlier: &Progress) -> Self {
+        if earlier.n_messages == 0 || self.operation.is_some() {
+            return self;
+        }
+        self.with_partial_result(action, earlier.operation, earlier.n_messages)
+    }
+
+    fn with_partial_result(self, action: Action, operation: Uuid, n_messages: u64) -> Self {
+        Self { operation: Some(operation), ..self.and(&action.so_far(operation, n_messages)) }
+    }
+
+    /// Says how to get the missing right, if that is the error. `role` is as for [`Fault::explain`].
+    #[must_use]
+    pub fn with_grant_hint(self, error: &outbox_store::Error, role: Option<&str>) -> Self {
+        match role.and_then(|role| how_to_grant(error, role)) {
+            Some(hint) => self.and(&hint),
+            None if error.is_forbidden() => {
+                self.and("run this as the schema's owner, with CREATE on the database")
+            }
+            None => self,
+        }
+    }
+}
+
+impl From<SettingsError> for Failure {
+    fn from(error: SettingsError) -> Self {
+        outbox_runtime::Error::from(error).into()
+    }
+}
+
+impl From<outbox_runtime::Error> for Failure {
+    fn from(error: outbox_runtime::Error) -> Self {
+        Self { is_transient: error.is_transient(), ..Self::new(error.code(), error.to_string()) }
+    }
+}
+
+/// Says how to get a missing right. Returns `None` for any other error.
+pub fn how_to_grant(error: &outbox_store::Error, role: &str) -> Option<String> {
+    error.is_forbidden().then(|| {
+        format!(
+            "this login needs the role {role}. Have the owner run GRANT {role} TO your_login. If \
+             it already has the role, a restore may have dropped the grants: run {MIGRATE}"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use outbox_runtime::Error;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_database_that_is_down_or_refuses_us_is_unreachable_and_a_bad_setting_is_wrong_usage() {
+        let text = String::new;
+        let no_secret =
+            Error::Credentials { database: text(), problem: text(), is_transient: false };
+        for (error, kind) in [
+            (Error::Unreachable { database: text(), problem: text() }, FailureKind::Unreachable),
+            (Error::Busy { database: text(), problem: text() }, FailureKind::Unreachable),
+            (Error::SignIn { database: text(), problem: text() }, FailureKind::Unreachable),
+            (Error::Tls { database: text(), problem: text() }, FailureKind::Unreachable),
+            (no_secret, FailureKind::Unreachable),
+            (Error::Pooled { database: text() }, FailureKind::Usage),
+            (Error::CaFile { path: "ca.pem".into(), problem: text() }, FailureKind::Usage),
+        ] {
+            assert_eq!(Failure::from(error.clone()).kind(), kind, "{error:?}");
+        }
+    }
+
+    #[test]
+    fn the_earlier_steps_are_reported_once() {
+        let mut progress = Progress::default();
+        let failure = Failure::problem("it failed");
+        assert_eq!(failure.clone().after_steps(Action::Redrive, &progress), failure);
+        progress.n_messages = 7;
+        let reported = failure.after_steps(Action::Redrive, &progress);
+        assert_eq!(reported.operation, Some(progress.operation));
+        assert_eq!(reported.clone().after_steps(Action::Redrive, &progress), reported);
+    }
+
+    #[test]
+    fn a_failure_has_the_released_json() {
+        let released = json!({"code": "usage", "message": "m", "is_transient": false});
+        assert_eq!(json!(Failure::usage("m")), released);
+        assert_eq!(serde_json::from_value::<Failure>(released).unwrap(), Failure::usage("m"));
+    }
+}

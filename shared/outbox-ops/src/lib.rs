@@ -1,0 +1,57 @@
+//! The operator's work: status, doctor, finding and redriving messages, pauses, migrations and the purge.
+//!
+//! **This crate is internal, and any release may change it.** Other programs use `outbox-admin`.
+//!
+//! The command line, the console and the admin function all send a [`Request`], and get a [`Reply`] or a [`Failure`].
+//! Start at [`Request::run`].
+//!
+//! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a publisher. The purge and
+//! admin functions leave it off.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
+
+mod age;
+mod audit;
+mod doctor;
+mod event;
+mod failure;
+pub mod meaning;
+mod messages;
+mod migrate;
+mod moment;
+mod pause;
+mod protocol;
+#[cfg(feature = "purge")]
+mod purge;
+mod repairs;
+mod status;
+pub mod via;
+mod words;
+
+pub use age::Age;
+pub use audit::{AuditPage, AuditRow};
+#[cfg(feature = "destinations")]
+pub use doctor::address;
+pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
+pub use event::{EXAMPLES, Event, operator_name};
+pub use failure::{Failure, FailureKind, Fault, how_to_grant};
+pub use messages::action::Action;
+pub use messages::dead::{DeadLetters, Meaning};
+pub use messages::list::{Item, List, Page};
+pub use messages::operation::{Discarded, Operation, Preview, Redriven};
+pub use messages::show::{LastError, PastAction, Show, Shown, ShownMessage};
+pub use messages::tail::TAIL_LIMIT;
+pub use migrate::{Migrate, MigrateReport, Migrated};
+pub use moment::{Moment, read_time};
+pub use pause::{Pause, Paused, Resume, Resumed};
+pub use protocol::{Effect, Reply, Request};
+#[cfg(feature = "purge")]
+pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
+pub use repairs::{lost_ids, lost_rights};
+pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
+pub use status::verdict::{
+    OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, Problem, RELAY_LIMIT_SECONDS,
+    SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, advice_for_any, unknown_destination,
+};
+pub use status::{DestinationRow, Status, StatusOptions, status};
+pub use words::{age_in_words, for_a_shell, messages_in_words, messages_wait_in_words};

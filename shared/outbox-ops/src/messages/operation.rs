@@ -1,0 +1,248 @@
+//! Redrive and discard: selected messages become pending again, go to another destination, or are deleted.
+
+mod check;
+
+use std::num::NonZeroU32;
+
+use outbox_store::{
+    DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive, Selection,
+    Store, TimeLimits,
+};
+use serde::{Deserialize, Deserializer, Serialize};
+use uuid::Uuid;
+
+use crate::age::Age;
+use crate::failure::Fault;
+use crate::messages::action::Action;
+
+/// The options of a redrive or a discard. A message must match every filter, and `all` is needed if there is none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "the fields of the released JSON")]
+pub struct Operation {
+    /// These ids only. An empty list is refused, so that a script with nothing to do doesn't select everything.
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    pub ids: Option<Vec<i64>>,
+    /// This destination only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
+    /// Those whose last error has this code only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    /// This message group only, of whatever destination; in JSON also `group`, as on the command line.
+    #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
+    pub message_group: Option<String>,
+    /// Those that died longer ago than this only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_before: Option<Age>,
+    /// Those that died no longer ago than this only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_after: Option<Age>,
+    /// Allows a selection without ids or filters, which nobody should make by accident.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all: bool,
+    /// Selects pending messages that were never attempted, instead of dead ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
+    /// With `pending`: includes attempted messages, once their lease is over. Their destination may have them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tried: bool,
+    /// For a redrive: the destination to move the messages to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    /// For a redrive: how many messages of each destination fall due a second; all at once if left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<i64>,
+    /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer then sees it as a duplicate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub new_dedup_id: bool,
+    /// Only counts the selected messages, and needs no reason.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+    /// Why; it is kept in `outbox.audit`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// Makes it do one step from there. See [`Request::step_from`](crate::Request::step_from).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
+
+/// What a redrive did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Redriven {
+    /// Messages that are pending again, or wait for another destination now.
+    pub redriven: u64,
+    /// Messages that match but were left alone: locked, already attempted, or behind such a message in their group. `None` if
+    /// they could not be counted.
+    pub skipped: Option<u64>,
+    /// Its name in the `selection` of `outbox.audit`.
+    pub operation: Uuid,
+    /// Messages that were not moved, because the new destination already has their message id.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub already_there: u64,
+    /// Set if this was a step, and work is left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    pub progress: Option<Progress>,
+}
+
+/// What a discard did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Discarded {
+    /// Messages that are gone.
+    pub discarded: u64,
+    /// Messages that match but were left alone, as in a redrive. `None` if they could not be counted.
+    pub skipped: Option<u64>,
+    /// Its name in the `selection` of `outbox.audit`.
+    pub operation: Uuid,
+    /// Set if this was a step, and work is left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    pub progress: Option<Progress>,
+}
+
+/// What a redrive or a discard would take.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Preview {
+    /// How many messages.
+    pub matched: i64,
+    /// The dead ones by destination and code.
+    pub dead_letters: Vec<DeadCount>,
+    /// The pending ones by destination.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending: Vec<PendingCount>,
+}
+
+impl Operation {
+    /// Makes the selected messages pending again, or moves them.
+    pub(crate) async fn redrive(
+        &self,
+        store: &Store,
+        actor: &str,
+        limits: TimeLimits,
+    ) -> Result<Redriven, Fault> {
+        self.check(Action::Redrive)?;
+        store.check_version().await?;
+        let redrive = Redrive {
+            selection: self.selection(),
+            rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
+            new_dedup_id: self.new_dedup_id,
+            actor: actor.to_owned(),
+            reason: self.reason.trim().to_owned(),
+        };
+        let mut progress = self.progress.clone();
+        let ended = store.run_redrive(&redrive, &self.reach(), limits, progress.as_mut()).await;
+        let already_there = ended.as_ref().map_or(0, |ended| ended.n_already_there);
+        let (done, progress) = outcome(ended.map(|ended| ended.done), Action::Redrive, progress)?;
+        Ok(Redriven {
+            redriven: done.n_messages,
+            skipped: done.n_skipped,
+            operation: done.operation,
+            already_there,
+            progress,
+        })
+    }
+
+    /// Deletes the selected messages.
+    pub(crate) async fn discard(
+        &self,
+        store: &Store,
+        actor: &str,
+        limits: TimeLimits,
+    ) -> Result<Discarded, Fault> {
+        self.check(Action::Discard)?;
+        store.check_version().await?;
+        let discard = Discard {
+            selection: self.selection(),
+            actor: actor.to_owned(),
+            reason: self.reason.trim().to_owned(),
+        };
+        let mut progress = self.progress.clone();
+        let ended = store.run_discard(&discard, &self.reach(), limits, progress.as_mut()).await;
+        let (done, progress) = outcome(ended, Action::Discard, progress)?;
+        Ok(Discarded {
+            discarded: done.n_messages,
+            skipped: done.n_skipped,
+            operation: done.operation,
+            progress,
+        })
+    }
+
+    /// The dry run of that action.
+    pub(crate) async fn preview(&self, store: &Store, action: Action) -> Result<Preview, Fault> {
+        self.check(action)?;
+        self.count(store).await
+    }
+
+    /// Counts the selected messages.
+    ///
+    /// # Errors
+    /// [`Fault::Store`].
+    pub async fn count(&self, store: &Store) -> Result<Preview, Fault> {
+        store.check_version().await?;
+        let selection = self.selection();
+        if self.pending {
+            let pending = store.pending_summary(&selection, self.tried).await?;
+            let matched = pending.iter().map(|count| count.messages).sum();
+            return Ok(Preview { matched, dead_letters: Vec::new(), pending });
+        }
+        let dead_letters = store.dead_summary(&selection).await?;
+        let matched = dead_letters.iter().map(|count| count.messages).sum();
+        Ok(Preview { matched, dead_letters, pending: Vec::new() })
+    }
+
+    /// The selected ids; empty if it selects only by filter.
+    pub fn ids(&self) -> &[i64] {
+        self.ids.as_deref().unwrap_or_default()
+    }
+
+    fn reach(&self) -> Reach {
+        let mut reach = Reach::default();
+        reach.pending = self.pending;
+        reach.tried = self.tried;
+        reach.to.clone_from(&self.to);
+        reach
+    }
+
+    fn selection(&self) -> Selection {
+        Selection {
+            ids: self.ids.clone().filter(|ids| !ids.is_empty()),
+            destination: self.destination.clone(),
+            code: self.code.clone(),
+            message_group: self.message_group.clone(),
+            dead_before: self.dead_before.map(Age::duration),
+            dead_after: self.dead_after.map(Age::duration),
+        }
+    }
+}
+
+/// Returns what was done, and the progress if another step must follow. A step that runs out of time has not failed.
+fn outcome(
+    ended: Result<Done, Interrupted>,
+    action: Action,
+    progress: Option<Progress>,
+) -> Result<(Done, Option<Progress>), Fault> {
+    match ended {
+        Ok(done) => Ok((done, None)),
+        Err(Interrupted { operation, n_messages, source: outbox_store::Error::OutOfTime })
+            if progress.is_some() =>
+        {
+            Ok((Done { operation, n_messages, n_skipped: None }, progress))
+        }
+        Err(Interrupted { n_messages: 0, source, .. }) => Err(Fault::Store(source)),
+        Err(interrupted) => Err(Fault::Interrupted { action, interrupted }),
+    }
+}
+
+/// Refuses `null`, which would also select by the other filters alone.
+fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<i64>>, D::Error> {
+    Vec::deserialize(deserializer).map(Some)
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes the field as it is")]
+fn is_zero(n: &u64) -> bool {
+    *n == 0
+}

@@ -1,0 +1,161 @@
+//! `migrate`, for the command line and the admin function. It needs the schema's owner, so it takes a connection, not a store.
+
+use std::fmt;
+
+use outbox_store::{
+    Client, Error, Repairs, SCHEMA_VERSION, Schema, UpToDate, bring_up_to_date, lacking_in,
+    pending_migrations,
+};
+use serde::{Deserialize, Serialize};
+
+/// Asks to bring the schema up to date.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Migrate {
+    /// Only report what is missing.
+    pub check: bool,
+}
+
+/// The result of [`Migrate`]. Its text is what `outbox migrate` prints.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+#[non_exhaustive]
+pub enum Migrated {
+    /// Nothing was changed.
+    #[non_exhaustive]
+    Checked {
+        /// Migrations to apply.
+        pending: Vec<String>,
+        /// Statements that would repair the database.
+        missing: Vec<String>,
+        /// Differences that only a person can repair.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unrepaired: Vec<String>,
+    },
+    /// The migrations were run.
+    #[non_exhaustive]
+    Done {
+        /// Migrations that this call applied.
+        applied: Vec<String>,
+        /// Statements that repaired the database.
+        repaired: Vec<String>,
+        /// Whether this call completed an upgrade.
+        finished: bool,
+        /// Why the upgrade has to wait.
+        unfinished: Vec<String>,
+        /// Differences that only a person can repair.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unrepaired: Vec<String>,
+    },
+}
+
+/// The admin function's reply to `migrate`, which also sets up logins.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MigrateReport {
+    /// Whether the schema and the logins lack nothing.
+    pub ready: bool,
+    /// What was done to the schema.
+    #[serde(flatten)]
+    pub schema: Migrated,
+    /// The SQL that was run for logins, or that a check would run.
+    pub logins: Vec<String>,
+    /// Logins that can't be set up.
+    pub problems: Vec<String>,
+}
+
+impl Migrate {
+    /// Runs it on a direct connection of the schema's owner.
+    ///
+    /// # Errors
+    /// As [`bring_up_to_date`].
+    pub async fn execute(self, client: &mut Client, schema: &Schema) -> Result<Migrated, Error> {
+        if self.check {
+            let pending = pending_migrations(client, schema).await?;
+            let pending: Vec<_> = pending.into_iter().map(str::to_owned).collect();
+            let lacking = if pending.is_empty() {
+                lacking_in(client, schema).await?
+            } else {
+                Repairs::default()
+            };
+            let missing = statements(&lacking);
+            return Ok(Migrated::Checked { pending, missing, unrepaired: lacking.left });
+        }
+        let UpToDate { applied, repaired, finished, unfinished, .. } =
+            bring_up_to_date(client, schema).await?;
+        Ok(Migrated::Done {
+            applied,
+            repaired: statements(&repaired),
+            finished,
+            unfinished,
+            unrepaired: repaired.left,
+        })
+    }
+}
+
+impl Migrated {
+    /// Whether nothing is pending or broken. A subscriber that waits for its publisher has done all it can, and fails only a check.
+    pub fn is_ready(&self) -> bool {
+        match self {
+            Self::Checked { pending, missing, unrepaired } => {
+                pending.is_empty() && missing.is_empty() && unrepaired.is_empty()
+            }
+            Self::Done { unrepaired, .. } => unrepaired.is_empty(),
+        }
+    }
+}
+
+impl fmt::Display for Migrated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines = Vec::new();
+        let mut list = |label: &str, names: &[String]| {
+            lines.extend(names.iter().map(|name| format!("{label} {name}")));
+        };
+        match self {
+            Self::Checked { pending, missing, unrepaired } => {
+                list("pending", pending);
+                list("missing", missing);
+                list("cannot repair:", unrepaired);
+            }
+            Self::Done { applied, repaired, unfinished, unrepaired, .. } => {
+                if i32::try_from(applied.len()) == Ok(SCHEMA_VERSION) {
+                    list("installed the outbox, schema version", &[SCHEMA_VERSION.to_string()]);
+                } else {
+                    list("applied", applied);
+                }
+                list("repaired", repaired);
+                list("cannot repair:", unrepaired);
+                list("not finished:", unfinished);
+                if !unfinished.is_empty() {
+                    lines.push("Then run `outbox migrate` again.".to_owned());
+                }
+            }
+        }
+        let text = lines.join("\n");
+        f.write_str(if text.is_empty() { "up to date" } else { &text })
+    }
+}
+
+fn statements(repairs: &Repairs) -> Vec<String> {
+    repairs.all().map(|repair| repair.statement.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schema_with_something_left_is_not_called_up_to_date() {
+        let done = |unfinished, unrepaired| {
+            let (applied, repaired) = (vec![], vec![]);
+            Migrated::Done { applied, repaired, finished: false, unfinished, unrepaired }
+        };
+        assert_eq!(done(vec![], vec![]).to_string(), "up to date");
+        let left = || vec!["a reason".to_owned()];
+        for migrated in [done(left(), vec![]), done(vec![], left())] {
+            let text = migrated.to_string();
+            assert!(text.contains("a reason") && !text.contains("up to date"), "{text}");
+        }
+        assert!(!done(vec![], left()).is_ready());
+    }
+}

@@ -1,0 +1,290 @@
+//! The one request and the one reply between the command line, the console and the admin function.
+//!
+//! A new verb is a variant of [`Request`] and an arm in [`Request::run`]. The JSON of both is released: fields may be added,
+//! but never renamed or removed.
+
+use outbox_store::{Followed, Progress, Store, TimeLimits};
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::audit;
+use crate::doctor::Doctor;
+use crate::failure::Fault;
+use crate::messages::action::Action;
+use crate::messages::list::List;
+use crate::messages::operation::Operation;
+use crate::messages::show::Show;
+use crate::messages::{dead, tail};
+use crate::migrate::Migrate;
+use crate::pause::{Pause, Resume};
+use crate::status::activity::ActivityOptions;
+use crate::status::{StatusOptions, status};
+
+/// What an operator asks for. In JSON it is an object whose field `command` names the verb.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
+pub enum Request {
+    /// Replies with a [`Status`](crate::Status).
+    Status(StatusOptions),
+    /// Replies with a [`Diagnosis`](crate::Diagnosis).
+    Doctor(Doctor),
+    /// Replies with a [`Page`](crate::Page).
+    List(Box<List>),
+    /// Replies with [`Shown`](crate::Shown).
+    Show(Show),
+    /// Replies with [`Redriven`](crate::Redriven), or to a dry run with a [`Preview`](crate::Preview).
+    Redrive(Box<Operation>),
+    /// Replies with [`Discarded`](crate::Discarded), or to a dry run with a [`Preview`](crate::Preview).
+    Discard(Box<Operation>),
+    /// Replies with [`Paused`](crate::Paused).
+    Pause(Pause),
+    /// Replies with [`Resumed`](crate::Resumed).
+    Resume(Resume),
+    /// Replies with a [`MigrateReport`](crate::MigrateReport). The admin function runs it with the owner's login.
+    Migrate(Migrate),
+    /// Replies with an [`ActivityReport`](crate::ActivityReport).
+    Activity(ActivityOptions),
+    /// Replies with an [`AuditPage`](crate::AuditPage).
+    Audit {
+        /// The `next` of the previous page.
+        after: Option<i64>,
+    },
+    /// Like `list`, but it does a limited amount of work, and may end early.
+    Search(Box<List>),
+    /// Replies with [`DeadLetters`](crate::DeadLetters).
+    Dead {
+        /// Only this destination.
+        destination: Option<String>,
+    },
+    /// Replies with two lists of ids: the latest messages, and the latest that are pending or dead.
+    TailStart,
+    /// Replies with the new and the changed messages. See [`Store::tail`].
+    TailPoll {
+        /// Messages with a higher id are new.
+        after: i64,
+        /// Messages to check for changes.
+        followed: Vec<Followed>,
+    },
+    /// Replies with whether any message has that destination.
+    KnowsDestination {
+        /// Its name.
+        destination: String,
+    },
+}
+
+/// What a request does. This decides whether it may be retried, and whether a read-only console allows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// It changes nothing.
+    Reads,
+    /// It may change messages or destinations.
+    Changes,
+    /// It may change the schema, which can take minutes.
+    Migrates,
+}
+
+/// The answer to a request, as JSON. Each variant of [`Request`] names the type to [`read`](Reply::read) it as.
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+pub struct Reply {
+    json: Box<RawValue>,
+    /// Whether the request may have made messages ready to send.
+    #[serde(skip)]
+    pub needs_wake: bool,
+}
+
+impl Request {
+    /// Checks and runs the request. `actor` is who asks, for the audit. A redrive or a discard stops at the limits, and each
+    /// other statement has a time limit of its own.
+    ///
+    /// # Errors
+    /// See [`Fault`].
+    pub async fn run(
+        &self,
+        store: &Store,
+        actor: &str,
+        limits: TimeLimits,
+    ) -> Result<Reply, Fault> {
+        Ok(match self {
+            Self::Status(options) => Reply::new(&status(store, *options).await?),
+            Self::Doctor(doctor) => Reply::new(&doctor.run(store).await?),
+            Self::List(list) => Reply::new(&list.run(store).await?),
+            Self::Show(show) => Reply::new(&show.run(store).await?),
+            Self::Redrive(operation) if operation.dry_run => {
+                Reply::new(&operation.preview(store, Action::Redrive).await?)
+            }
+            Self::Redrive(operation) => {
+                let reply = operation.redrive(store, actor, limits).await?;
+                Reply::new(&reply).wake_if(reply.redriven > 0)
+            }
+            Self::Discard(operation) if operation.dry_run => {
+                Reply::new(&operation.preview(store, Action::Discard).await?)
+            }
+            Self::Discard(operation) => {
+                let reply = operation.discard(store, actor, limits).await?;
+                // A discarded message may have blocked its group.
+                Reply::new(&reply).wake_if(reply.discarded > 0)
+            }
+            Self::Pause(pause) => Reply::new(&pause.run(store, actor).await?),
+            Self::Resume(resume) => {
+                let reply = resume.run(store, actor).await?;
+                Reply::new(&reply).wake_if(reply.resumed)
+            }
+            Self::Migrate(_) => {
+                return Err(Fault::Usage("migrate needs the login of the schema's owner".into()));
+            }
+            Self::Activity(options) => Reply::new(&options.run(store).await?),
+            Self::Audit { after } => Reply::new(&audit::page(store, *after).await?),
+            Self::Search(list) => Reply::new(&list.search(store).await?),
+            Self::Dead { destination } => {
+                Reply::new(&dead::count(store, destination.as_deref()).await?)
+            }
+            Self::TailStart => Reply::new(&tail::start(store).await?),
+            Self::TailPoll { after, followed } => {
+                Reply::new(&tail::poll(store, *after, followed).await?)
+            }
+            Self::KnowsDestination { destination } => {
+                Reply::new(&store.knows_destination(destination).await?)
+            }
+        })
+    }
+
+    /// A verb counts as a change, which is the safe choice, unless it is listed here.
+    pub fn effect(&self) -> Effect {
+        match self {
+            Self::Status(_)
+            | Self::Doctor(_)
+            | Self::List(_)
+            | Self::Show(_)
+            | Self::Activity(_)
+            | Self::Audit { .. }
+            | Self::Search(_)
+            | Self::Dead { .. }
+            | Self::TailStart
+            | Self::TailPoll { .. }
+            | Self::KnowsDestination { .. } => Effect::Reads,
+            Self::Redrive(operation) | Self::Discard(operation) if operation.dry_run => {
+                Effect::Reads
+            }
+            Self::Migrate(migrate) if migrate.check => Effect::Reads,
+            Self::Migrate(_) => Effect::Migrates,
+            _ => Effect::Changes,
+        }
+    }
+
+    /// Makes a redrive or a discard do one step from `progress`, and returns which of the two it is. Its reply has the
+    /// progress for the next step, unless the work is done. Other requests have no steps, and stay as they are.
+    pub fn step_from(&mut self, progress: &Progress) -> Option<Action> {
+        let (action, operation) = match self {
+            Self::Redrive(operation) if !operation.dry_run => (Action::Redrive, operation),
+            Self::Discard(operation) if !operation.dry_run => (Action::Discard, operation),
+            _ => return None,
+        };
+        operation.progress = Some(progress.clone());
+        Some(action)
+    }
+}
+
+impl Reply {
+    /// A reply that needs no wake.
+    pub fn new(reply: &impl Serialize) -> Self {
+        to_raw_value(reply).expect("a reply has string keys").into()
+    }
+
+    fn wake_if(self, needs_wake: bool) -> Self {
+        Self { needs_wake, ..self }
+    }
+
+    /// The reply as JSON text.
+    pub fn json(&self) -> &str {
+        self.json.get()
+    }
+
+    /// Reads the reply as its type.
+    ///
+    /// # Errors
+    /// If it has another form, which an admin function of another release may send.
+    pub fn read<'a, T: Deserialize<'a>>(&'a self) -> serde_json::Result<T> {
+        serde_json::from_str(self.json())
+    }
+
+    /// The progress in the reply to a step, if work is left. See [`Request::step_from`].
+    pub fn progress(&self) -> Option<Progress> {
+        #[derive(Deserialize)]
+        struct Step {
+            progress: Option<Progress>,
+        }
+        self.read::<Step>().ok()?.progress
+    }
+}
+
+impl From<Box<RawValue>> for Reply {
+    fn from(json: Box<RawValue>) -> Self {
+        Self { json, needs_wake: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn read(request: Value) -> serde_json::Result<Request> {
+        serde_json::from_value(request)
+    }
+
+    #[test]
+    fn a_request_is_written_as_it_was_read() {
+        for request in [
+            json!({"command": "status", "oldest_due_limit": "10m"}),
+            json!({"command": "doctor", "as": "consumer"}),
+            json!({"command": "redrive", "ids": [7, 8], "rate": 50, "reason": "repaired"}),
+            json!({"command": "redrive", "pending": true, "tried": true, "to": "orders"}),
+            json!({"command": "discard", "dead_before": "2h", "dry_run": true}),
+            json!({"command": "migrate", "check": true}),
+            json!({"command": "tail_start"}),
+        ] {
+            assert_eq!(json!(read(request.clone()).unwrap()), request);
+        }
+    }
+
+    #[test]
+    fn an_option_is_read_only_for_the_verbs_that_take_it() {
+        for wrong in [
+            json!({"command": "status", "pending": true}),
+            json!({"command": "pause", "progress": Progress::default()}),
+            json!({"command": "discard", "pending": "yes"}),
+            json!({"command": "doctor", "as": "owner"}),
+        ] {
+            assert!(read(wrong.clone()).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn group_is_another_name_for_message_group() {
+        for verb in ["redrive", "discard", "resume"] {
+            let named =
+                |name: &str| json!({"command": verb, "destination": "orders", name: "customer-7"});
+            assert_eq!(read(named("group")).unwrap(), read(named("message_group")).unwrap());
+            let mut both = named("group");
+            both["message_group"] = json!("customer-8");
+            assert!(read(both).is_err());
+        }
+    }
+
+    #[test]
+    fn a_dry_run_only_reads_and_has_no_steps() {
+        for verb in ["redrive", "discard"] {
+            let mut dry_run = read(json!({"command": verb, "dry_run": true})).unwrap();
+            assert_eq!(dry_run.effect(), Effect::Reads);
+            assert_eq!(dry_run.step_from(&Progress::default()), None);
+
+            let mut change = read(json!({"command": verb})).unwrap();
+            assert_eq!(change.effect(), Effect::Changes);
+            let progress = Progress::default();
+            assert_eq!(change.step_from(&progress).map(Action::name), Some(verb));
+            assert_eq!(json!(change)["progress"], json!(progress));
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! One run of the purge: a step is one statement that deletes, and what it takes to archive before it.
+
+use std::time::{Duration, Instant};
+
+use outbox_archive::{Archive, Object, ObjectBuilder};
+use outbox_store::{
+    ArchivedRow, BEFORE_FIRST_ID, Error, PurgeWindow, PurgeableMessage, TimeLimits,
+};
+
+use super::batch_size::BatchSize;
+use super::retries::Retries;
+use super::{Purge, PurgeFailure, PurgeReport};
+
+/// Most messages of one object. They are read with one statement.
+const OBJECT_MESSAGES: u32 = 10_000;
+
+/// Most rows that one statement looks at without deleting: where few are past their retention, as after a long outage, an object
+/// shall not have to be small, nor a purge stop at each of the others.
+const WALKED: u32 = 20_000;
+
+/// Most bytes of text in one object, before compression: what a run holds in memory, some two times.
+const OBJECT_BYTES: u32 = 16 << 20;
+
+/// One run, with what it has done so far.
+pub(super) struct Run<'a> {
+    purge: &'a Purge<'a>,
+    limits: TimeLimits,
+    pub(super) started: Instant,
+    batch_size: BatchSize,
+    /// Up to this id nothing is left to purge.
+    after: i64,
+    /// Whether the last batch found nothing to purge: there may be many more such rows.
+    is_among_kept: bool,
+    /// Whether somebody held rows that it went past.
+    left_some: bool,
+    pub(super) report: PurgeReport,
+    /// In the archive, and not deleted yet.
+    archived: Vec<ArchivedRow>,
+    /// Whether any message of the latest object was deleted.
+    got_further: bool,
+    /// Id of its last one.
+    object_end: i64,
+    /// When the latest object was begun to be read, and how long the last one took until its messages were deleted.
+    object_began: Instant,
+    object_took: Duration,
+}
+
+/// What a step tells of the rest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    /// There may be more.
+    More,
+    /// Nothing past its retention is left.
+    Drained,
+    /// What is left is held by somebody, or changed by somebody or purged by another purge all the time.
+    Stuck,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(purge: &'a Purge<'a>, limits: TimeLimits) -> Self {
+        Self {
+            purge,
+            limits,
+            started: Instant::now(),
+            batch_size: BatchSize::up_to(purge.batch_size),
+            after: BEFORE_FIRST_ID,
+            is_among_kept: false,
+            left_some: false,
+            report: PurgeReport::default(),
+            archived: Vec::new(),
+            got_further: true,
+            object_end: BEFORE_FIRST_ID,
+            object_began: Instant::now(),
+            object_took: Duration::ZERO,
+        }
+    }
+
+    /// Step after step, until nothing is left or the time is up.
+    pub(super) async fn until_drained(
+        &mut self,
+        progress: impl Fn(&PurgeReport),
+    ) -> Result<(), PurgeFailure> {
+        self.limits.in_time(self.purge.store.check_version()).await?;
+        // Else it would be tried again until the time is up, and end with an error that names no cause.
+        self.limits.in_time(self.purge.store.check_takes_writes()).await?;
+        let mut retries = Retries::until(self.limits.start_until);
+        loop {
+            match self.step().await {
+                Ok(Step::More) => retries.reset(),
+                Ok(step) => {
+                    self.report.drained = step == Step::Drained;
+                    return Ok(());
+                }
+                Err(failure) if self.is_over(&failure) => return Ok(()),
+                Err(PurgeFailure::Store(error)) if error.is_transient() => {
+                    // It may have failed because it took too long.
+                    self.batch_size.halve();
+                    retries.wait_after(error).await?;
+                    continue;
+                }
+                Err(failure) => return Err(failure),
+            }
+            progress(&self.report);
+            let is_enough = self.limits.is_late() || self.limits.is_too_short_for(self.object_took);
+            if is_enough && self.archived.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Whether nothing failed but the time, after something was done. A run that got nothing done in all its time is a
+    /// failure, as every further one would be the same.
+    fn is_over(&self, failure: &PurgeFailure) -> bool {
+        let is_late = match failure {
+            PurgeFailure::Store(error) => matches!(error, Error::Timeout(_)),
+            PurgeFailure::Archive(error) => error.is_timeout(),
+        };
+        is_late && self.limits.time_left().is_zero() && self.report.purged > 0
+    }
+
+    /// One statement that deletes, and before it, once for each object, what it takes to archive.
+    async fn step(&mut self) -> Result<Step, PurgeFailure> {
+        let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
+        if self.archived.is_empty() {
+            if !self.got_further {
+                // Somebody holds every message of the object. The next purge tries them again.
+                (self.after, self.left_some, self.got_further) = (self.object_end, true, true);
+            }
+            self.object_began = Instant::now();
+            let messages = match self.find().await? {
+                PurgeWindow { first_id: Some(first_id), .. } => self.read(first_id).await?,
+                PurgeWindow { last_id, is_last, .. } => {
+                    return Ok(self.go_on_behind(last_id, is_last));
+                }
+            };
+            if messages.is_empty() {
+                // Another purge has been here meanwhile.
+                return Ok(Step::More);
+            }
+            self.archive(archive, messages).await?;
+        }
+        self.delete_archived().await?;
+        if self.archived.is_empty() {
+            self.object_took = self.object_began.elapsed();
+        }
+        Ok(Step::More)
+    }
+
+    async fn delete(&mut self) -> Result<Step, Error> {
+        let Purge { store, retention, .. } = *self.purge;
+        if self.is_among_kept {
+            // To look costs less than to delete, and so may go further at once.
+            let PurgeWindow { first_id, last_id, is_last } = self.find().await?;
+            let Some(first_id) = first_id else { return Ok(self.go_on_behind(last_id, is_last)) };
+            self.after = first_id.saturating_sub(1);
+        }
+        let (n_rows, began) = (self.batch_size.get(), Instant::now());
+        let purged = self.limits.in_time(store.purge(retention, self.after, n_rows)).await?;
+        self.batch_size.took(began.elapsed());
+        self.report.purged += purged.n_deleted;
+        self.left_some |= purged.n_left > 0;
+        // Whether that was all, a longer look tells.
+        self.is_among_kept = purged.n_deleted == 0;
+        self.after = purged.last_id.unwrap_or(self.after);
+        Ok(Step::More)
+    }
+
+    /// Nothing is left to do with these rows.
+    fn go_on_behind(&mut self, last_id: Option<i64>, is_last: bool) -> Step {
+        self.after = last_id.unwrap_or(self.after);
+        match is_last {
+            true if self.left_some => Step::Stuck,
+            true => Step::Drained,
+            false => Step::More,
+        }
+    }
+
+    async fn find(&self) -> Result<PurgeWindow, Error> {
+        let Purge { store, retention, .. } = *self.purge;
+        self.limits.in_time(store.purge_window(retention, self.after, WALKED)).await
+    }
+
+    async fn read(&mut self, first_id: i64) -> Result<Vec<PurgeableMessage>, Error> {
+        // What stands before it needs no second look.
+        self.after = first_id.saturating_sub(1);
+        let Purge { store, retention, .. } = *self.purge;
+        let read = store.purgeable(retention, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
+        self.limits.in_time(read).await
+    }
+
+    /// Writes an object. Only then are its messages to be deleted.
+    async fn archive(
+        &mut self,
+        archive: &Archive,
+        messages: Vec<PurgeableMessage>,
+    ) -> Result<(), PurgeFailure> {
+        self.object_end = messages.last().map_or(self.after, |message| message.id);
+        let (object, rows) = object_of(messages);
+        archive.put(object, self.limits.time_left()).await?;
+        self.report.objects += 1;
+        self.report.archived += rows.len() as u64;
+        (self.archived, self.got_further) = (rows, false);
+        Ok(())
+    }
+
+    async fn delete_archived(&mut self) -> Result<(), Error> {
+        let Purge { store, retention, .. } = *self.purge;
+        let n_rows = self.archived.len().min(self.batch_size.get() as usize);
+        let began = Instant::now();
+        let deleted = store.purge_archived(retention, &self.archived[..n_rows]);
+        let n_deleted = self.limits.in_time(deleted).await?;
+        self.batch_size.took(began.elapsed());
+        self.archived.drain(..n_rows);
+        self.report.purged += n_deleted;
+        self.got_further |= n_deleted > 0;
+        Ok(())
+    }
+}
+
+/// The messages as an object, and what is to be deleted once it is written. Each message is let go as it is packed.
+fn object_of(messages: Vec<PurgeableMessage>) -> (Object, Vec<ArchivedRow>) {
+    let mut object = ObjectBuilder::new(&messages[0].dispatched_on);
+    let mut rows = Vec::with_capacity(messages.len());
+    for message in messages {
+        object.push(message.id, &message).expect("a message is plain data, written to memory");
+        rows.push(message.row());
+    }
+    let object = object.finish().expect("it is compressed in memory");
+    (object.expect("there is a message"), rows)
+}

@@ -1,0 +1,239 @@
+//! Status: how much waits where, what ran, what the database is like, and whether anybody has to look.
+//!
+//! Facts are gathered here; what they mean is decided in `status/verdict.rs`, which touches nothing.
+
+pub(crate) mod activity;
+pub(crate) mod verdict;
+
+use outbox_store::{
+    ActivePause, COUNTED_ROWS, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker,
+    Repairs, Store,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::age::Age;
+use crate::failure::Fault;
+use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Problem};
+
+/// How a status is asked for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StatusOptions {
+    /// How long a message may be due before that is a problem; [`OLDEST_DUE_LIMIT_SECONDS`] if left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_due_limit: Option<Age>,
+}
+
+/// What an operator sees on one screen.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Status {
+    /// Whether there are no problems.
+    pub healthy: bool,
+    /// What needs a person.
+    pub problems: Vec<Problem>,
+    /// What is worth knowing, but needs nobody.
+    pub notes: Vec<Problem>,
+    /// Messages whose time has come, including those that a pause or their group holds back.
+    pub due: i64,
+    /// Messages that failed and wait for their next attempt.
+    pub retrying: i64,
+    /// Messages that wait for their time, and have not failed.
+    pub scheduled: i64,
+    /// Messages that a relay holds.
+    pub claimed: i64,
+    /// Messages that wait for a person.
+    pub dead: i64,
+    /// How long the oldest due message has been due, in seconds.
+    pub oldest_due_seconds: f64,
+    /// Message groups that wait behind a dead message.
+    pub held_groups: i64,
+    /// Messages that wait in those; they are among those due, retrying and scheduled.
+    pub held: i64,
+    /// The dead ones by destination and code.
+    pub dead_letters: Vec<DeadCount>,
+    /// The destinations that have unfinished or dead messages, by name.
+    pub destinations: Vec<DestinationRow>,
+    /// The pauses, also of destinations without messages. `*` pauses all.
+    pub pauses: Vec<ActivePause>,
+    /// The open circuit breakers.
+    pub breakers: Vec<OpenBreaker>,
+    /// The latest run of the relay and of the purge.
+    pub last_runs: LastRuns,
+    /// The state of the database.
+    pub database: DatabaseStatus,
+}
+
+/// A destination that has unfinished or dead messages.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct DestinationRow {
+    /// Its counts.
+    #[serde(flatten)]
+    pub counts: DestinationStatus,
+    /// Whether no relay has it in its settings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unknown: bool,
+}
+
+/// Gathers the facts and judges them. It does a limited amount of work however long the backlog is.
+///
+/// # Errors
+/// [`Fault::Store`].
+pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Fault> {
+    store.check_version().await?;
+    let database = store.database_status().await?;
+    let last_runs = store.last_runs().await?;
+    let states = store.destination_states().await?;
+    let (destinations, unknown) = store.destination_status_and_unknown(COUNTED_ROWS).await?;
+    let facts = Facts {
+        destinations,
+        pauses: states.pauses,
+        breakers: states.breakers,
+        last_runs,
+        database,
+    };
+    let mut judged = Status::new(facts, &unknown, &store.repairs().await?, options);
+    // It comes first, because every other figure may be wrong.
+    if let Some(problem) = verdict::row_security(&store.hidden_rows().await?) {
+        judged.problems.insert(0, problem);
+        judged.healthy = false;
+    }
+    Ok(judged)
+}
+
+impl Status {
+    fn new(facts: Facts, unknown: &[String], repairs: &Repairs, options: StatusOptions) -> Self {
+        let limit = options
+            .oldest_due_limit
+            .map_or(OLDEST_DUE_LIMIT_SECONDS, |limit| limit.duration().as_secs_f64());
+        let (problems, notes) = verdict::verdict(&facts, unknown, repairs, limit);
+        let of = &facts.destinations;
+        let sum = |count: fn(&DestinationStatus) -> i64| of.iter().map(count).sum::<i64>();
+        let row = |counts: DestinationStatus| DestinationRow {
+            is_unknown: unknown.contains(&counts.backlog.destination),
+            counts,
+        };
+        Self {
+            healthy: problems.is_empty(),
+            problems,
+            notes,
+            due: sum(|of| of.backlog.due),
+            retrying: sum(|of| of.backlog.retrying),
+            scheduled: sum(|of| of.backlog.scheduled),
+            claimed: sum(|of| of.backlog.claimed),
+            dead: sum(|of| of.backlog.dead),
+            oldest_due_seconds: of
+                .iter()
+                .map(|of| of.backlog.oldest_due_seconds)
+                .fold(0.0, f64::max),
+            held_groups: sum(|of| of.backlog.held_groups),
+            held: sum(|of| of.backlog.held),
+            dead_letters: of.iter().flat_map(|of| of.dead_letters.clone()).collect(),
+            destinations: facts.destinations.into_iter().map(row).collect(),
+            pauses: facts.pauses,
+            breakers: facts.breakers,
+            last_runs: facts.last_runs,
+            database: facts.database,
+        }
+    }
+
+    /// A problem's advice with placeholders for destination and group, so that similar problems can share it.
+    pub fn next_of_any(&self, problem: &Problem) -> Option<String> {
+        let Some(name) = &problem.destination else { return problem.next.clone() };
+        let dead = self.dead_letters.iter().filter(|count| count.destination == *name);
+        let advice = verdict::advice_for_any(&problem.code, verdict::all_lack_a_route(dead));
+        advice.or_else(|| problem.next.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::verdict::tests::{destination, healthy};
+    use super::*;
+
+    #[test]
+    fn the_counts_are_summed_and_the_oldest_age_is_the_greatest() {
+        let of = |name: &str, due: i64, age: f64| {
+            let mut of = destination(name);
+            of.backlog.due = due;
+            of.backlog.retrying = 5;
+            of.backlog.scheduled = 2;
+            of.backlog.claimed = 1;
+            of.backlog.oldest_due_seconds = age;
+            of
+        };
+        let facts = Facts { destinations: vec![of("a", 3, 1.5), of("b", 4, 0.5)], ..healthy() };
+        let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
+        let Status { due, retrying, scheduled, claimed, dead, .. } = status;
+        assert_eq!((due, retrying, scheduled, claimed, dead), (7, 10, 4, 2, 0));
+        assert!((status.oldest_due_seconds - 1.5).abs() < f64::EPSILON);
+    }
+
+    #[test]
+    fn a_dead_message_an_old_due_one_a_held_group_or_an_open_breaker_is_not_healthy() {
+        let with = |change: fn(&mut DestinationStatus)| {
+            let mut of = destination("a");
+            of.backlog.due = 3;
+            change(&mut of);
+            Facts { destinations: vec![destination("b"), of], ..healthy() }
+        };
+        for (facts, is_healthy) in [
+            (healthy(), true),
+            (with(|of| of.backlog.oldest_due_seconds = 300.0), true),
+            (with(|of| of.backlog.oldest_due_seconds = 300.1), false),
+            (with(|of| of.backlog.dead = 1), false),
+            (with(|of| (of.backlog.held_groups, of.backlog.held) = (1, 3)), false),
+            (with(|of| of.backlog.breaker_open = true), false),
+        ] {
+            let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
+            assert_eq!(status.healthy, is_healthy, "{status:?}");
+        }
+    }
+
+    #[test]
+    fn problems_of_one_kind_share_their_advice_unless_their_cure_differs() {
+        let dead = |name: &str, code: &str| {
+            let mut of = destination(name);
+            of.backlog.dead = 1;
+            of.dead_letters = vec![DeadCount {
+                destination: name.to_owned(),
+                code: Some(code.to_owned()),
+                messages: 1,
+                oldest_dead_seconds: 1.0,
+            }];
+            of
+        };
+        let destinations = vec![
+            destination("unknown-1"),
+            destination("unknown-2"),
+            dead("a", "too_large"),
+            dead("b", "AccessDenied"),
+            dead("c", "no_route"),
+        ];
+        let unknown = ["unknown-1".to_owned(), "unknown-2".to_owned()];
+        let facts = Facts { destinations, ..healthy() };
+        let status = Status::new(facts, &unknown, &Repairs::default(), StatusOptions::default());
+        let shared: Vec<_> = status.problems.iter().map(|of| status.next_of_any(of)).collect();
+        assert_eq!(shared[0], shared[1]);
+        assert_eq!(shared[2], shared[3]);
+        assert_ne!(shared[3], shared[4]);
+        let marked: Vec<_> = status.destinations.iter().map(|row| row.is_unknown).collect();
+        assert_eq!(marked, [true, true, false, false, false]);
+    }
+
+    #[test]
+    fn the_limit_can_be_given() {
+        let mut of = destination("a");
+        of.backlog.oldest_due_seconds = 200.0;
+        let facts = Facts { destinations: vec![of], ..healthy() };
+        for (limit, is_healthy) in [("3m", false), ("200s", true), ("1h", true)] {
+            let options = StatusOptions { oldest_due_limit: Some(limit.parse().unwrap()) };
+            assert_eq!(
+                Status::new(facts.clone(), &[], &Repairs::default(), options).healthy,
+                is_healthy,
+                "{limit}"
+            );
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! What relays and purges did lately, for the console's charts.
+
+use outbox_store::Store;
+use serde::{Deserialize, Serialize};
+
+use crate::failure::Fault;
+use crate::moment::time;
+
+/// `outbox.run` keeps seven days.
+const MAX_HOURS: u32 = 168;
+
+/// The period to report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ActivityOptions {
+    /// Its length; one hour if left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hours: Option<u32>,
+}
+
+/// The reply to `activity`. Times are in UTC, by the database's clock.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct ActivityReport {
+    /// The end of the period.
+    pub now: String,
+    /// The time that one point covers.
+    pub step_seconds: u32,
+    /// Sixty points, the oldest first.
+    pub points: Vec<ActivityPoint>,
+    /// The latest runs.
+    pub runs: Vec<ActivityRun>,
+    /// The end of the latest run in the period that failed, or had a failed message.
+    pub last_trouble_at: Option<String>,
+    /// The start of the first relay run in the period.
+    pub recorded_since: Option<String>,
+}
+
+/// The relays' runs in one step of the period.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct ActivityPoint {
+    /// When the step began.
+    pub at: String,
+    /// Messages that were sent.
+    pub published: i64,
+    /// Attempts that failed.
+    pub failed: i64,
+    /// The age of the oldest message that a run left waiting.
+    pub waiting_seconds: Option<f64>,
+}
+
+/// One run of a relay or a purge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct ActivityRun {
+    /// `relay` or `purge`.
+    pub function: String,
+    /// The function or process.
+    pub run_by: String,
+    /// When it ended.
+    pub ended_at: String,
+    /// How long it took.
+    pub duration_ms: i64,
+    /// Set if it failed.
+    pub error_code: Option<String>,
+    /// Messages that it sent or purged.
+    pub messages: i64,
+}
+
+impl ActivityOptions {
+    /// Checks the period.
+    ///
+    /// # Errors
+    /// [`Fault::Usage`] says what is allowed.
+    pub fn check(self) -> Result<(), Fault> {
+        match self.hours {
+            Some(hours) if !(1..=MAX_HOURS).contains(&hours) => Err(Fault::Usage(format!(
+                "{hours} hours are not allowed; allowed: 1 to {MAX_HOURS}, for example 24"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) async fn run(self, store: &Store) -> Result<ActivityReport, Fault> {
+        self.check()?;
+        store.check_version().await?;
+        let step_seconds = self.hours.unwrap_or(1) * 60;
+        let activity = store.activity(step_seconds).await?;
+        let points = activity.steps.into_iter().map(|step| ActivityPoint {
+            at: time(step.at_ms),
+            published: step.published,
+            failed: step.failed,
+            waiting_seconds: step.waiting_seconds,
+        });
+        let runs = activity.runs.into_iter().map(|run| ActivityRun {
+            function: run.function,
+            run_by: run.run_by,
+            ended_at: time(run.ended_ms),
+            duration_ms: run.duration_ms,
+            error_code: run.error_code,
+            messages: run.n_messages,
+        });
+        Ok(ActivityReport {
+            now: time(activity.now_ms),
+            step_seconds,
+            points: points.collect(),
+            runs: runs.collect(),
+            last_trouble_at: activity.last_trouble_ms.map(time),
+            recorded_since: activity.recorded_since_ms.map(time),
+        })
+    }
+}

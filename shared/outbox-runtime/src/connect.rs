@@ -1,0 +1,11 @@
+//! Connections to the database and to AWS: credentials, TLS, the pool, and what a failure means.
+
+pub(crate) mod aws;
+mod carried;
+pub(crate) mod credentials;
+pub(crate) mod database;
+pub(crate) mod describe;
+pub(crate) mod error;
+pub(crate) mod explain;
+mod idle;
+pub(crate) mod tls;

@@ -1,0 +1,254 @@
+//! Connections to the database: a small pool for what runs again and again, one connection for the
+//! command line.
+//!
+//! Everything here ends in bounded time, well under the 10 seconds that Lambda gives a cold start,
+//! whatever the network does (case L09). Only a database that pauses gets longer, so that it can resume.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use deadpool_postgres::{
+    ClientWrapper, Connect, Hook, HookError, Manager, ManagerConfig, Metrics, Pool, QueueMode,
+    RecyclingMethod, Runtime,
+};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Config};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::connect::carried::{Unopened, carried};
+use crate::connect::credentials::{self, Asked, Credentials, Login};
+use crate::connect::error::Error;
+use crate::connect::explain::{explain_failure, may_be_resuming, refuses_login};
+use crate::connect::idle::Idle;
+use crate::connect::tls;
+use crate::settings::Database;
+
+/// One for a claim and one for the marks. A relay has up to eight batches under way side by side, but each needs the
+/// database for moments only. There may be many containers, and each holds its connections while it is frozen (case P42).
+const CONNECTIONS: usize = 2;
+
+/// How long a connection may take to prove that it is alive before it is replaced.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long to wait for a connection while all of them are in use.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The wait between attempts to reach a database that is resuming.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// A pool of at most two connections, signed in as the settings say. It opens none, and fetches no
+/// credentials, before the first is asked for.
+///
+/// A connection that has not been used for a second is asked for a sign of life before it is handed out: a thawed function
+/// finds its own closed by the server or forgotten by a firewall, and that must not cost a run (case P10). While a run is at
+/// work, the question would double the round trips of each claim and mark.
+///
+/// # Errors
+/// [`Error::CaFile`] if the certificate authorities cannot be read.
+pub fn pool(database: &Database) -> Result<Pool, Error> {
+    pool_with(database, credentials::source(database))
+}
+
+/// The same with another source of credentials.
+///
+/// # Errors
+/// [`Error::CaFile`] if the certificate authorities cannot be read.
+pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Result<Pool, Error> {
+    let connector = Connector::new(database, credentials)?;
+    let unasked = ManagerConfig { recycling_method: RecyclingMethod::Fast };
+    let manager = Manager::from_connect(database.connection.clone(), connector, unasked);
+    let idle = Arc::new(Idle::new(database.idle_timeout));
+    let ask = Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
+        let must_be_asked = idle.must_be_asked(metrics);
+        let has_expired = must_be_asked && idle.has_expired(metrics);
+        Box::pin(async move {
+            if has_expired {
+                return Err(HookError::message("idle for too long"));
+            }
+            if must_be_asked {
+                let answer = tokio::time::timeout(PROBE_TIMEOUT, client.simple_query("")).await;
+                answer.map_err(|_| HookError::message("no answer"))?.map_err(HookError::Backend)?;
+            }
+            Ok(())
+        })
+    });
+    // Both connections may be waiting for the database to resume.
+    let resuming = database.idle_timeout.map_or(Duration::ZERO, |_| database.connect_timeout);
+    // The connector bounds the time to open one: it knows who did not answer.
+    Ok(Pool::builder(manager)
+        .max_size(CONNECTIONS)
+        // The one used last is the one most likely alive.
+        .queue_mode(QueueMode::Lifo)
+        .pre_recycle(ask)
+        .wait_timeout(Some(WAIT_TIMEOUT + resuming))
+        .runtime(Runtime::Tokio1)
+        .build()
+        .expect("a runtime is given, and that is all a pool demands"))
+}
+
+/// One connection of its own, outside any pool.
+///
+/// # Errors
+/// [`Error`] says in one sentence what failed and what to check.
+///
+/// # Cancellation
+/// Leaves nothing behind: a half-open connection is closed.
+pub async fn connect(database: &Database) -> Result<Client, Error> {
+    let connector = Connector::new(database, credentials::source(database))?;
+    let opened = connector.open(&database.connection).await;
+    let (client, _task) = opened.map_err(|error| explain_failure(database, &error))?;
+    Ok(client)
+}
+
+/// One connection to the server itself, with nothing between that hands it to others from transaction to
+/// transaction: for migrations and benches, whose lock is the session's.
+///
+/// # Errors
+/// [`Error::Pooled`] if a transaction pooler answers; else as [`connect`].
+///
+/// # Cancellation
+/// Leaves nothing behind: a half-open connection is closed.
+pub async fn connect_directly(database: &Database) -> Result<Client, Error> {
+    let pooled = || Error::Pooled { database: database.to_string() };
+    // A session's own setting, of which a server knows afterwards; a pooler refuses it, or drops it.
+    let connection = with_option(&database.connection, "outbox.direct=on");
+
+    let connector = Connector::new(database, credentials::source(database))?;
+    let (client, _task) = connector.open(&connection).await.map_err(|error| {
+        if refuses_options(&error) { pooled() } else { explain_failure(database, &error) }
+    })?;
+    let asked = client.query_typed("SELECT current_setting('outbox.direct', true)", &[]).await;
+    let rows = asked.map_err(|error| explain_failure(database, &error))?;
+    match rows[0].get(0) {
+        Some("on") => Ok(client),
+        _ => Err(pooled()),
+    }
+}
+
+/// Adds `NAME=VALUE` to the settings that a session starts with.
+fn with_option(config: &Config, setting: &str) -> Config {
+    let options = config.get_options().map(|given| format!("{given} ")).unwrap_or_default();
+    let mut config = config.clone();
+    config.options(format!("{options}-c {setting}"));
+    config
+}
+
+/// `PgBouncer` says 08P01, RDS Proxy 0A000, and both name what they do not take.
+fn refuses_options(error: &tokio_postgres::Error) -> bool {
+    error.as_db_error().is_some_and(|answer| {
+        [SqlState::PROTOCOL_VIOLATION, SqlState::FEATURE_NOT_SUPPORTED].contains(answer.code())
+            && answer.message().contains("option")
+    })
+}
+
+/// Opens connections, each as whoever the source of credentials names at that moment.
+struct Connector {
+    tls: MakeRustlsConnect,
+    credentials: Arc<dyn Credentials>,
+    /// For the credentials, and again for the connection.
+    time: Duration,
+    /// Set for a database that pauses.
+    idle_timeout: Option<Duration>,
+    /// Whether a pooler has refused the idle timeout.
+    is_pooled: AtomicBool,
+}
+
+type Opened = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
+
+impl Connect for Connector {
+    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Opened> + Send + '_>> {
+        let config = config.clone();
+        Box::pin(async move { self.open_for_pool(&config).await })
+    }
+}
+
+impl Connector {
+    fn new(database: &Database, credentials: Arc<dyn Credentials>) -> Result<Self, Error> {
+        let tls = tls::connector(&database.security)?;
+        Ok(Self {
+            tls,
+            credentials,
+            time: database.connect_timeout,
+            idle_timeout: database.idle_timeout,
+            is_pooled: AtomicBool::new(false),
+        })
+    }
+
+    /// Has the server close the connection when it is idle, because a frozen function can't.
+    ///
+    /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other clients share.
+    async fn open_for_pool(&self, settings: &Config) -> Opened {
+        if let Some(timeout) = self.idle_timeout
+            && !self.is_pooled.load(Ordering::Relaxed)
+        {
+            let option = format!("idle_session_timeout={}s", timeout.as_secs());
+            match self.open(&with_option(settings, &option)).await {
+                Err(error) if refuses_options(&error) => {}
+                answer => return answer,
+            }
+            self.is_pooled.store(true, Ordering::Relaxed);
+            tracing::info!("the pooler refused the idle timeout; its own settings apply");
+        }
+        self.open(settings).await
+    }
+
+    /// Opens one. Where the server refuses the login, it asks once for another (case P24).
+    async fn open(&self, settings: &Config) -> Opened {
+        let login = self.ask(self.credentials.login()).await?;
+        let error = match self.open_as(&login, settings).await {
+            Err(error) if error.as_db_error().is_some_and(refuses_login) => error,
+            answer => return answer,
+        };
+        let Some(other) = self.ask(self.credentials.renewed(&login)).await? else {
+            return Err(error);
+        };
+        tracing::info!("the database refused the credentials; retrying with newer ones");
+        self.open_as(&other, settings).await
+    }
+
+    async fn ask<T>(&self, asked: Asked<'_, T>) -> Result<T, tokio_postgres::Error> {
+        let failure = match tokio::time::timeout(self.time, asked).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(error)) => Unopened::Credentials(error),
+            Err(_) => Unopened::CredentialsLate,
+        };
+        Err(carried(failure).await)
+    }
+
+    async fn open_as(&self, login: &Login, settings: &Config) -> Opened {
+        let config = match login.fill(settings) {
+            Ok(config) => config,
+            Err(error) => return Err(carried(error.into()).await),
+        };
+        let deadline = Instant::now() + self.time;
+        // The last attempt needs time too, or a timeout would hide the server's answer.
+        let may_retry =
+            || self.idle_timeout.is_some() && Instant::now() + 2 * RETRY_PAUSE < deadline;
+        loop {
+            match tokio::time::timeout_at(deadline, open(&config, self.tls.clone())).await {
+                Ok(Err(error)) if may_be_resuming(&error) && may_retry() => {
+                    tracing::debug!("waiting for the database to resume");
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                Ok(answer) => return answer,
+                Err(_) => return Err(carried(Unopened::NoAnswer).await),
+            }
+        }
+    }
+}
+
+/// Opens a connection and starts the task that moves its bytes.
+async fn open(config: &Config, tls: MakeRustlsConnect) -> Opened {
+    let (client, connection) = config.connect(tls).await?;
+    let task = tokio::spawn(async move {
+        // Whoever uses the client learns of the loss too, and is the one to log it.
+        if let Err(error) = connection.await {
+            tracing::debug!(%error, "database connection lost");
+        }
+    });
+    Ok((client, task))
+}

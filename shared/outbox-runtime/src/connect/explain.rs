@@ -1,0 +1,263 @@
+//! Turns what a driver says into one sentence for a person: what happened, and what to check.
+
+use std::error::Error as StdError;
+use std::io;
+
+use deadpool_postgres::PoolError;
+use rustls::{AlertDescription, CertificateError};
+use tokio_postgres::error::{DbError, SqlState};
+
+use crate::connect::carried::Unopened;
+use crate::connect::error::Error;
+use crate::settings::{Database, Security};
+
+/// What an error says about the connection, if it says anything: it or any of its sources may be the
+/// driver's or the pool's. `None` if the database was reached and the statement itself failed.
+pub fn explain(database: &Database, error: &(dyn StdError + 'static)) -> Option<Error> {
+    chain(error).find_map(|error| {
+        if let Some(error) = error.downcast_ref::<PoolError>() {
+            of_pool(database, error)
+        } else {
+            error
+                .downcast_ref::<tokio_postgres::Error>()
+                .and_then(|error| of_driver(database, error))
+        }
+    })
+}
+
+/// The same for a connection that could not be opened, which is always about the connection.
+pub(crate) fn explain_failure(database: &Database, error: &tokio_postgres::Error) -> Error {
+    of_driver(database, error).unwrap_or_else(|| unreachable(database, with_sources(error)))
+}
+
+/// A failure of ours, on its way through the driver.
+fn of_unopened(database: &Database, failure: &Unopened) -> Error {
+    let seconds = database.connect_timeout.as_secs();
+    match failure {
+        Unopened::Credentials(error) => {
+            credentials(database, error.to_string(), error.is_transient())
+        }
+        Unopened::CredentialsLate => {
+            let problem = format!(
+                "timed out after {seconds} s; check the VPC endpoint of Secrets Manager or STS, \
+                 or the route to the internet"
+            );
+            credentials(database, problem, true)
+        }
+        Unopened::NoAnswer => unreachable(
+            database,
+            format!("no answer within {seconds} s; check host, port, security groups and routes"),
+        ),
+    }
+}
+
+fn of_pool(database: &Database, error: &PoolError) -> Option<Error> {
+    match error {
+        PoolError::Timeout(_) => {
+            Some(busy(database, "all connections in this program's pool are in use".to_owned()))
+        }
+        PoolError::Closed => Some(busy(database, "this program is shutting down".to_owned())),
+        // The driver's own error is the source, and the next one of the chain.
+        _ => None,
+    }
+}
+
+fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error> {
+    if let Some(answer) = error.as_db_error() {
+        return of_answer(database, answer);
+    }
+    if error.is_closed() {
+        return Some(unreachable(database, "the connection was lost".to_owned()));
+    }
+    let cause = error.source()?;
+    if let Some(failure) = cause.downcast_ref::<Unopened>() {
+        return Some(of_unopened(database, failure));
+    }
+    if let Some(cause) = cause.downcast_ref::<io::Error>() {
+        return Some(of_network(database, cause));
+    }
+    // The driver has no code for these, only its own English, which may change with its version:
+    // `tests/it/connect.rs` and `connect/tls.rs` hold the sentences to what it says.
+    match cause.to_string().as_str() {
+        "server does not support TLS" => Some(tls(
+            database,
+            "the server does not offer TLS; enable it there, or set \
+             OUTBOX_DATABASE_SSLMODE=disable if you trust the network"
+                .to_owned(),
+        )),
+        "password missing" => Some(sign_in(
+            database,
+            "the server requires a password; set OUTBOX_DATABASE_PASSWORD".to_owned(),
+        )),
+        "server did not use channel binding" => Some(sign_in(
+            database,
+            "the server's certificate or login method does not support channel binding; remove \
+             channel_binding=require from the URL"
+                .to_owned(),
+        )),
+        _ => None,
+    }
+}
+
+/// The server's own answer, by its SQLSTATE. Its message is shown, its detail is not: that may quote
+/// a row.
+fn of_answer(database: &Database, answer: &DbError) -> Option<Error> {
+    let state = answer.code();
+    let said = format!("{} (SQLSTATE {})", answer.message(), state.code());
+    let is_fatal = answer.severity() == "FATAL";
+    Some(if *state == SqlState::INVALID_PASSWORD || is_poolers_refusal(answer) {
+        sign_in(database, format!("{said}; check the user and the password{}", oddity(database)))
+    } else if state.code().starts_with("28") {
+        sign_in(
+            database,
+            format!("{said}; check pg_hba.conf, OUTBOX_DATABASE_SSLMODE and the user"),
+        )
+    } else if *state == SqlState::INVALID_CATALOG_NAME {
+        sign_in(database, format!("{said}; check the name of the database"))
+    } else if *state == SqlState::INSUFFICIENT_PRIVILEGE && is_fatal {
+        sign_in(database, format!("{said}; grant CONNECT on the database to the role"))
+    } else if *state == SqlState::TOO_MANY_CONNECTIONS {
+        busy(database, format!("{said}; run fewer functions at once, or raise max_connections"))
+    } else if state.code().starts_with("57P") || state.code().starts_with("53") {
+        busy(database, said)
+    } else if *state == SqlState::READ_ONLY_SQL_TRANSACTION {
+        busy(
+            database,
+            format!(
+                "{said}; connect to the primary instead of a replica, or wait for the failover to end"
+            ),
+        )
+    } else if state.code().starts_with("08") {
+        unreachable(database, said)
+    } else {
+        return None;
+    })
+}
+
+/// What a tool may have put around the password. It may also be its own, and so nobody takes it away.
+fn oddity(database: &Database) -> &'static str {
+    match database.connection.get_password() {
+        Some([b'"', .., b'"'] | [b'\'', .., b'\'']) => {
+            ", which is wrapped in quotes (docker --env-file keeps them)"
+        }
+        Some([b' ' | b'\t', ..] | [.., b' ' | b'\t']) => ", which begins or ends with whitespace",
+        _ => "",
+    }
+}
+
+/// Whether it is the role or its password that is refused: wrong, or one that may not sign in (any more).
+pub(crate) fn refuses_login(answer: &DbError) -> bool {
+    let states = [SqlState::INVALID_PASSWORD, SqlState::INVALID_AUTHORIZATION_SPECIFICATION];
+    states.contains(answer.code()) || is_poolers_refusal(answer)
+}
+
+/// Whether a database that is resuming may fail a connection this way. A refused login or certificate is final.
+pub(crate) fn may_be_resuming(error: &tokio_postgres::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
+    let kind = error.source().and_then(|cause| cause.downcast_ref()).map(io::Error::kind);
+    error.is_closed()
+        || error.code() == Some(&SqlState::CANNOT_CONNECT_NOW)
+        || matches!(
+            kind,
+            Some(BrokenPipe | ConnectionRefused | ConnectionReset | TimedOut | UnexpectedEof)
+        )
+}
+
+/// `PgBouncer` has one SQLSTATE for whatever it refuses; of a login it says "SASL authentication failed" (1.18), or
+/// "password authentication failed".
+fn is_poolers_refusal(answer: &DbError) -> bool {
+    *answer.code() == SqlState::PROTOCOL_VIOLATION
+        && answer.message().contains("authentication failed")
+}
+
+fn of_network(database: &Database, error: &io::Error) -> Error {
+    if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        return of_tls(database, error);
+    }
+    let advice = match error.kind() {
+        io::ErrorKind::ConnectionRefused => "nothing listens there; check host and port",
+        io::ErrorKind::TimedOut => "no answer; check host, port, security groups and routes",
+        io::ErrorKind::NotFound => "no such socket; check host and port",
+        io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof => {
+            "the other side closed the connection; check that it is Postgres"
+        }
+        _ => "check host and port",
+    };
+    unreachable(database, format!("{error}; {advice}"))
+}
+
+fn of_tls(database: &Database, error: &rustls::Error) -> Error {
+    use CertificateError::{
+        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext,
+        UnknownIssuer,
+    };
+    let advice = match error {
+        // An authority of the same name with another key is another one.
+        rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            return tls(database, format!("{} ({error})", unknown_issuer(&database.security)));
+        }
+        rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
+            "the server's certificate is for another host name; connect with a name that the \
+             certificate lists"
+        }
+        rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
+            "the server's certificate has expired; renew it on the server"
+        }
+        rustls::Error::PeerIncompatible(_)
+        | rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) => {
+            "the server offers no secure TLS version; allow TLS 1.2 or 1.3 there \
+             (ssl_max_protocol_version)"
+        }
+        _ => "check the server's certificate",
+    };
+    tls(database, format!("{advice} ({error})"))
+}
+
+fn unknown_issuer(security: &Security) -> String {
+    match security {
+        Security::Verified { ca_file: Some(path) } => format!(
+            "the server's certificate is not signed by any CA in {}; set OUTBOX_DATABASE_CA_FILE \
+             to the PEM file of the server's CA",
+            path.display()
+        ),
+        Security::Public => "the server's certificate is not signed by a built-in or public CA; \
+                             set OUTBOX_DATABASE_CA_FILE to the PEM file of the server's CA"
+            .to_owned(),
+        _ => "the server's certificate is not signed by a built-in CA (RDS, Aurora and RDS \
+              Proxy); set OUTBOX_DATABASE_CA_FILE to the PEM file of the server's CA, or to the \
+              RDS bundle if the AWS region is new. For a public CA, set \
+              OUTBOX_DATABASE_TRUST=public"
+            .to_owned(),
+    }
+}
+
+fn with_sources(error: &(dyn StdError + 'static)) -> String {
+    chain(error).map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+/// An error, its source, the source's source, and so on.
+fn chain<'a>(
+    error: &'a (dyn StdError + 'static),
+) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
+}
+
+fn unreachable(database: &Database, problem: String) -> Error {
+    Error::Unreachable { database: database.to_string(), problem }
+}
+
+fn tls(database: &Database, problem: String) -> Error {
+    Error::Tls { database: database.to_string(), problem }
+}
+
+fn credentials(database: &Database, problem: String, is_transient: bool) -> Error {
+    Error::Credentials { database: database.to_string(), problem, is_transient }
+}
+
+fn sign_in(database: &Database, problem: String) -> Error {
+    Error::SignIn { database: database.to_string(), problem }
+}
+
+fn busy(database: &Database, problem: String) -> Error {
+    Error::Busy { database: database.to_string(), problem }
+}

@@ -1,0 +1,227 @@
+//! Where the database is, and who signs in.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio_postgres::Config;
+use tokio_postgres::config::{Host, SslMode};
+
+use crate::settings::Program;
+use crate::settings::auth::Auth;
+use crate::settings::database_url::{self, Source};
+use crate::settings::reader::Reader;
+use crate::settings::security::Security;
+use crate::settings::setting::Setting;
+use crate::settings::table;
+
+/// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its whole run.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// How to reach the database. Neither its text nor its `Debug` form shows the password.
+#[derive(Clone, Debug)]
+pub struct Database {
+    /// Everything the driver has to know; its `Debug` form leaves out the password.
+    pub(crate) connection: Config,
+    pub(crate) security: Security,
+    pub(crate) auth: Auth,
+    /// Longest time to open one connection, all of its steps together.
+    pub(crate) connect_timeout: Duration,
+    /// How long a pool's connection may be idle. Set for a database that pauses.
+    pub(crate) idle_timeout: Option<Duration>,
+}
+
+/// The address and the login.
+impl fmt::Display for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let address = self.address();
+        match &self.auth {
+            Auth::Secret { .. } if self.is_named_in_secret() => f.write_str(&address),
+            // The secret's user counts, whatever the settings say.
+            Auth::Secret { arn } => write!(f, "{address} from the secret {arn}"),
+            _ => write!(f, "{address} as {}", self.connection.get_user().unwrap_or_default()),
+        }
+    }
+}
+
+impl Database {
+    /// `host:port/database`, without the login.
+    #[doc(hidden)]
+    pub fn address(&self) -> String {
+        if let Auth::Secret { arn } = &self.auth
+            && self.is_named_in_secret()
+        {
+            return format!("named in the secret {arn}");
+        }
+        let ports = self.connection.get_ports();
+        let hosts = self.connection.get_hosts().iter().enumerate().map(|(i, host)| {
+            let port = ports.get(i).or(ports.first()).unwrap_or(&5432);
+            match host {
+                Host::Tcp(name) if name.contains(':') => format!("[{name}]:{port}"),
+                Host::Tcp(name) => format!("{name}:{port}"),
+                Host::Unix(directory) => format!("{}:{port}", directory.display()),
+            }
+        });
+        let hosts = hosts.collect::<Vec<_>>().join(",");
+        match self.connection.get_dbname().unwrap_or_default() {
+            "" => hosts,
+            name => format!("{hosts}/{name}"),
+        }
+    }
+
+    /// Whether the settings leave both the host and the database's name to a secret.
+    fn is_named_in_secret(&self) -> bool {
+        self.connection.get_hosts().is_empty()
+            && self.connection.get_dbname().unwrap_or_default().is_empty()
+    }
+
+    pub(super) fn read(reader: &mut Reader, program: Program) -> Self {
+        let auth = Auth::read(reader);
+        let source = source(reader, &auth);
+        Self::new(reader, program, auth, source)
+    }
+
+    /// The same database, signed in to with that secret, and at the migration host if one is set.
+    pub(super) fn for_migration(reader: &mut Reader, arn: String) -> Self {
+        let auth = Auth::read(reader);
+        let mut source = source(reader, &auth);
+        if let Some(host) = reader.text(&table::MIGRATION_HOST) {
+            // The driver can add a host, but not replace one.
+            let proxy = std::mem::take(&mut source.connection);
+            source.connection.host(host);
+            if let Some(&port) = proxy.get_ports().first() {
+                source.connection.port(port);
+            }
+            if let Some(name) = proxy.get_dbname() {
+                source.connection.dbname(name);
+            }
+        }
+        Self { auth: Auth::Secret { arn }, ..Self::new(reader, Program::Admin, auth, source) }
+    }
+
+    /// The login, if it signs in with IAM.
+    pub(super) fn iam_user(&self) -> Option<&str> {
+        self.connection.get_user().filter(|_| self.auth == Auth::Iam)
+    }
+
+    fn new(reader: &mut Reader, program: Program, auth: Auth, source: Source) -> Self {
+        let idle_timeout = reader.seconds_if_given(&table::DATABASE_IDLE);
+        let connect_timeout = match reader.text(&table::CONNECT_TIMEOUT) {
+            None if idle_timeout.is_some() => RESUME_TIMEOUT,
+            _ => Duration::from_secs(reader.whole(&table::CONNECT_TIMEOUT).into()),
+        };
+        let security = Security::read(reader, &source, &auth);
+        let mut connection = source.connection;
+        connection
+            .ssl_mode(if security == Security::Plain { SslMode::Disable } else { SslMode::Require })
+            // For each address: of two, the second gets its turn when the first does not answer.
+            .connect_timeout(connect_timeout / 2)
+            // A firewall drops what is idle for minutes; the system's own first probe comes after two hours.
+            .keepalives_idle(Duration::from_secs(30))
+            .keepalives_interval(Duration::from_secs(5))
+            .keepalives_retries(3)
+            .tcp_user_timeout(Duration::from_secs(10));
+        if connection.get_application_name().is_none() {
+            connection.application_name(format!("outbox-{}", program.name()));
+        }
+        Self { connection, security, auth, connect_timeout, idle_timeout }
+    }
+}
+
+/// The URL, or the parts, or else the URL that other tools read.
+fn source(reader: &mut Reader, auth: &Auth) -> Source {
+    let parts = [
+        &table::DATABASE_HOST,
+        &table::DATABASE_PORT,
+        &table::DATABASE_NAME,
+        &table::DATABASE_USER,
+    ];
+    let has_parts = parts.iter().any(|part| reader.text(part).is_some());
+    if reader.text(&table::DATABASE_URL).is_some() {
+        for part in parts {
+            if reader.text(part).is_some() {
+                reader.refuse(part, "conflicts with OUTBOX_DATABASE_URL (set only one of them)");
+            }
+        }
+        from_url(reader, &table::DATABASE_URL, auth)
+    } else if has_parts || auth.may_name_place() {
+        from_parts(reader, auth)
+    } else if reader.text(&table::PLAIN_DATABASE_URL).is_some() {
+        from_url(reader, &table::PLAIN_DATABASE_URL, auth)
+    } else {
+        let problem = "is not set (set it, or DATABASE_URL, or OUTBOX_DATABASE_HOST, _NAME, _USER \
+                       and _PASSWORD)";
+        reader.refuse(&table::DATABASE_URL, problem);
+        Source::default()
+    }
+}
+
+fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Source {
+    let url = reader.text(setting).unwrap_or_default();
+    let mut url = match database_url::parse(url, auth) {
+        Ok(url) => url,
+        Err(problem) => {
+            reader.refuse(setting, &problem);
+            return Source::default();
+        }
+    };
+    auth.check_url(reader, setting, &url.connection);
+    match reader.text(&table::DATABASE_PASSWORD) {
+        Some(_) if url.connection.get_password().is_some() => {
+            let problem =
+                format!("conflicts with the password in {} (set only one of them)", setting.name);
+            reader.refuse(&table::DATABASE_PASSWORD, &problem);
+        }
+        Some(password) => _ = url.connection.password(password),
+        None => {}
+    }
+    url
+}
+
+fn from_parts(reader: &mut Reader, auth: &Auth) -> Source {
+    let mut connection = Config::new();
+    if let Some(host) = part(reader, &table::DATABASE_HOST, auth) {
+        if is_host(&host) {
+            connection.host(host);
+        } else {
+            reader.refuse(&table::DATABASE_HOST, "is not a single host without port or path");
+        }
+    }
+    if reader.text(&table::DATABASE_PORT).is_some() || !auth.may_name_place() {
+        let port = reader.whole(&table::DATABASE_PORT);
+        connection.port(u16::try_from(port).unwrap_or_default());
+    }
+    if let Some(name) = part(reader, &table::DATABASE_NAME, auth) {
+        connection.dbname(name);
+    }
+    if let Some(user) = part(reader, &table::DATABASE_USER, auth) {
+        connection.user(user);
+    }
+    if *auth == Auth::Password
+        && let Some(password) = part(reader, &table::DATABASE_PASSWORD, auth)
+    {
+        connection.password(password);
+    }
+    auth.check_host(reader, &table::DATABASE_HOST, &connection);
+    Source { connection, ..Source::default() }
+}
+
+/// A secret may hold what is left out here.
+fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
+    let value = reader.text(setting).map(str::to_owned);
+    if value.is_none() && !auth.may_name_place() {
+        reader.refuse(setting, "is not set, but is required when there is no database URL");
+    }
+    // It would be in every error as the name of the database or the user, password and all.
+    if !setting.is_secret && value.as_ref().is_some_and(|value| value.contains("://")) {
+        reader.refuse(setting, "is a URL (put it in OUTBOX_DATABASE_URL instead)");
+        return None;
+    }
+    value
+}
+
+/// `host:port` and a whole URL are what people put here by mistake.
+pub(super) fn is_host(host: &str) -> bool {
+    let is_name = !host.contains([':', '/', '@', ',', '?']) && !host.contains(char::is_whitespace);
+    is_name || host.starts_with('/') || host.parse::<IpAddr>().is_ok()
+}

@@ -1,0 +1,142 @@
+//! Every metric, once: its name, its unit and what it says.
+//!
+//! Names follow OpenTelemetry's form: dots, no unit and no `_total` in the name. `make docs` writes
+//! `docs/metrics.md` from this table.
+
+/// One metric.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Metric {
+    /// Its name in `CloudWatch`, and its member in the line.
+    pub name: &'static str,
+    /// The unit of its values.
+    pub unit: Unit,
+    /// The functions that write it.
+    pub written_by: &'static [&'static str],
+    /// Whether it is also written for each destination.
+    pub is_per_destination: bool,
+    /// What it says, in one sentence.
+    pub about: &'static str,
+}
+
+/// The units that `CloudWatch` knows and we use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// How many.
+    Count,
+    /// How long, in seconds and parts of them.
+    Seconds,
+}
+
+impl Unit {
+    /// Its name in `CloudWatch`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Count => "Count",
+            Self::Seconds => "Seconds",
+        }
+    }
+}
+
+const EVERY_FUNCTION: &[&str] = &["relay", "purge", "admin"];
+const RELAY: &[&str] = &["relay"];
+const PURGE: &[&str] = &["purge"];
+
+const fn count(
+    name: &'static str,
+    written_by: &'static [&'static str],
+    about: &'static str,
+) -> Metric {
+    Metric { name, unit: Unit::Count, written_by, is_per_destination: false, about }
+}
+
+pub(super) const RUNS: Metric =
+    count("outbox.run.count", EVERY_FUNCTION, "1 for every run, including failed ones.");
+
+pub(super) const FAILED_RUNS: Metric = count(
+    "outbox.run.failed",
+    EVERY_FUNCTION,
+    "1 if the run failed or panicked, else 0. A failed run reports no message counts.",
+);
+
+pub(super) const DURATION: Metric = Metric {
+    name: "outbox.run.duration",
+    unit: Unit::Seconds,
+    written_by: EVERY_FUNCTION,
+    is_per_destination: false,
+    about: "How long the run took.",
+};
+
+pub(super) const CLAIMED: Metric = count(
+    "outbox.claimed.messages",
+    RELAY,
+    "Messages claimed. A message claimed twice counts twice.",
+);
+
+pub(super) const PUBLISHED: Metric =
+    count("outbox.published.messages", RELAY, "Messages accepted and marked dispatched.");
+
+pub(super) const RETRIED: Metric =
+    count("outbox.retried.messages", RELAY, "Messages that failed and will be retried.");
+
+pub(super) const DEAD: Metric =
+    count("outbox.dead.messages", RELAY, "Messages that died in this run.");
+
+pub(super) const LOST_LEASES: Metric = count(
+    "outbox.lease.lost",
+    RELAY,
+    "Messages that another relay claimed before this run could mark them.",
+);
+
+pub(super) const RELEASED: Metric =
+    count("outbox.released.messages", RELAY, "Messages released unsent.");
+
+pub(super) const BACKLOG_AGE: Metric = Metric {
+    name: "outbox.backlog.age",
+    unit: Unit::Seconds,
+    written_by: RELAY,
+    is_per_destination: true,
+    about: "How long the oldest due message has waited when the run ends. 0 if none is due, absent if unknown.",
+};
+
+pub(super) const HELD_GROUPS: Metric =
+    count("outbox.held.groups", RELAY, "Message groups held by a dead message. Absent if unknown.");
+
+pub(super) const OPEN_BREAKERS: Metric = count(
+    "outbox.breaker.open",
+    RELAY,
+    "Destinations with an open circuit breaker. Absent if unknown.",
+);
+
+pub(super) const FAILED_WAKES: Metric = count(
+    "outbox.wake.failed",
+    &["relay", "admin"],
+    "1 for every failed send to the wake queue. Absent otherwise.",
+);
+
+pub(super) const PURGED: Metric = count("outbox.purged.messages", PURGE, "Messages deleted.");
+
+/// All metrics, in the order of `docs/metrics.md`.
+pub const ALL: &[&Metric] = &[
+    &RUNS,
+    &FAILED_RUNS,
+    &DURATION,
+    &CLAIMED,
+    &PUBLISHED,
+    &RETRIED,
+    &DEAD,
+    &LOST_LEASES,
+    &RELEASED,
+    &BACKLOG_AGE,
+    &HELD_GROUPS,
+    &OPEN_BREAKERS,
+    &FAILED_WAKES,
+    &PURGED,
+];
+
+/// Names of dimensions.
+pub(super) mod dimension {
+    /// The function's name in Lambda.
+    pub(in crate::telemetry::metrics) const SERVICE: &str = "service";
+    /// A destination's logical name.
+    pub(in crate::telemetry::metrics) const DESTINATION: &str = "destination";
+}

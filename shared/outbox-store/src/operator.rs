@@ -1,0 +1,9 @@
+//! What an operator needs. The relay sends messages without any of this.
+
+pub(crate) mod audit;
+pub(crate) mod bench;
+pub(crate) mod doctor;
+pub(crate) mod messages;
+pub(crate) mod pause;
+pub(crate) mod purge;
+pub(crate) mod status;

@@ -1,0 +1,82 @@
+//! Discard: dead messages, or pending ones, are deleted for good, because a person says so.
+
+use tokio_postgres::types::Type;
+
+use crate::connection;
+use crate::error::Error;
+use crate::operator::messages::batches::{Batch, Batches, Done, Interrupted, Progress, Reach};
+use crate::operator::messages::dead::Selection;
+use crate::store::Store;
+use crate::time_limits::TimeLimits;
+
+/// A discard as an operator asks for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Discard {
+    /// Which messages.
+    pub selection: Selection,
+    /// Who asks.
+    pub actor: String,
+    /// Why; kept in `outbox.audit`.
+    pub reason: String,
+}
+
+impl Store {
+    /// Discards batch after batch. With `progress` it does one step from there, and updates it.
+    ///
+    /// # Errors
+    /// As [`Store::discard_step`].
+    #[doc(hidden)]
+    pub async fn run_discard(
+        &self,
+        discard: &Discard,
+        reach: &Reach,
+        limits: TimeLimits,
+        progress: Option<&mut Progress>,
+    ) -> Result<Done, Interrupted> {
+        let reach = Reach { to: None, ..*reach };
+        let mut batches = Batches::new(&discard.selection, &reach, limits, progress.as_deref());
+        let ended = self.discard_all(discard, &mut batches).await;
+        batches.outcome(ended, progress)
+    }
+
+    async fn discard_all(&self, discard: &Discard, batches: &mut Batches<'_>) -> Result<(), Error> {
+        batches.begin(self).await?;
+        while let Some(batch) = batches.next(self).await? {
+            let n_messages = self.discard_batch(discard, batches, &batch).await?;
+            batches.progress.pass(batch, n_messages);
+        }
+        batches.end(self).await;
+        Ok(())
+    }
+
+    async fn discard_batch(
+        &self,
+        discard: &Discard,
+        batches: &Batches<'_>,
+        batch: &Batch,
+    ) -> Result<i64, Error> {
+        let as_asked = batches.as_asked();
+        let params = [
+            (&batch.ids as _, Type::INT8_ARRAY),
+            (&batches.progress.began_us as _, Type::INT8),
+            (&discard.actor as _, Type::TEXT),
+            (&as_asked as _, Type::JSONB),
+            (&discard.reason as _, Type::TEXT),
+        ];
+        let of_pending = [
+            (&batch.ids as _, Type::INT8_ARRAY),
+            (&batches.reach.tried as _, Type::BOOL),
+            (&discard.actor as _, Type::TEXT),
+            (&as_asked as _, Type::JSONB),
+            (&discard.reason as _, Type::TEXT),
+        ];
+        let statement = if batches.reach.pending {
+            (self.sql.discard_pending.as_str(), &of_pending[..])
+        } else {
+            (self.sql.discard.as_str(), &params[..])
+        };
+        let batch = connection::guarded(&self.pool, [statement]);
+        let [rows] = batches.limits.in_time(batch).await?;
+        Ok(rows[0].get("n_messages"))
+    }
+}

@@ -1,0 +1,88 @@
+//! Pending messages that an operator sends elsewhere or discards: a look at them that changes nothing.
+
+use serde::{Deserialize, Serialize};
+use tokio_postgres::types::Type;
+
+use crate::connection;
+use crate::error::Error;
+use crate::operator::messages::dead::{Place, Selection};
+use crate::store::Store;
+
+/// Pending messages of one destination.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[non_exhaustive]
+pub struct PendingCount {
+    /// The destination's logical name.
+    pub destination: String,
+    /// How many.
+    pub messages: i64,
+    /// How long ago the oldest of them was enqueued, in seconds.
+    pub oldest_seconds: f64,
+}
+
+impl Store {
+    /// Counts the pending messages of a selection, by destination; nothing is changed. For `tried` see [`crate::Reach`].
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn pending_summary(
+        &self,
+        selection: &Selection,
+        tried: bool,
+    ) -> Result<Vec<PendingCount>, Error> {
+        self.count_pending(selection, Some(tried)).await
+    }
+
+    /// `None` counts what a relay holds, too.
+    pub(crate) async fn count_pending(
+        &self,
+        selection: &Selection,
+        with_tried: Option<bool>,
+    ) -> Result<Vec<PendingCount>, Error> {
+        let params = [
+            (&selection.ids as _, Type::INT8_ARRAY),
+            (&selection.destination as _, Type::TEXT),
+            (&selection.code as _, Type::TEXT),
+            (&selection.message_group as _, Type::TEXT),
+            (&with_tried as _, Type::BOOL),
+        ];
+        let [rows] =
+            connection::guarded(&self.pool, [(&self.sql.pending_summary, &params)]).await?;
+        let counts = rows.iter().map(|row| PendingCount {
+            destination: row.get("destination"),
+            messages: row.get("n_messages"),
+            oldest_seconds: row.get("oldest_seconds"),
+        });
+        let mut counts: Vec<PendingCount> = counts.collect();
+        counts.sort_unstable_by(|a, b| a.destination.cmp(&b.destination));
+        Ok(counts)
+    }
+
+    /// The next unfinished messages of a selection after that place; at most so many.
+    pub(crate) async fn next_pending(
+        &self,
+        selection: &Selection,
+        after: &Place,
+        n_most: usize,
+    ) -> Result<Vec<Place>, Error> {
+        let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
+        let params = [
+            (&selection.ids as _, Type::INT8_ARRAY),
+            (&selection.destination as _, Type::TEXT),
+            (&selection.code as _, Type::TEXT),
+            (&selection.message_group as _, Type::TEXT),
+            (&after.destination as _, Type::TEXT),
+            (&after.message_group as _, Type::TEXT),
+            (&after.id as _, Type::INT8),
+            (&n_most as _, Type::INT8),
+        ];
+        let [rows] = connection::guarded(&self.pool, [(&self.sql.next_pending, &params)]).await?;
+        let places = rows.iter().map(|row| Place {
+            destination: row.get("destination"),
+            message_group: row.get("message_group"),
+            id: row.get("id"),
+        });
+        Ok(places.collect())
+    }
+}

@@ -1,0 +1,121 @@
+//! Redrive: dead messages become pending again, or messages go to another destination, because a person says so.
+
+use std::num::NonZeroU32;
+
+use tokio_postgres::types::Type;
+
+use crate::connection;
+use crate::error::Error;
+use crate::operator::messages::batches::{Batch, Batches, Done, Interrupted, Progress, Reach};
+use crate::operator::messages::dead::Selection;
+use crate::store::Store;
+use crate::time_limits::TimeLimits;
+
+/// A redrive as an operator asks for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Redrive {
+    /// Which messages.
+    pub selection: Selection,
+    /// How many messages of each destination fall due a second; all at once if `None`.
+    pub rate: Option<NonZeroU32>,
+    /// Whether each message gets a fresh message id. To every consumer it is then a message never seen before, copies that
+    /// went out earlier notwithstanding; the audit keeps the old and the new id.
+    pub new_dedup_id: bool,
+    /// Who asks.
+    pub actor: String,
+    /// Why; kept in `outbox.audit`.
+    pub reason: String,
+}
+
+/// What [`Store::redrive_with`] did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rerouted {
+    /// What it changed and skipped.
+    pub done: Done,
+    /// Messages that were not moved because the other destination already has their message id.
+    pub n_already_there: u64,
+}
+
+impl Store {
+    /// Redrives batch after batch. With `progress` it does one step from there, and updates it.
+    ///
+    /// # Errors
+    /// As [`Store::redrive_step`].
+    #[doc(hidden)]
+    pub async fn run_redrive(
+        &self,
+        redrive: &Redrive,
+        reach: &Reach,
+        limits: TimeLimits,
+        progress: Option<&mut Progress>,
+    ) -> Result<Rerouted, Interrupted> {
+        let mut batches = Batches::new(&redrive.selection, reach, limits, progress.as_deref());
+        let ended = self.redrive_all(redrive, &mut batches).await;
+        let n_already_there = batches.progress.n_already_there;
+        Ok(Rerouted { n_already_there, done: batches.outcome(ended, progress)? })
+    }
+
+    async fn redrive_all(&self, redrive: &Redrive, batches: &mut Batches<'_>) -> Result<(), Error> {
+        batches.begin(self).await?;
+        while let Some(batch) = batches.next(self).await? {
+            let (n_messages, n_already_there) =
+                self.redrive_batch(redrive, batches, &batch).await?;
+            batches.progress.pass(batch, n_messages);
+            batches.progress.n_already_there += n_already_there.unsigned_abs();
+        }
+        batches.end(self).await;
+        Ok(())
+    }
+
+    /// Returns how many messages it changed, and how many the new destination already has. A dead message with a new
+    /// destination is moved and then redriven, in one transaction.
+    async fn redrive_batch(
+        &self,
+        redrive: &Redrive,
+        batches: &Batches<'_>,
+        batch: &Batch,
+    ) -> Result<(i64, i64), Error> {
+        let reach = batches.reach;
+        let to = reach.to.as_deref();
+        let rate = redrive.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
+        let n_before = batches.progress.n_before(batch);
+        let as_asked = batches.as_asked();
+        let destination = to.unwrap_or(&batch.destination);
+        let dead_until = (!reach.pending).then_some(batches.progress.began_us);
+        let reroute = [
+            (&batch.ids as _, Type::INT8_ARRAY),
+            (&destination as _, Type::TEXT),
+            (&dead_until as _, Type::INT8),
+            (&reach.tried as _, Type::BOOL),
+            (&redrive.actor as _, Type::TEXT),
+            (&as_asked as _, Type::JSONB),
+            (&redrive.reason as _, Type::TEXT),
+        ];
+        let params = [
+            (&batch.ids as _, Type::INT8_ARRAY),
+            (&batches.progress.began_us as _, Type::INT8),
+            (&rate as _, Type::INT4),
+            (&n_before as _, Type::INT8),
+            (&redrive.new_dedup_id as _, Type::BOOL),
+            (&redrive.actor as _, Type::TEXT),
+            (&as_asked as _, Type::JSONB),
+            (&redrive.reason as _, Type::TEXT),
+            (&to as _, Type::TEXT),
+        ];
+        let reroute = (self.sql.reroute.as_str(), &reroute[..]);
+        let revive = (self.sql.redrive.as_str(), &params[..]);
+        let statements = match (reach.pending, to) {
+            (true, _) => vec![reroute],
+            (false, Some(_)) => vec![reroute, revive],
+            (false, None) => vec![revive],
+        };
+        let batch = connection::guarded_all(&self.pool, &statements);
+        let answers = batches.limits.in_time(batch).await?;
+        let first = &answers[0][0];
+        let last = &answers[answers.len() - 1][0];
+        let is_rerouted = reach.pending || to.is_some();
+        let n_already_there = if is_rerouted { first.get("n_there") } else { 0 };
+        Ok((last.get("n_messages"), n_already_there))
+    }
+}

@@ -1,0 +1,4 @@
+//! Deleting dispatched messages after their retention, with or without an archive.
+
+pub(crate) mod archived;
+pub(crate) mod delete;

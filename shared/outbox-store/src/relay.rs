@@ -1,0 +1,10 @@
+//! What a relay needs: finding due messages, claiming and marking them, the breaker, wakes and the record of its runs.
+
+pub(crate) mod breaker;
+pub(crate) mod claim;
+pub(crate) mod due;
+pub(crate) mod groups;
+pub(crate) mod mark;
+pub(crate) mod not_sent;
+pub(crate) mod run;
+pub(crate) mod wake;

@@ -1,0 +1,172 @@
+//! Compares the objects in the database with those of a new install, which `make schema` saves in `catalog/expected.ndjson`.
+//!
+//! Objects that users have added are left alone. `catalog/cure.rs` decides what to do about each difference.
+
+mod cure;
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::connection;
+use crate::error::Error;
+use crate::schema::name::{SCHEMA_VERSION, Schema};
+use crate::store::Store;
+
+const EXPECTED: &str = include_str!("catalog/expected.ndjson");
+
+/// One way in which the database differs from a new install.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The group that it belongs to, such as `triggers` or `owners`.
+    pub subject: &'static str,
+    /// What is different: `trigger message_inserted is missing`.
+    pub text: String,
+    /// Whether it can stop or lose messages.
+    pub is_harmful: bool,
+    /// How to repair it.
+    pub cure: Cure,
+}
+
+/// How to repair a [`Difference`].
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cure {
+    /// `outbox migrate` runs this SQL, and reports the summary.
+    Migrate {
+        /// The statement without its body.
+        summary: String,
+        /// What is run, each part in a transaction of its own.
+        parts: Vec<String>,
+    },
+    /// A person must follow this advice, because data or waiting producers are at stake.
+    ByHand(String),
+}
+
+/// The kinds of `catalog.sql`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Kind {
+    Schema,
+    Table,
+    Column,
+    Default,
+    NotNull,
+    Constraint,
+    Function,
+    View,
+    Trigger,
+    Index,
+    Grant,
+}
+
+/// A row of `catalog.sql`.
+#[derive(Debug, Deserialize)]
+struct Object {
+    kind: Kind,
+    name: String,
+    table_name: Option<String>,
+    definition: String,
+    source: Option<String>,
+    comment: Option<String>,
+    state: Option<State>,
+    wrong_owner: Option<String>,
+    right_owner: Option<String>,
+}
+
+/// How an object that exists is out of order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    /// An index whose build did not finish.
+    Invalid,
+    /// A trigger that does not fire in normal sessions.
+    Disabled,
+    /// A trigger that does not fire in replica sessions.
+    Origin,
+}
+
+impl Store {
+    /// How the database differs from a new install. `None` for an outbox of another version, which this program can't judge.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn differences(&self) -> Result<Option<Vec<Difference>>, Error> {
+        let version = connection::query(&self.pool, &self.sql.schema_version, &[]).await?;
+        if version[0].get::<_, i32>("version") != SCHEMA_VERSION {
+            return Ok(None);
+        }
+        let name = self.schema.name();
+        let rows = connection::query(&self.pool, &self.sql.catalog, &[(&name, Type::TEXT)]).await?;
+        Ok(Some(differences(&rows, &self.schema)))
+    }
+}
+
+/// The differences that the rows of `catalog.sql` show, in the order in which to repair them.
+pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
+    let read = |json: &str| serde_json::from_str::<Object>(json).expect("catalog.sql wrote it");
+    let key = |object: &Object| (object.kind, comparable(&object.name, schema));
+    let found = rows.iter().map(|row| read(row.get("object")));
+    let mut found: BTreeMap<_, _> = found.map(|object| (key(&object), object)).collect();
+
+    let mut differences = Vec::new();
+    let mut missing_tables = Vec::new();
+    for expected in EXPECTED.lines().map(|line| read(line).rendered(schema)) {
+        let Some(found) = found.remove(&key(&expected)) else {
+            if expected.table_name.as_ref().is_none_or(|table| !missing_tables.contains(table)) {
+                differences.extend(cure::missing(&expected, schema));
+            }
+            missing_tables.extend((expected.kind == Kind::Table).then_some(expected.name));
+            continue;
+        };
+        if expected.is_like(&found, schema) {
+            differences.extend(cure::out_of_order(&found, schema));
+        } else {
+            differences.extend(cure::changed(&expected, &found, schema));
+        }
+        differences.extend(cure::wrong_owner(&found, schema));
+    }
+
+    let ours: Vec<_> = EXPECTED.lines().map(read).map(|object| object.name).collect();
+    let is_ours = |default: &&Object| default.kind == Kind::Default && ours.contains(&default.name);
+    differences.extend(found.values().filter(is_ours).map(|it| cure::extra_default(it, schema)));
+    let is_on_ours =
+        |grant: &&Object| grant.table_name.as_ref().is_some_and(|it| ours.contains(it));
+    let grants = found.values().filter(|object| object.kind == Kind::Grant).filter(is_on_ours);
+    differences.extend(cure::extra_grants(&grants.collect::<Vec<_>>()));
+    differences
+}
+
+impl Object {
+    /// The expected object in that schema.
+    fn rendered(self, schema: &Schema) -> Self {
+        let render = |text: String| schema.render(&text);
+        Self {
+            name: render(self.name),
+            definition: render(self.definition),
+            source: self.source.map(render),
+            comment: self.comment.map(render),
+            ..self
+        }
+    }
+
+    /// Database linters advise a fixed `search_path` for every function. That does no harm, so it counts only where we set it.
+    fn is_like(&self, found: &Self, schema: &Schema) -> bool {
+        const SEARCH_PATH: &str = " SET search_path TO ";
+        let is_set = self.definition.contains(SEARCH_PATH);
+        let lines =
+            found.definition.lines().filter(|line| is_set || !line.starts_with(SEARCH_PATH));
+        let found = lines.collect::<Vec<_>>().join("\n");
+        comparable(&self.definition, schema) == comparable(&found, schema)
+    }
+}
+
+/// The text without what depends on the session or the installing tool: quotes, the schema's name, and line ends.
+fn comparable(text: &str, schema: &Schema) -> String {
+    let plain = |text: &str| text.replace('"', "").split_whitespace().collect::<Vec<_>>().join(" ");
+    plain(text).replace(&plain(&format!("{}.", schema.name())), "")
+}

@@ -1,0 +1,248 @@
+//! What each difference means, and how to repair it.
+//!
+//! `outbox migrate` recreates what holds no data, if it can do so without keeping producers waiting. The rest is left to a person.
+
+use std::collections::BTreeSet;
+
+use super::{Cure, Difference, Kind, Object, State};
+use crate::schema::name::Schema;
+use crate::schema::script::LOCK_TABLES;
+
+const RESTORE: &str =
+    "Restore it from a backup, or create it as `outbox migrate --print-sql` shows it";
+
+/// For a change that locks no table that producers use.
+const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
+
+/// An object that is not there. `lacking.sql` judges missing grants, because a schema may be closed on purpose.
+pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> {
+    let Object { kind, name, definition, .. } = expected;
+    let table = table_of(expected, schema);
+    let (is_harmful, cure) = match kind {
+        Kind::Grant | Kind::Schema => return None,
+        Kind::Table | Kind::Column => (true, Cure::ByHand(RESTORE.to_owned())),
+        Kind::NotNull => {
+            (false, run(&format!("ALTER TABLE {table} ALTER {} SET NOT NULL", column(name))))
+        }
+        Kind::Constraint => (
+            definition.starts_with("PRIMARY KEY"),
+            run(&format!("ALTER TABLE {table} ADD CONSTRAINT {name} {definition}")),
+        ),
+        Kind::Default => (true, locked(set_default(expected, schema), schema)),
+        Kind::Function => (true, create_function(expected, schema)),
+        Kind::View => (true, create_view(expected, schema)),
+        Kind::Trigger => (true, create_trigger(expected, schema)),
+        Kind::Index => (true, create_index(expected, None, schema)),
+    };
+    Some(difference(expected, "is missing", is_harmful, cure))
+}
+
+/// An object with another definition.
+pub(super) fn changed(expected: &Object, found: &Object, schema: &Schema) -> Option<Difference> {
+    let Object { kind, name, definition, .. } = expected;
+    let (table, object) = (table_of(expected, schema), qualified(name, schema));
+    let (is_harmful, cure) = match kind {
+        Kind::Grant | Kind::NotNull => return None,
+        Kind::Schema => return Some(owner_shut_out(found, schema)),
+        Kind::Table => (true, run(&format!("ALTER TABLE {object} SET {definition}"))),
+        Kind::Column => (true, Cure::ByHand(format!("Change it back to {definition}"))),
+        Kind::Default => (false, run(&set_default(expected, schema))),
+        Kind::Constraint => (
+            definition.starts_with("PRIMARY KEY"),
+            run(&format!(
+                "ALTER TABLE {table} DROP CONSTRAINT {name}, ADD CONSTRAINT {name} {definition}"
+            )),
+        ),
+        Kind::Function => (true, create_function(expected, schema)),
+        Kind::View => (false, drop_and_migrate(&format!("VIEW {object}"))),
+        Kind::Trigger => (true, create_trigger(expected, schema)),
+        Kind::Index => (true, drop_and_migrate(&format!("INDEX CONCURRENTLY {object}"))),
+    };
+    let what = match kind {
+        Kind::Table | Kind::Column | Kind::Default => format!("is {}", found.definition),
+        _ => "has been changed".to_owned(),
+    };
+    Some(difference(expected, &what, is_harmful, cure))
+}
+
+/// An index or a trigger with the right definition that does not do its job.
+pub(super) fn out_of_order(found: &Object, schema: &Schema) -> Option<Difference> {
+    let enable = || locked(enable_trigger(found, schema), schema);
+    Some(match found.state? {
+        State::Invalid => {
+            // A REINDEX that fails would leave one more invalid index each time.
+            let drop = format!("DROP INDEX CONCURRENTLY {}", qualified(&found.name, schema));
+            difference(found, "is invalid", true, create_index(found, Some(drop), schema))
+        }
+        State::Disabled => difference(found, "is disabled", true, enable()),
+        // ENABLE TRIGGER ALL leaves it so, as after loading fixtures.
+        State::Origin => {
+            let what = "does not fire with session_replication_role = replica";
+            difference(found, what, false, enable())
+        }
+    })
+}
+
+/// Views and some functions run with their owner's rights, and only an object's owner can upgrade it.
+pub(super) fn wrong_owner(found: &Object, schema: &Schema) -> Option<Difference> {
+    let (wrong, right) = (found.wrong_owner.as_ref()?, found.right_owner.as_ref()?);
+    let (kind, object) = (word(found.kind).to_uppercase(), qualified(&found.name, schema));
+    let summary = format!("ALTER {kind} {object} OWNER TO {right}");
+    let cure = match found.kind {
+        Kind::Table => locked(summary, schema),
+        _ => migrate(summary.clone(), format!("{WAIT_BRIEFLY} {summary}")),
+    };
+    let what = format!("belongs to {wrong}, but the message table to {right}");
+    Some(Difference { subject: "owners", ..difference(found, &what, true, cure) })
+}
+
+/// A default on one of our columns that should have none. On `dispatched_at` it would keep every message from being sent.
+pub(super) fn extra_default(found: &Object, schema: &Schema) -> Difference {
+    let (table, column) = (table_of(found, schema), column(&found.name));
+    let cure = run(&format!("ALTER TABLE {table} ALTER {column} DROP DEFAULT"));
+    let is_harmful = ["dispatched_at", "dead_at", "locked_until", "paused_at"].contains(&column);
+    difference(found, &format!("is {}, and not NULL", found.definition), is_harmful, cure)
+}
+
+/// Grants beyond those of a new install, one difference for each role. They may be deliberate.
+pub(super) fn extra_grants(grants: &[&Object]) -> Vec<Difference> {
+    let roles: BTreeSet<_> = grants.iter().map(|grant| grant.definition.as_str()).collect();
+    let of_role = |role: &str| {
+        let to_role = format!(" TO {role}");
+        let rights: Vec<_> =
+            grants.iter().filter_map(|it| it.name.strip_suffix(&to_role)).collect();
+        Difference {
+            subject: "rights",
+            text: format!("{role} has more rights than it needs: {}", rights.join(", ")),
+            is_harmful: false,
+            cure: Cure::ByHand("Revoke those that none of your logins uses".to_owned()),
+        }
+    };
+    roles.into_iter().map(of_role).collect()
+}
+
+fn owner_shut_out(found: &Object, schema: &Schema) -> Difference {
+    let owner = found.right_owner.as_deref().unwrap_or_default();
+    let sql = format!("GRANT USAGE ON SCHEMA {} TO {owner}", schema_name(schema));
+    Difference {
+        subject: "owners",
+        text: format!("{owner} owns the message table, but may not use its schema"),
+        is_harmful: true,
+        cure: migrate(sql.clone(), sql),
+    }
+}
+
+fn difference(object: &Object, what: &str, is_harmful: bool, cure: Cure) -> Difference {
+    let subject = match object.kind {
+        Kind::Function => "functions",
+        Kind::View => "views",
+        Kind::Trigger => "triggers",
+        Kind::Index => "indexes",
+        _ => "tables",
+    };
+    let text = format!("{} {} {what}", word(object.kind), object.name);
+    Difference { subject, text, is_harmful, cure }
+}
+
+const fn word(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Schema => "schema",
+        Kind::Table => "table",
+        Kind::Column => "column",
+        Kind::Default => "the default of",
+        Kind::NotNull => "NOT NULL on",
+        Kind::Constraint => "constraint",
+        Kind::Function => "function",
+        Kind::View => "view",
+        Kind::Trigger => "trigger",
+        Kind::Index => "index",
+        Kind::Grant => "grant",
+    }
+}
+
+/// The rights are repaired afterwards. Until then, a new function with its owner's rights must not be open to everybody.
+fn create_function(function: &Object, schema: &Schema) -> Cure {
+    let object = format!("FUNCTION {}", qualified(&function.name, schema));
+    let mut statements = vec![
+        "SET LOCAL check_function_bodies = off".to_owned(), // It may call one that is recreated later.
+        function.definition.clone(),
+    ];
+    if function.definition.contains("SECURITY DEFINER") {
+        statements.push(format!("REVOKE EXECUTE ON {object} FROM PUBLIC"));
+    }
+    statements.extend(comment(&object, function));
+    migrate(format!("CREATE OR REPLACE {object}"), statements.join(";\n"))
+}
+
+fn create_view(view: &Object, schema: &Schema) -> Cure {
+    let object = format!("VIEW {}", qualified(&view.name, schema));
+    let query = view.source.as_deref().unwrap_or_default();
+    let comment = comment(&object, view).unwrap_or_default();
+    let sql = format!("{WAIT_BRIEFLY} CREATE {object} AS {query} {comment}");
+    migrate(format!("CREATE {object}"), sql)
+}
+
+fn create_trigger(trigger: &Object, schema: &Schema) -> Cure {
+    let Object { name, definition, .. } = trigger;
+    let (table, enable) = (table_of(trigger, schema), enable_trigger(trigger, schema));
+    let lock = schema.render(LOCK_TABLES);
+    let sql = format!("{lock} DROP TRIGGER IF EXISTS {name} ON {table}; {definition}; {enable}");
+    migrate(format!("CREATE TRIGGER {name} ON {table}"), sql)
+}
+
+fn create_index(index: &Object, drop: Option<String>, schema: &Schema) -> Cure {
+    let source = index.source.as_deref().unwrap_or_default();
+    let create = source.replacen("INDEX ", "INDEX CONCURRENTLY ", 1);
+    let summary = create.split(" USING ").next().unwrap_or_default().to_owned();
+    let comment = comment(&format!("INDEX {}", qualified(&index.name, schema)), index);
+    Cure::Migrate { summary, parts: [drop, Some(create), comment].into_iter().flatten().collect() }
+}
+
+fn enable_trigger(trigger: &Object, schema: &Schema) -> String {
+    format!("ALTER TABLE {} ENABLE ALWAYS TRIGGER {}", table_of(trigger, schema), trigger.name)
+}
+
+fn set_default(default: &Object, schema: &Schema) -> String {
+    let (table, column) = (table_of(default, schema), column(&default.name));
+    format!("ALTER TABLE {table} ALTER {column} SET DEFAULT {}", default.definition)
+}
+
+fn comment(on: &str, object: &Object) -> Option<String> {
+    Some(format!("COMMENT ON {on} IS '{}'", object.comment.as_ref()?.replace('\'', "''")))
+}
+
+/// A statement that blocks producers, so it takes its locks as a migration does.
+fn locked(statement: String, schema: &Schema) -> Cure {
+    let sql = format!("{} {statement}", schema.render(LOCK_TABLES));
+    migrate(statement, sql)
+}
+
+fn migrate(summary: String, sql: String) -> Cure {
+    Cure::Migrate { summary, parts: vec![sql] }
+}
+
+fn run(statement: &str) -> Cure {
+    Cure::ByHand(format!("Run `{statement}`, which locks the table meanwhile"))
+}
+
+fn drop_and_migrate(object: &str) -> Cure {
+    Cure::ByHand(format!("Run `DROP {object}`, and then `outbox migrate`"))
+}
+
+fn table_of(object: &Object, schema: &Schema) -> String {
+    qualified(object.table_name.as_deref().unwrap_or_default(), schema)
+}
+
+/// `payload` of `message.payload`.
+fn column(name: &str) -> &str {
+    name.rsplit('.').next().unwrap_or(name)
+}
+
+fn qualified(name: &str, schema: &Schema) -> String {
+    format!("{}.{name}", schema_name(schema))
+}
+
+/// People read these statements too, so the usual name goes without quotes.
+fn schema_name(schema: &Schema) -> String {
+    if *schema == Schema::default() { schema.name().to_owned() } else { schema.quoted() }
+}

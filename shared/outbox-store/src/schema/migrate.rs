@@ -1,0 +1,146 @@
+//! `migrate`: installs or upgrades the outbox with the scripts of `script.rs`, and then repairs it. `sql/upgrade.sql` takes
+//! the same steps of an upgrade with psql.
+
+use std::time::Duration;
+
+use refinery::error::WrapMigrationError;
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+
+use crate::error::Error;
+use crate::schema::installed::version;
+use crate::schema::name::Schema;
+use crate::schema::repair::{self, Repairs};
+use crate::schema::script::{FILES, INDEX_STATEMENTS, install_sql, upgrade_sql};
+
+/// Keeps two programs from migrating at once. The number is arbitrary.
+const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
+
+/// Building an index or moving payloads blocks nobody and may take long. The steps that block producers set their own limits.
+/// `transaction_timeout` came with Postgres 17.
+const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', false) FROM pg_catalog.pg_settings
+                              WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')";
+const USUAL_TIME_LIMITS: &str = "SELECT set_config(name, NULL, false) FROM pg_catalog.pg_settings
+                                 WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')";
+
+/// The only reason for which a migration succeeds without raising the version.
+const SUBSCRIBER_WAITS: &str = "this database subscribes to the table outbox.payload, and has been prepared for \
+    the publisher's upgrade. Migrate the publisher. When this database has caught up, run ALTER \
+    SUBSCRIPTION ... REFRESH PUBLICATION here";
+
+/// What was done to bring an outbox up to date.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UpToDate {
+    /// Names of the migrations that were applied. A new install counts as all of them.
+    pub applied: Vec<String>,
+    /// What the database had lost and has again, and what could not be repaired.
+    pub repaired: Repairs,
+    /// Whether this call completed the upgrade of an existing outbox.
+    pub finished: bool,
+    /// Why the upgrade has to wait. Only a logical subscriber does, for its publisher.
+    pub unfinished: Vec<String>,
+}
+
+/// Applies what is missing and returns the names of the migrations that it applied: [`bring_up_to_date`] in short.
+///
+/// # Errors
+/// As there.
+pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>, Error> {
+    Ok(bring_up_to_date(client, schema).await?.applied)
+}
+
+/// Installs the outbox, or applies the migrations that are missing. Then it repairs what it safely can: functions, views,
+/// triggers, indexes, owners, roles, rights and sequences. It takes over an outbox that another tool has installed. With nothing
+/// to do, it only reads.
+///
+/// The client must be connected to the server itself, not through a transaction pooler: an advisory lock of the
+/// session keeps two migrations apart.
+///
+/// # Errors
+/// [`Error::Migration`] with the failing migration's name. Those before it stay, and so do payloads that it has moved. If another
+/// transaction keeps the tables locked through ten tries, the cause is `55P03`; repeat the call then.
+///
+/// # Cancellation
+/// A dropped future leaves each migration applied or not; close the connection, which frees the lock.
+pub async fn bring_up_to_date(client: &mut Client, schema: &Schema) -> Result<UpToDate, Error> {
+    // A statement that waited for the lock would deadlock with the holder's index build, which waits for all statements.
+    let try_lock = "SELECT pg_try_advisory_lock($1)";
+    while !client.query_one(try_lock, &[&ADVISORY_LOCK]).await?.get::<_, bool>(0) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    client.batch_execute(NO_TIME_LIMITS).await?;
+    let done = migrate_locked(client, schema).await;
+    let reset = client.batch_execute(USUAL_TIME_LIMITS).await;
+    let unlocked = client.execute("SELECT pg_advisory_unlock($1)", &[&ADVISORY_LOCK]).await;
+    // A failed migration has more to say than the cleanup that failed after it.
+    let done = done?;
+    reset?;
+    unlocked?;
+    Ok(done)
+}
+
+async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Error> {
+    let found: String = client.query_one("SHOW server_encoding", &[]).await?.get(0);
+    if found != "UTF8" {
+        return Err(Error::Encoding { found });
+    }
+    let found = version(client, schema).await?;
+    let mut done = UpToDate::default();
+    if found == 0 {
+        match client.batch_execute(&install_sql(schema)).await {
+            // Callers explain a missing right by its code.
+            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                return Err(error.into());
+            }
+            installed => installed.migration_err("error installing the outbox", None)?,
+        }
+        done.applied = pending(0).map(|(_, name)| name.to_owned()).collect();
+    } else {
+        for (number, name) in pending(found) {
+            let applied = apply(client, schema, number).await;
+            applied.migration_err(&format!("error applying migration {name}"), None)?;
+            if version(client, schema).await? < number {
+                done.unfinished.push(SUBSCRIBER_WAITS.to_owned());
+                return Ok(done);
+            }
+            done.applied.push(name.to_owned());
+        }
+        done.finished = !done.applied.is_empty();
+    }
+    done.repaired = repair::repair(client, schema).await?;
+    Ok(done)
+}
+
+/// Applies one migration. An index that it needs is built first, without blocking producers.
+async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), tokio_postgres::Error> {
+    let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
+    for row in client.query(&statements, &[]).await? {
+        client.batch_execute(row.get("statement")).await?;
+    }
+    client.batch_execute(&upgrade_sql(schema, number - 1, number)).await
+}
+
+/// The migrations that [`migrate`] would apply; nothing is changed.
+///
+/// # Errors
+/// See [`Error`].
+pub async fn pending_migrations(
+    client: &Client,
+    schema: &Schema,
+) -> Result<Vec<&'static str>, Error> {
+    Ok(pending(version(client, schema).await?).map(|(_, name)| name).collect())
+}
+
+/// What [`bring_up_to_date`] would mend in an outbox without pending migrations; nothing is changed.
+///
+/// # Errors
+/// See [`Error`].
+pub async fn lacking_in(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
+    repair::needed(client, schema).await
+}
+
+/// The numbers and names of the migrations after that version.
+fn pending(version: i32) -> impl Iterator<Item = (i32, &'static str)> {
+    (1..).zip(FILES).map(|(number, (name, _))| (number, *name)).filter(move |(n, _)| *n > version)
+}

@@ -1,0 +1,257 @@
+//! Rights: what each role of the outbox may do.
+//!
+//! These tables are the one source: `outbox doctor` and `outbox status` compare the database with them, and `outbox migrate`
+//! gives back what is missing (`repair.rs`). A new table, view or function gets a row here for each role that needs it, without
+//! its arguments: the row covers every overload. `sql/schema/grants.sql` and its migration grant the same, and take
+//! EXECUTE from PUBLIC. Tests compare all three.
+
+use serde::{Deserialize, Serialize};
+use tokio_postgres::types::Type;
+
+use crate::connection::{self, Param};
+use crate::error::Error;
+use crate::store::Store;
+
+/// What a login is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Login {
+    /// Claims, publishes and marks.
+    Relay,
+    /// Deletes what is dispatched and old.
+    Purge,
+    /// Answers operators and does what they ask for.
+    Admin,
+    /// Enqueues.
+    Producer,
+    /// Receives each message once.
+    Consumer,
+}
+
+/// Privilege; table, view or function; columns, the empty text for all.
+pub type Right = (&'static str, &'static str, &'static str);
+
+const USAGE: Right = ("USAGE", "", "");
+const VERSION: Right = ("EXECUTE", "schema_version", "");
+const SERVES_SINCE: Right = ("EXECUTE", "serves_since", "");
+
+/// The triggers call these two with the rights of the login that writes a message.
+const BROKEN_RULE: Right = ("EXECUTE", "broken_rule", "");
+const REFUSE_ROW: Right = ("EXECUTE", "refuse_row", "");
+
+#[rustfmt::skip]
+const RELAY: &[Right] = &[
+    USAGE,
+    VERSION,
+    SERVES_SINCE,
+    ("SELECT", "message", ""),
+    ("SELECT", "payload", ""),
+    ("UPDATE", "message",
+     "available_at, first_failed_at, dead_at, dispatched_at, locked_until, claim_token, attempts, lost_claims, \
+      claimed_by, broker_message_id, dead_reason, last_error_code, last_error, holds_group"),
+    ("SELECT", "destination", ""),
+    ("INSERT", "destination", "name, failed_requests, last_error_code, breaker_opened_at, probe_at"),
+    ("UPDATE", "destination",
+     "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token"),
+    ("SELECT", "message_with_payload", ""),
+    ("SELECT", "backlog", ""),
+    ("SELECT", "wake", ""),
+    ("INSERT", "wake", ""),
+    ("DELETE", "wake", ""),
+    BROKEN_RULE,
+    REFUSE_ROW,
+    ("EXECUTE", "record_run", ""),
+    ("EXECUTE", "next_ids", ""),
+];
+
+/// Of the admin's rights those that a purge uses. To lock a row before it is deleted takes UPDATE of any column.
+#[rustfmt::skip]
+const PURGE: &[Right] = &[
+    USAGE,
+    VERSION,
+    SERVES_SINCE,
+    ("SELECT", "message", ""),
+    ("UPDATE", "message", "locked_until"),
+    ("DELETE", "message", ""),
+    ("EXECUTE", "record_run", ""),
+];
+
+#[rustfmt::skip]
+const ADMIN: &[Right] = &[
+    USAGE,
+    VERSION,
+    SERVES_SINCE,
+    ("SELECT", "message", ""),
+    ("SELECT", "payload", ""),
+    ("UPDATE", "message",
+     "available_at, first_failed_at, dead_at, locked_until, claim_token, attempts, lost_claims, claimed_by, \
+      dead_reason, last_error_code, last_error, holds_group, message_id"),
+    ("DELETE", "message", ""),
+    ("SELECT", "destination", ""),
+    ("INSERT", "destination", ""),
+    ("UPDATE", "destination", ""),
+    ("SELECT", "inbox", ""),
+    ("DELETE", "inbox", ""),
+    ("SELECT", "audit", ""),
+    ("INSERT", "audit", "actor, action, selection, n_messages, reason, details"),
+    ("SELECT", "message_status", ""),
+    ("SELECT", "dead_letter", ""),
+    ("SELECT", "message_with_payload", ""),
+    ("SELECT", "backlog", ""),
+    ("SELECT", "run", ""),
+    BROKEN_RULE,
+    REFUSE_ROW,
+    ("EXECUTE", "record_run", ""),
+    ("EXECUTE", "oldest_transaction", ""),
+    ("EXECUTE", "next_ids", ""),
+    ("EXECUTE", "most_bytes", ""),
+    ("EXECUTE", "ids_of", ""),
+    ("EXECUTE", "reroute", ""),
+    ("EXECUTE", "discard_pending", ""),
+];
+
+#[rustfmt::skip]
+const PRODUCER: &[Right] = &[
+    USAGE,
+    VERSION,
+    SERVES_SINCE,
+    ("INSERT", "message",
+     "destination, message_type, payload, message_group, message_id, headers, available_at, correlation_id, \
+      traceparent, tracestate, content_type"),
+    ("SELECT", "message", "id, message_id, destination"),
+    BROKEN_RULE,
+    REFUSE_ROW,
+    ("EXECUTE", "enqueue", ""),
+    ("EXECUTE", "length_problem", ""),
+    ("EXECUTE", "character_problem", ""),
+    ("EXECUTE", "header_name_problem", ""),
+    ("EXECUTE", "header_value_problem", ""),
+    ("EXECUTE", "check_message", ""),
+    ("EXECUTE", "most_bytes", ""),
+    ("EXECUTE", "ids_of", ""),
+    ("EXECUTE", "next_ids", ""),
+];
+
+#[rustfmt::skip]
+const CONSUMER: &[Right] = &[
+    USAGE,
+    VERSION,
+    SERVES_SINCE,
+    ("INSERT", "inbox", ""),
+    ("EXECUTE", "receive", ""),
+    ("EXECUTE", "next_ids", ""),
+];
+
+/// Functions of the tables above that everybody may call.
+const OPEN: &[&str] = &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row"];
+
+/// Functions that only the owner may use.
+const PRIVATE: [&str; 2] = ["demand_audit", "finish_upgrade"];
+
+/// The logins that the database has a role for.
+pub(crate) const GROUPS: [Login; 4] =
+    [Login::Relay, Login::Admin, Login::Producer, Login::Consumer];
+
+impl Login {
+    /// What such a login must be allowed.
+    pub const fn rights(self) -> &'static [Right] {
+        match self {
+            Self::Relay => RELAY,
+            Self::Purge => PURGE,
+            Self::Admin => ADMIN,
+            Self::Producer => PRODUCER,
+            Self::Consumer => CONSUMER,
+        }
+    }
+
+    /// The role of the database that has those rights.
+    pub const fn group(self) -> &'static str {
+        match self {
+            Self::Relay => "outbox_relay",
+            Self::Purge | Self::Admin => "outbox_admin",
+            Self::Producer => "outbox_producer",
+            Self::Consumer => "outbox_consumer",
+        }
+    }
+
+    /// The word for it.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Relay => "relay",
+            Self::Purge => "purge",
+            Self::Admin => "admin",
+            Self::Producer => "producer",
+            Self::Consumer => "consumer",
+        }
+    }
+}
+
+/// A right that the login lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lacking {
+    /// The right as a GRANT has it before TO: `SELECT ON outbox.message`.
+    pub right: String,
+    /// Whether the login is a member of the role that should have it.
+    pub is_member: bool,
+}
+
+/// The rights of some roles as `lacking.sql` takes them.
+pub(crate) struct Wanted {
+    groups: Vec<&'static str>,
+    privileges: Vec<&'static str>,
+    objects: Vec<&'static str>,
+    columns: Vec<&'static str>,
+    closed: Vec<&'static str>,
+    of_login: bool,
+}
+
+impl Wanted {
+    /// What the roles of the database must have, and which functions must not be open to everybody.
+    pub(crate) fn of_groups() -> Self {
+        let rights = GROUPS.iter().flat_map(|role| role.rights());
+        let functions = rights.filter(|right| right.0 == "EXECUTE").map(|right| right.1);
+        let closed = functions.filter(|name| !OPEN.contains(name)).chain(PRIVATE).collect();
+        Self { closed, of_login: false, ..Self::of_login(&GROUPS) }
+    }
+
+    fn of_login(roles: &[Login]) -> Self {
+        let rights = || roles.iter().flat_map(|role| role.rights());
+        Self {
+            groups: roles.iter().flat_map(|role| vec![role.group(); role.rights().len()]).collect(),
+            privileges: rights().map(|right| right.0).collect(),
+            objects: rights().map(|right| right.1).collect(),
+            columns: rights().map(|right| right.2).collect(),
+            closed: Vec::new(),
+            of_login: true,
+        }
+    }
+
+    pub(crate) fn params<'a>(&'a self, schema: &'a &str) -> [Param<'a>; 7] {
+        [
+            (schema, Type::TEXT),
+            (&self.groups, Type::TEXT_ARRAY),
+            (&self.privileges, Type::TEXT_ARRAY),
+            (&self.objects, Type::TEXT_ARRAY),
+            (&self.columns, Type::TEXT_ARRAY),
+            (&self.closed, Type::TEXT_ARRAY),
+            (&self.of_login, Type::BOOL),
+        ]
+    }
+}
+
+impl Store {
+    /// Looks which of a role's rights the login lacks. It reads catalogs only, and works where there is no outbox too.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn lacking(&self, role: impl Into<Login>) -> Result<Vec<Lacking>, Error> {
+        let (schema, wanted) = (self.schema.name(), Wanted::of_login(&[role.into()]));
+        let rows =
+            connection::query(&self.pool, &self.sql.lacking, &wanted.params(&schema)).await?;
+        let lacking = rows
+            .iter()
+            .map(|row| Lacking { right: row.get("grant_text"), is_member: row.get("is_member") });
+        Ok(lacking.collect())
+    }
+}

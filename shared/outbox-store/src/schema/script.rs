@@ -1,0 +1,146 @@
+//! The SQL that installs or upgrades the outbox. `outbox migrate` runs it, and prints it for other migration tools.
+//!
+//! Each script is a single `DO` statement. It is therefore atomic outside a transaction too, and no tool has to split it.
+
+use crate::schema::name::{SCHEMA_VERSION, Schema};
+
+macro_rules! sql {
+    ($($path:literal),+) => {
+        include_str!(concat!(env!("OUTBOX_SQL"), "/", $($path),+, ".sql"))
+    };
+}
+
+macro_rules! migration {
+    ($name:literal) => {
+        ($name, sql!("migrations/", $name))
+    };
+}
+
+/// A new migration also raises `SCHEMA_VERSION` in `schema.rs`.
+pub(crate) const FILES: &[(&str, &str)] = &[
+    migration!("V1__outbox"),
+    migration!("V2__groups_and_breaker"),
+    migration!("V3__enqueue_refuses"),
+    migration!("V4__dead_letters"),
+    migration!("V5__runs"),
+    migration!("V6__enqueue_any_index"),
+    migration!("V7__lean_marks"),
+    migration!("V8__large_messages"),
+    migration!("V9__misspelt_destinations"),
+    migration!("V10__payloads_as_json"),
+    migration!("V11__rights_of_consumers"),
+    migration!("V12__payloads_apart"),
+    migration!("V13__wake_ups"),
+    migration!("V14__repeated_row_id"),
+    migration!("V15__serializable_upsert"),
+    migration!("V16__one_table"),
+];
+
+/// From this migration on, a file is one `DO` statement that takes its own locks.
+const FIRST_SELF_CONTAINED: i32 = 16;
+
+/// This migration needs an index that is built beforehand.
+const NEEDS_INDEX: i32 = 12;
+
+pub(crate) const LOCK_TABLES: &str = sql!("upgrade/lock");
+pub(crate) const INDEX_STATEMENTS: &str = sql!("upgrade/index");
+
+/// A migration, rendered for a schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Migration {
+    /// Name of its file, without the ending.
+    pub name: &'static str,
+    /// Its SQL.
+    pub sql: String,
+}
+
+/// The files of all migrations for that schema, in order. Each needs a transaction around it.
+pub fn migrations(schema: &Schema) -> Vec<Migration> {
+    // Migration 11 names the schema in a RAISE, where a percent sign must be doubled.
+    let raised = schema.render("without a row in outbox.audit'");
+    let render = |sql| schema.render(sql).replace(&raised, &raised.replace('%', "%%"));
+    FILES.iter().map(|&(name, sql)| Migration { name, sql: render(sql) }).collect()
+}
+
+/// The script that installs a new outbox.
+pub fn install_sql(schema: &Schema) -> String {
+    schema.render(sql!("schema"))
+}
+
+/// The script that creates the four roles, for an owner who may not. The other scripts create them if they can.
+pub fn roles_sql() -> &'static str {
+    sql!("schema/roles")
+}
+
+/// The script that upgrades an outbox from one schema version to a later one.
+pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
+    let to = to.min(SCHEMA_VERSION);
+    let is_pending = |(number, _): &(i32, Migration)| from < *number && *number <= to;
+    let pending: Vec<_> = (1..).zip(migrations(schema)).filter(is_pending).collect();
+    // Inside the frame, psql would quote the whole file after an error.
+    if let [(FIRST_SELF_CONTAINED.., only)] = pending.as_slice() {
+        return only.sql.clone();
+    }
+    let steps: Vec<_> = pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
+    let frame = sql!("upgrade/script").replace("{from}", &from.to_string());
+    let frame = frame.replace("{to}", &to.to_string());
+    let (start, end) = frame.split_once("{migrations}").expect("the frame has a place for them");
+    [schema.render(start), steps.join("\n"), schema.render(end)].concat()
+}
+
+/// One migration within the script, with what has to run before it.
+fn step(schema: &Schema, number: i32, Migration { name, sql }: &Migration) -> String {
+    let mut parts = vec![format!("-- {name}\nIF version < {number} THEN\n")];
+    if number >= FIRST_SELF_CONTAINED {
+        parts.push(sql.clone());
+    } else {
+        if sql.contains("CREATE ROLE") {
+            parts.push(roles_sql().to_owned());
+        }
+        if number > 1 {
+            parts.push(schema.render(LOCK_TABLES));
+        }
+        if number == NEEDS_INDEX {
+            parts.push(schema.render(sql!("upgrade/index_in_transaction")));
+        }
+        parts.push(format!("EXECUTE {};\n", literal(sql, &format!("$V{number}$"))));
+    }
+    parts.push("END IF;\n".to_owned());
+    parts.concat()
+}
+
+/// The text as an SQL expression, quoted by that tag. Alembic would take `:name` for a parameter, so such a colon becomes `chr(58)`.
+fn literal(text: &str, tag: &str) -> String {
+    let mut literal = format!("{tag}\n");
+    for (at, character) in text.char_indices() {
+        let starts_parameter = character == ':'
+            && !text[..at].ends_with(':')
+            && text[at + 1..].starts_with(|c: char| c.is_alphanumeric() || c == '_' || c == '$');
+        if starts_parameter {
+            literal.extend([tag, " || chr(58) || ", tag]);
+        } else {
+            literal.push(character);
+        }
+    }
+    literal + tag
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_colon_before_a_word_is_spelt_out() {
+        let quoted = literal("x := '{\"id\":42}'::json; -- a: b", "$t$");
+        assert_eq!(quoted, "$t$\nx := '{\"id\"$t$ || chr(58) || $t$42}'::json; -- a: b$t$");
+    }
+
+    #[test]
+    fn no_script_has_a_placeholder_of_alembic_flyway_or_psql() {
+        let schema = Schema::default();
+        for script in [install_sql(&schema), upgrade_sql(&schema, 0, SCHEMA_VERSION)] {
+            assert_eq!(literal(&script, ""), format!("\n{script}"));
+            assert!(!script.contains("${") && !script.contains("\\:") && !script.contains("\n\\"));
+        }
+    }
+}

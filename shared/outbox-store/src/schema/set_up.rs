@@ -1,0 +1,81 @@
+//! What a program needs to set up a database without psql: logins, and a session that ends by itself.
+
+use tokio_postgres::Client;
+
+use crate::error::Error;
+use crate::schema::rights::Login;
+
+/// What a login needed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LoginStep {
+    /// It already has its role.
+    Nothing,
+    /// This SQL creates it or grants its role.
+    Run(String),
+    /// It doesn't exist, and can't be created for IAM.
+    Missing,
+}
+
+/// Gives the login `name` the rights of `role`, in one transaction. A `dry_run` only returns the step.
+///
+/// With `create_for_iam`, a missing login is created if the server has the role `rds_iam`. An existing login never gets that
+/// role, because RDS would then refuse its password.
+///
+/// # Errors
+/// See [`Error`].
+pub async fn set_up_login(
+    client: &Client,
+    name: &str,
+    role: Login,
+    create_for_iam: bool,
+    dry_run: bool,
+) -> Result<LoginStep, Error> {
+    // A creator that inherited `rds_iam` from the new login could no longer use its password. The setting came with Postgres 16.
+    const NO_SELF_GRANT: &str = "SELECT set_config(name, '', true) FROM pg_catalog.pg_settings
+                                 WHERE name = 'createrole_self_grant'";
+    let step = plan_login(client, name, role, create_for_iam).await?;
+    if let (LoginStep::Run(sql), false) = (&step, dry_run) {
+        client.batch_execute(&format!("{NO_SELF_GRANT}; {sql}")).await?;
+    }
+    Ok(step)
+}
+
+async fn plan_login(
+    client: &Client,
+    name: &str,
+    role: Login,
+    create_for_iam: bool,
+) -> Result<LoginStep, Error> {
+    let group = role.group();
+    let facts = client.query_one(include_str!("set_up/login.sql"), &[&name, &group]).await?;
+    let login: &str = facts.get("login");
+    Ok(if facts.get("has_rights") {
+        LoginStep::Nothing
+    } else if facts.get("login_exists") {
+        LoginStep::Run(format!("GRANT {group} TO {login}"))
+    } else if create_for_iam && facts.get("has_iam") {
+        LoginStep::Run(format!("CREATE ROLE {login} LOGIN; GRANT {group}, rds_iam TO {login}"))
+    } else {
+        LoginStep::Missing
+    })
+}
+
+/// Has the server end this session after five idle seconds, because a frozen function can't release its locks. A running
+/// statement still finishes, so an index build or a move of payloads may take longer than the function.
+///
+/// # Errors
+/// See [`Error`].
+pub async fn end_session_when_idle(client: &Client) -> Result<(), Error> {
+    let limits = "SET idle_session_timeout = '5s';
+                  SET idle_in_transaction_session_timeout = '5s';
+                  SET client_connection_check_interval = 0";
+    Ok(client.batch_execute(limits).await?)
+}
+
+/// Has the server stop a running statement when the client is gone, so that Ctrl-C ends a long migration. Servers on some systems
+/// refuse the setting, and finish the statement.
+#[doc(hidden)]
+pub async fn stop_with_client(client: &Client) {
+    _ = client.batch_execute("SET client_connection_check_interval = '1s'").await;
+}
