@@ -35,8 +35,10 @@ impl Archive {
     /// # Cancellation
     /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half object.
     pub async fn put(&self, object: Object, time: Duration) -> Result<(), Error> {
-        let (bucket, key) = (self.location.bucket(), self.location.key(&object.name));
-        let (body, content_type) = (object.body.into(), "application/gzip");
+        let bucket = self.location.bucket();
+        let key = self.location.key(&object.name);
+        let body = object.body.into();
+        let content_type = "application/gzip";
         let object = outbox_s3::Object { bucket, key: &key, content_type, body };
         let put = self.objects.put(object, time.min(CALL_TIMEOUT)).await;
         put.map_err(|error| Error::new(bucket, &key, &error))

@@ -106,7 +106,8 @@ mod tests {
 
     #[test]
     fn the_same_messages_make_the_same_object_and_others_of_the_same_range_another_name() {
-        let (first, again) = (object(&[(5, "a"), (7, "b")]), object(&[(5, "a"), (7, "b")]));
+        let first = object(&[(5, "a"), (7, "b")]);
+        let again = object(&[(5, "a"), (7, "b")]);
         assert_eq!((&first.name, &first.body), (&again.name, &again.body));
         for other in [object(&[(5, "a"), (6, "x"), (7, "b")]), object(&[(5, "a"), (7, "c")])] {
             assert_ne!(first.name, other.name);

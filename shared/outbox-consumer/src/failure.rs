@@ -82,7 +82,8 @@ fn known(error: &(dyn Error + 'static)) -> Option<Told> {
         return Some(of_database(error));
     }
     let error = error.downcast_ref::<serde_json::Error>()?;
-    let (line, column) = (error.line(), error.column());
+    let line = error.line();
+    let column = error.column();
     let text = format!(
         "the body is not the JSON that the handler expects, at line {line}, column {column}"
     );

@@ -49,7 +49,8 @@ impl Inbox {
     /// effect, and the same in all that must not repeat it. The pool's role needs `outbox_consumer`. Nothing is connected to.
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        let (margin, fetch) = (DEADLINE_MARGIN, None);
+        let margin = DEADLINE_MARGIN;
+        let fetch = None;
         Self { pool, consumer: consumer.into(), calls, margin, fetch }
     }
 

@@ -147,7 +147,8 @@ mod tests {
     #[test]
     fn a_schema_with_something_left_is_not_called_up_to_date() {
         let done = |unfinished, unrepaired| {
-            let (applied, repaired) = (vec![], vec![]);
+            let applied = vec![];
+            let repaired = vec![];
             Migrated::Done { applied, repaired, finished: false, unfinished, unrepaired }
         };
         assert_eq!(done(vec![], vec![]).to_string(), "up to date");

@@ -92,7 +92,9 @@ impl Purge<'_> {
     pub async fn preview(&self) -> Result<PurgePreview, outbox_store::Error> {
         self.store.check_version().await?;
         let mut counts = BTreeMap::<String, PurgeableCount>::new();
-        let (mut matched, mut after, mut is_bounded) = (0, BEFORE_FIRST_ID, false);
+        let mut matched = 0;
+        let mut after = BEFORE_FIRST_ID;
+        let mut is_bounded = false;
         loop {
             let window = self.store.purge_window(self.retention, after, LOOKED_AT).await?;
             let Some(last_id) = window.last_id else { break };

@@ -46,7 +46,8 @@ pub(crate) fn hidden_rows(hidden: &[&HiddenRows]) -> Option<(String, String)> {
         let mut same_table = hidden.iter().filter(|other| other.table == of.table);
         of.is_login && !of.is_owner && same_table.any(is_shared)
     };
-    let (mut places, mut statements) = (Vec::new(), Vec::new());
+    let mut places = Vec::new();
+    let mut statements = Vec::new();
     for of in hidden.iter().filter(|of| !is_covered(of)) {
         places.push(format!("{} from {}", of.table, of.role));
         if !statements.contains(&of.statement) {
@@ -63,7 +64,8 @@ mod tests {
 
     fn repair(of: &str, statement: &str) -> Repair {
         let mut repair = Repair::default();
-        (repair.of, repair.statement) = (of.to_owned(), statement.to_owned());
+        repair.of = of.to_owned();
+        repair.statement = statement.to_owned();
         repair
     }
 
@@ -74,7 +76,8 @@ mod tests {
         let rights = [EVERYBODY, "outbox_relay", "outbox_relay"].map(|of| repair(of, "GRANT"));
         let ids = ["message", "run"].map(|of| repair(of, &format!("SELECT setval({of})")));
         let mut repairs = Repairs::default();
-        (repairs.rights, repairs.ids) = (rights.to_vec(), ids.to_vec());
+        repairs.rights = rights.to_vec();
+        repairs.ids = ids.to_vec();
         let lost = lost_rights(&repairs).unwrap();
         assert!(lost.contains("1 of the") && lost.contains("outbox_relay lacks 2"), "{lost}");
         let (text, statements) = lost_ids(&repairs).unwrap();

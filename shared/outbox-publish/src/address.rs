@@ -1,4 +1,4 @@
-//! Where a queue is called: the SDK calls the region of its client, whatever the queue's URL says (case B18).
+//! Where a queue is called: the SDK calls the region of its client, whatever the queue's URL says.
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::endpoint::{Endpoint, EndpointFuture, Params, ResolveEndpoint};

@@ -5,7 +5,7 @@ use outbox::{FailureClass, Outcome, Scope};
 use crate::classify::{class_of, failure, plain};
 
 /// The id of a request's entry: its index. A message id could be too long, or have another character than
-/// the letters, digits, hyphens and underscores that SQS and SNS take here (case A14).
+/// the letters, digits, hyphens and underscores that SQS and SNS take here.
 pub(crate) fn entry_id(index: usize) -> String {
     index.to_string()
 }
@@ -47,7 +47,7 @@ impl Answer {
     }
 
     /// One outcome per entry. What was not listed was not accepted, as far as anybody knows: a success
-    /// answer may list nothing at all (case B01).
+    /// answer may list nothing at all.
     pub(crate) fn into_outcomes(self) -> Vec<Outcome> {
         let missing = self.outcomes.iter().filter(|outcome| outcome.is_none()).count();
         if missing > 0 {

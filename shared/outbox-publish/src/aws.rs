@@ -61,7 +61,8 @@ impl AwsPublisher {
             .operation_attempt_timeout(ATTEMPT_TIMEOUT)
             .operation_timeout(CALL_TIMEOUT)
             .build();
-        let (s3, given) = (Arc::default(), config.clone());
+        let s3 = Arc::default();
+        let given = config.clone();
         let sqs = aws_sdk_sqs::config::Builder::from(config)
             .retry_config(retries.clone())
             .timeout_config(timeouts.clone())
@@ -76,9 +77,11 @@ impl AwsPublisher {
             .timeout_config(timeouts)
             .interceptor(WithoutRunTrace)
             .build();
-        let (sqs, sns) = (aws_sdk_sqs::Client::from_conf(sqs), aws_sdk_sns::Client::from_conf(sns));
+        let sqs = aws_sdk_sqs::Client::from_conf(sqs);
+        let sns = aws_sdk_sns::Client::from_conf(sns);
         let has_credentials_provider = config.credentials_provider().is_some();
-        let (buses, bus_config) = (Arc::default(), Box::new(bus_config));
+        let buses = Arc::default();
+        let bus_config = Box::new(bus_config);
         Self { sqs, sns, buses, bus_config, s3, config: given, has_credentials_provider }
     }
 

@@ -285,8 +285,10 @@ mod tests {
     #[test]
     fn what_s3_repeats_of_a_body_is_left_out() {
         let of_s3 = |code: &str, detail: &str| {
-            let (class, scope) = (FailureClass::DestinationFault, Scope::Request);
-            let (code, detail) = (code.to_owned(), detail.to_owned());
+            let class = FailureClass::DestinationFault;
+            let scope = Scope::Request;
+            let code = code.to_owned();
+            let detail = detail.to_owned();
             let told = without_body(Failure { class, scope, code, detail }, PAYLOAD.as_bytes());
             (told.code, told.detail)
         };

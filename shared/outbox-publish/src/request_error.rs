@@ -117,7 +117,7 @@ impl RequestError {
         error
     }
 
-    /// Something answered, but not SQS or SNS: a load balancer with an HTML page or with nothing (case B13),
+    /// Something answered, but not SQS or SNS: a load balancer with an HTML page or with nothing,
     /// or the answer was cut off. Its text is left out.
     fn unreadable(status: u16) -> Self {
         if (200..300).contains(&status) {

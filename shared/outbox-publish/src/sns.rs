@@ -25,7 +25,7 @@ pub(crate) async fn send(
         .set_publish_batch_request_entries(Some(entries))
         .customize();
     if client.config().region().map(AsRef::as_ref) != Some(region) {
-        // SNS answers "Invalid parameter: TopicArn" in any other region than the topic's (case B18).
+        // SNS answers "Invalid parameter: TopicArn" in any other region than the topic's.
         call = call.config_override(Config::builder().region(Region::new(region.to_owned())));
     }
     let output = call.send().await;
@@ -42,7 +42,7 @@ pub(crate) async fn send(
     Ok(answer.into_outcomes())
 }
 
-/// Without `Subject`: its rules differ from those of a type's name (case A33), and `message_type` is an
+/// Without `Subject`: its rules differ from those of a type's name, and `message_type` is an
 /// attribute already.
 fn wire_entry((index, entry): (usize, &Entry)) -> Result<PublishBatchRequestEntry, BuildError> {
     let attributes = entry.attributes.iter().map(wire_attribute).collect::<Result<_, _>>()?;

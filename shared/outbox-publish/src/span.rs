@@ -91,10 +91,8 @@ mod link {
         }
         let traceparents = request.iter().filter_map(|entry| entry.message.traceparent.as_deref());
         for context in traceparents.filter_map(TraceContext::parse) {
-            let (trace, parent) = (
-                TraceId::from_hex(context.trace_id).unwrap_or(TraceId::INVALID),
-                SpanId::from_hex(context.span_id).unwrap_or(SpanId::INVALID),
-            );
+            let trace = TraceId::from_hex(context.trace_id).unwrap_or(TraceId::INVALID);
+            let parent = SpanId::from_hex(context.span_id).unwrap_or(SpanId::INVALID);
             let flags = TraceFlags::default().with_sampled(context.is_sampled);
             span.add_link(SpanContext::new(trace, parent, flags, true, TraceState::default()));
         }

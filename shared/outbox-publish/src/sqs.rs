@@ -45,7 +45,7 @@ pub(crate) async fn send(
     Ok(answer.into_outcomes())
 }
 
-/// Without `DelaySeconds`, also where it would be 0: FIFO queues refuse it (case A31).
+/// Without `DelaySeconds`, also where it would be 0: FIFO queues refuse it.
 fn wire_entry((index, entry): (usize, &Entry)) -> Result<SendMessageBatchRequestEntry, BuildError> {
     let attributes = entry.attributes.iter().map(wire_attribute).collect::<Result<_, _>>()?;
     SendMessageBatchRequestEntry::builder()

@@ -46,7 +46,8 @@ pub(crate) async fn days_until_deletion(
     objects: &Objects,
     claim_check: &ClaimCheck,
 ) -> Result<Option<u32>, Failure> {
-    let (bucket, key) = (claim_check.location.bucket(), claim_check.location.key(""));
+    let bucket = claim_check.location.bucket();
+    let key = claim_check.location.key("");
     let days = objects.days_until_deletion(bucket, &key, ASK_TIMEOUT).await;
     days.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
 }
@@ -61,7 +62,7 @@ fn failure(failure: &Failure, bucket: &str) -> Failure {
         FailureClass::Throttled => FailureClass::Throttled,
         _ => FailureClass::DestinationFault,
     };
-    let (code, detail) =
-        (format!("S3.{}", failure.code), format!("bucket {bucket}: {}", failure.detail));
+    let code = format!("S3.{}", failure.code);
+    let detail = format!("bucket {bucket}: {}", failure.detail);
     Failure { class, scope: Scope::Request, code, detail }
 }

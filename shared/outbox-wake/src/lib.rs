@@ -46,7 +46,8 @@ impl Waker {
 
     /// Waits up to a second for the wakes asked for so far. Call it before the process exits or a Lambda handler returns.
     pub async fn flush(&self) {
-        let (n_asked, mut n_served) = (*self.n_asked.borrow(), self.n_served.clone());
+        let n_asked = *self.n_asked.borrow();
+        let mut n_served = self.n_served.clone();
         _ = timeout(CALLER_WAITS, n_served.wait_for(|&n| n >= n_asked)).await;
     }
 

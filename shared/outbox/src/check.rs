@@ -24,7 +24,8 @@ pub(crate) fn payload(payload: &str) -> Result<(), Defect> {
 
 pub(crate) fn size(bytes: usize, destination: &Destination) -> Result<(), Defect> {
     if bytes > destination.max_bytes {
-        let (limit, destination) = (destination.max_bytes, destination.name.clone());
+        let limit = destination.max_bytes;
+        let destination = destination.name.clone();
         return Err(Defect::TooLarge { bytes, limit, destination });
     }
     Ok(())
@@ -77,7 +78,7 @@ fn header(name: String, value: &str) -> Result<Attribute, Defect> {
 
 /// What SQS takes as a `Number`: 38 digits that count, from 1e-128 to 1e126. It drops zeros at both ends, which
 /// changes no value. A number outside is a defect and is not sent as a `String` instead: a subscription's numeric
-/// filter would drop it without a word (case A23).
+/// filter would drop it without a word.
 fn number_problem(number: &str) -> Option<&'static str> {
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let mantissa = mantissa.trim_start_matches('-');
@@ -252,7 +253,8 @@ mod tests {
     /// Cases A19 and A20.
     #[test]
     fn illegal_header_names_and_values_are_defects() {
-        let (longest, long) = ("n".repeat(256), "n".repeat(257));
+        let longest = "n".repeat(256);
+        let long = "n".repeat(257);
         assert_eq!(defect_of(QUEUE, |m| m.headers = format!("{{\"{longest}\": \"x\"}}")), None);
         for name in
             ["x:trace/id", ".lead", "trail.", "a..b", "AWS.Foo", "amazon.bar", &long, "", "é"]

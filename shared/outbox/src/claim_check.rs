@@ -102,7 +102,8 @@ pub(crate) fn media_type(content_type: &str) -> String {
 
 /// The attribute that tells how large the body in S3 is.
 pub(crate) fn size_attribute(body_bytes: usize) -> Attribute {
-    let (name, value) = (SIZE_ATTRIBUTE.to_owned(), body_bytes.to_string());
+    let name = SIZE_ATTRIBUTE.to_owned();
+    let value = body_bytes.to_string();
     Attribute { name, data_type: AttributeType::Number, value }
 }
 

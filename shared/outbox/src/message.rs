@@ -211,8 +211,11 @@ pub(crate) mod tests {
     fn a_message_keeps_what_it_is_given_and_a_token_the_number_it_is_made_of() {
         let id = Uuid::from_u128(42);
         let message = NewMessage::new("d", "t", "p").in_group("g").with_message_id(id);
-        let (group, message_id) = (Some("g".to_owned()), Some(id));
-        let (destination, message_type, payload) = ("d".to_owned(), "t".to_owned(), "p".to_owned());
+        let group = Some("g".to_owned());
+        let message_id = Some(id);
+        let destination = "d".to_owned();
+        let message_type = "t".to_owned();
+        let payload = "p".to_owned();
         let expected = NewMessage {
             destination,
             message_type,

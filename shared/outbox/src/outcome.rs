@@ -203,7 +203,8 @@ impl Mark {
             Defect::NoOutcome { .. } => DeadReason::AttemptsExhausted,
             _ => DeadReason::Defect,
         };
-        let (code, detail) = (defect.code().to_owned(), defect.to_string());
+        let code = defect.code().to_owned();
+        let detail = defect.to_string();
         Self::Dead { reason, code, detail, holds_group: on_dead == OnDead::Hold }
     }
 }
@@ -268,7 +269,9 @@ mod tests {
         };
         for (on_dead, expected) in [(OnDead::Hold, true), (OnDead::Continue, false)] {
             for (class, attempts) in [(FailureClass::Permanent, 1), (FailureClass::Transient, 10)] {
-                let (scope, code, detail) = (Scope::Entry, String::new(), String::new());
+                let scope = Scope::Entry;
+                let code = String::new();
+                let detail = String::new();
                 let failed = Outcome::Failed(Failure { class, scope, code, detail });
                 assert_eq!(
                     holds(decide(failed, attempts, &RunPolicy::default(), on_dead, 0.5)),
@@ -317,7 +320,8 @@ mod tests {
     #[test]
     fn what_a_relay_at_fault_could_not_send_is_free_for_others_at_once() {
         for scope in [Scope::Entry, Scope::Request] {
-            let (class, code) = (FailureClass::DestinationFault, "ExpiredToken".into());
+            let class = FailureClass::DestinationFault;
+            let code = "ExpiredToken".into();
             let failed = Outcome::Failed(Failure { class, scope, code, detail: String::new() });
             assert_eq!(
                 decide(failed, 1_000, &RunPolicy::default(), OnDead::Continue, 0.5),
@@ -329,7 +333,8 @@ mod tests {
     #[test]
     fn several_entries_that_fail_together_blame_the_request_and_one_alone_is_its_own_fault() {
         let failed = |class| {
-            let (code, detail) = (String::new(), String::new());
+            let code = String::new();
+            let detail = String::new();
             Outcome::Failed(Failure { class, scope: Scope::Entry, code, detail })
         };
         let accepted = Outcome::Accepted { broker_message_id: "b".into() };

@@ -19,8 +19,10 @@ impl<'a> TraceContext<'a> {
     /// than 00 may have more behind it. `None` if it is not well formed.
     pub fn parse(traceparent: &'a str) -> Option<Self> {
         let mut parts = traceparent.split('-');
-        let (version, trace_id, span_id, flags) =
-            (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+        let version = parts.next()?;
+        let trace_id = parts.next()?;
+        let span_id = parts.next()?;
+        let flags = parts.next()?;
         let is_all_of_it = parts.next().is_none();
         let is_known = is_hex(version, 2) && version != "ff" && (version != "00" || is_all_of_it);
         let is_an_id = |text, digits| is_hex(text, digits) && text.bytes().any(|b| b != b'0');

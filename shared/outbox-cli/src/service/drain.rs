@@ -63,7 +63,8 @@ pub(crate) async fn drain(
 
     let mut sum = FullReport::default();
     let mut got_further_at = started;
-    let (mut told, mut claimed) = (BTreeSet::new(), BTreeSet::new());
+    let mut told = BTreeSet::new();
+    let mut claimed = BTreeSet::new();
     let left = 'runs: loop {
         let report = engine.run_for(Duration::ZERO, None, stop).await;
         let report = report.map_err(|error| run_failure(context, &error))?;

@@ -99,7 +99,8 @@ fn text(findings: &[Finding], width: usize) -> String {
         lines = findings.iter().map(paragraph).collect();
     }
     let count = |of: Severity| findings.iter().filter(|finding| finding.severity == of).count();
-    let (n_problems, n_notes) = (count(Severity::Problem), count(Severity::Note));
+    let n_problems = count(Severity::Problem);
+    let n_notes = count(Severity::Note);
     let plural = |n: usize| if n == 1 { "" } else { "s" };
     lines.push(format!(
         "{n_problems} problem{}, {n_notes} note{}",

@@ -85,7 +85,8 @@ async fn enqueue(
     while let Some(chunk) = chunks.recv().await {
         let mut chunk = chunk?;
         let transaction = client.transaction().await.map_err(|error| failed(error.into()))?;
-        let (mut n_messages, mut n_there) = (0, 0);
+        let mut n_messages = 0;
+        let mut n_there = 0;
         loop {
             let chunk_messages = chunk.messages.iter().map(|(_, written)| &written.message);
             let before = producer.enqueued_before(&transaction, chunk_messages).await;

@@ -37,7 +37,8 @@ pub(crate) async fn run(args: &args::Purge, output: Output) -> Result<Exit, Fail
         return Ok(Exit::Ok);
     }
 
-    let (progress, started) = (progress_line(), Instant::now());
+    let progress = progress_line();
+    let started = Instant::now();
     let end = purge
         .run(TimeLimits::default(), |report| progress.set_message(so_far(report, started)))
         .await;
@@ -77,7 +78,8 @@ fn text(report: &PurgeReport, retention: Duration, archive: Option<&Archive>) ->
     let mut lines =
         vec![format!("purged {} dispatched over {hours} h ago", messages(report.purged))];
     if let Some(archive) = archive {
-        let (archived, n_objects) = (messages(report.archived), report.objects);
+        let archived = messages(report.archived);
+        let n_objects = report.objects;
         lines.push(format!("archived {archived} in {n_objects} objects at {}", archive.location()));
     } else if report.purged > 0 {
         lines.push("nothing was archived, because OUTBOX_ARCHIVE is not set".to_owned());
@@ -93,7 +95,8 @@ fn text(report: &PurgeReport, retention: Duration, archive: Option<&Archive>) ->
 /// What would go, by destination, and whether a copy would stay.
 fn preview_text(preview: &PurgePreview, retention: Duration) -> String {
     let more = if preview.is_bounded { " or more" } else { "" };
-    let (matched, hours) = (messages(preview.matched.unsigned_abs()), retention.as_secs() / 3_600);
+    let matched = messages(preview.matched.unsigned_abs());
+    let hours = retention.as_secs() / 3_600;
     let mut parts = Vec::new();
     if preview.matched > 0 {
         let rows = preview

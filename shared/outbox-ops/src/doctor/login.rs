@@ -18,7 +18,8 @@ const FEW: usize = 3;
 
 /// The rights that it lacks, with what gives them. `has_lost` is whether the role of the database lacks some itself.
 pub(super) fn judge(login: &str, role: Login, lacking: &[Lacking], has_lost: bool) -> Finding {
-    let (group, work) = (role.group(), role.as_str());
+    let group = role.group();
+    let work = role.as_str();
     if lacking.is_empty() {
         return Finding::ok("role", format!("{login} has the rights that the {work} needs"));
     }

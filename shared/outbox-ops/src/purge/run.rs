@@ -124,7 +124,9 @@ impl<'a> Run<'a> {
         if self.archived.is_empty() {
             if !self.got_further {
                 // Somebody holds every message of the object. The next purge tries them again.
-                (self.after, self.left_some, self.got_further) = (self.object_end, true, true);
+                self.after = self.object_end;
+                self.left_some = true;
+                self.got_further = true;
             }
             self.object_began = Instant::now();
             let messages = match self.find().await? {
@@ -154,7 +156,8 @@ impl<'a> Run<'a> {
             let Some(first_id) = first_id else { return Ok(self.go_on_behind(last_id, is_last)) };
             self.after = first_id.saturating_sub(1);
         }
-        let (n_rows, began) = (self.batch_size.get(), Instant::now());
+        let n_rows = self.batch_size.get();
+        let began = Instant::now();
         let purged = self.limits.in_time(store.purge(retention, self.after, n_rows)).await?;
         self.batch_size.took(began.elapsed());
         self.report.purged += purged.n_deleted;
@@ -199,7 +202,8 @@ impl<'a> Run<'a> {
         archive.put(object, self.limits.time_left()).await?;
         self.report.objects += 1;
         self.report.archived += rows.len() as u64;
-        (self.archived, self.got_further) = (rows, false);
+        self.archived = rows;
+        self.got_further = false;
         Ok(())
     }
 

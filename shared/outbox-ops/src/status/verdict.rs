@@ -213,7 +213,8 @@ fn pause_of_all(facts: &Facts, limit: f64) -> Option<Problem> {
     });
     let names: Vec<&str> = late.clone().map(|of| of.backlog.destination.as_str()).collect();
     let oldest = late.map(|of| of.backlog.oldest_due_seconds).fold(0.0, f64::max);
-    let (by, age) = (who_and_why(pause), age_in_words(oldest));
+    let by = who_and_why(pause);
+    let age = age_in_words(oldest);
     (!names.is_empty()).then(|| {
         problem(
             "paused",
@@ -228,7 +229,8 @@ fn pause_of_all(facts: &Facts, limit: f64) -> Option<Problem> {
 
 /// Reports an overdue destination with its cause, unless the pause of all explains it.
 fn waiting(of: &DestinationStatus, facts: &Facts, limit: f64) -> Option<Problem> {
-    let (name, seconds) = (&of.backlog.destination, of.backlog.oldest_due_seconds);
+    let name = &of.backlog.destination;
+    let seconds = of.backlog.oldest_due_seconds;
     if !exceeds(seconds, limit) {
         return of.age_is_bounded.then(|| too_many(name));
     }
@@ -412,7 +414,8 @@ fn open_transaction(database: &DatabaseStatus) -> Option<Problem> {
         None | Some("") => "an unnamed application",
         Some(name) => name,
     };
-    let (age, pid) = (age_in_words(open.age_seconds), open.pid);
+    let age = age_in_words(open.age_seconds);
+    let pid = open.pid;
     exceeds(open.age_seconds, TRANSACTION_LIMIT_SECONDS).then(|| {
         problem(
             "old_transaction",
@@ -428,7 +431,8 @@ fn open_transaction(database: &DatabaseStatus) -> Option<Problem> {
 fn prepared_transaction(database: &DatabaseStatus) -> Option<Problem> {
     let prepared = database.prepared_transaction.as_ref()?;
     exceeds(prepared.age_seconds, TRANSACTION_LIMIT_SECONDS).then(|| {
-        let (name, age) = (&prepared.name, age_in_words(prepared.age_seconds));
+        let name = &prepared.name;
+        let age = age_in_words(prepared.age_seconds);
         problem(
             "old_prepared_transaction",
             format!("the transaction {name} was prepared {age} ago and never ended"),
@@ -442,7 +446,8 @@ fn prepared_transaction(database: &DatabaseStatus) -> Option<Problem> {
 
 fn replication_slot(database: &DatabaseStatus) -> Option<Problem> {
     let slot = database.replication_slot.as_ref()?;
-    let (name, n) = (&slot.name, slot.age_transactions);
+    let name = &slot.name;
+    let n = slot.age_transactions;
     (!slot.in_use && n > SLOT_LIMIT_TRANSACTIONS).then(|| {
         problem(
             "unused_slot",

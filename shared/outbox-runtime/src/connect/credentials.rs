@@ -61,7 +61,8 @@ pub struct CredentialsError {
 impl Login {
     /// A role and its password, or a token in the place of one.
     pub fn new(user: impl Into<String>, password: impl Into<String>) -> Self {
-        let (user, password) = (Some(user.into()), Some(password.into()));
+        let user = Some(user.into());
+        let password = Some(password.into());
         Self { user, password, place: Place::default() }
     }
 

@@ -2,7 +2,7 @@
 //! command line.
 //!
 //! Everything here ends in bounded time, well under the 10 seconds that Lambda gives a cold start,
-//! whatever the network does (case L09). Only a database that pauses gets longer, so that it can resume.
+//! whatever the network does. Only a database that pauses gets longer, so that it can resume.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::connect::tls;
 use crate::settings::Database;
 
 /// One for a claim and one for the marks. A relay has up to eight batches under way side by side, but each needs the
-/// database for moments only. There may be many containers, and each holds its connections while it is frozen (case P42).
+/// database for moments only. There may be many containers, and each holds its connections while it is frozen.
 const CONNECTIONS: usize = 2;
 
 /// How long a connection may take to prove that it is alive before it is replaced.
@@ -44,7 +44,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// credentials, before the first is asked for.
 ///
 /// A connection that has not been used for a second is asked for a sign of life before it is handed out: a thawed function
-/// finds its own closed by the server or forgotten by a firewall, and that must not cost a run (case P10). While a run is at
+/// finds its own closed by the server or forgotten by a firewall, and that must not cost a run. While a run is at
 /// work, the question would double the round trips of each claim and mark.
 ///
 /// # Errors
@@ -196,7 +196,7 @@ impl Connector {
         self.open(settings).await
     }
 
-    /// Opens one. Where the server refuses the login, it asks once for another (case P24).
+    /// Opens one. Where the server refuses the login, it asks once for another.
     async fn open(&self, settings: &Config) -> Opened {
         let login = self.ask(self.credentials.login()).await?;
         let error = match self.open_as(&login, settings).await {

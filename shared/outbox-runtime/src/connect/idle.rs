@@ -86,7 +86,8 @@ mod tests {
     fn a_freeze_that_one_clock_missed_is_a_pause_all_the_same() {
         let (idle, now, clock) = (Idle::default(), Instant::now(), SystemTime::now());
         idle.is_stale(now, now, clock);
-        let (thawed, later) = (now + 2 * MOMENT, clock + HOUR);
+        let thawed = now + 2 * MOMENT;
+        let later = clock + HOUR;
         assert!(idle.is_stale(now + MOMENT, thawed, later), "one connection");
         assert!(idle.is_stale(now + MOMENT, thawed + MOMENT, later + MOMENT), "another");
         assert!(!idle.is_stale(thawed + MOMENT, thawed + 2 * MOMENT, later + 2 * MOMENT));

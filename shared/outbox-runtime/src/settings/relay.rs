@@ -139,15 +139,16 @@ fn check_together(reader: &mut Reader, policy: &RunPolicy) {
 
 /// A run ends with its function, that many seconds after it began.
 fn check_timeout(reader: &mut Reader, policy: &RunPolicy, timeout: u32) {
-    let (run, name) = (Duration::from_secs(timeout.into()), table::FUNCTION_TIMEOUT.name);
-    // A run that outlives its leases sends again what the next relay has claimed (case L21).
+    let run = Duration::from_secs(timeout.into());
+    let name = table::FUNCTION_TIMEOUT.name;
+    // A run that outlives its leases sends again what the next relay has claimed.
     if policy.lease < run {
         let problem = format!(
             "is shorter than the function's timeout ({name}={timeout}), so messages could be \
              sent twice"
         );
-        let (range, example) =
-            (format!("{} to 3600 seconds", timeout.max(10)), timeout.max(10).to_string());
+        let range = format!("{} to 3600 seconds", timeout.max(10));
+        let example = timeout.max(10).to_string();
         reader.refuse_within(&table::LEASE, &problem, &range, &example);
     }
     // Nothing is claimed within the margin, so a run that is all margin would send nothing at all.
@@ -155,8 +156,8 @@ fn check_timeout(reader: &mut Reader, policy: &RunPolicy, timeout: u32) {
         let problem = format!(
             "uses up the function's whole timeout ({name}={timeout}), so nothing would be sent"
         );
-        let (range, example) =
-            (format!("500 to {} milliseconds", timeout * 1_000 - 1), (timeout * 500).to_string());
+        let range = format!("500 to {} milliseconds", timeout * 1_000 - 1);
+        let example = (timeout * 500).to_string();
         reader.refuse_within(&table::DEADLINE_MARGIN, &problem, &range, &example);
     }
 }

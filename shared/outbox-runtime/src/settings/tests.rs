@@ -62,7 +62,8 @@ fn every_default_and_example_is_allowed() {
 fn a_number_outside_its_range_is_refused_with_name_value_range_and_example() {
     for setting in all() {
         let Allowed::Whole(range) = &setting.allowed else { continue };
-        let (name, example) = (setting.name, setting.example);
+        let name = setting.name;
+        let example = setting.example;
         let above = (u64::from(*range.end()) + 1).to_string();
         for bad in ["-1", "1.5", "many", "4294967296", &above] {
             let problems = refused(&[(name, bad)]);
@@ -179,7 +180,8 @@ fn metrics_go_to_a_namespace_that_cloudwatch_takes_or_nowhere() {
 
 #[test]
 fn the_wake_queue_must_be_the_url_of_a_standard_queue() {
-    let (name, url) = (table::WAKE_QUEUE.name, table::WAKE_QUEUE.example);
+    let name = table::WAKE_QUEUE.name;
+    let url = table::WAKE_QUEUE.example;
     assert!(read(&[(name, url)]).is_ok());
     assert_refused(&[(name, &format!("{url}.fifo"))], &[name, "is FIFO"]);
     for bad in ["wake", "arn:aws:sqs:eu-west-1:123456789012:wake", LEAST[0].1] {
@@ -190,14 +192,16 @@ fn the_wake_queue_must_be_the_url_of_a_standard_queue() {
 #[test]
 fn a_database_that_pauses_gets_longer_to_connect_unless_a_limit_is_set() {
     let seconds = |vars: &[(&str, &str)]| read(vars).unwrap().database.connect_timeout.as_secs();
-    let (idle, limit) = ((table::DATABASE_IDLE.name, "60"), (table::CONNECT_TIMEOUT.name, "7"));
+    let idle = (table::DATABASE_IDLE.name, "60");
+    let limit = (table::CONNECT_TIMEOUT.name, "7");
     assert_eq!([seconds(&[]), seconds(&[idle]), seconds(&[idle, limit])], [5, 40, 7]);
 }
 
 #[test]
 fn a_ca_file_replaces_the_public_authorities() {
     let security = |vars: &[(&str, &str)]| read(vars).unwrap().database.security;
-    let (public, file) = (("OUTBOX_DATABASE_TRUST", "public"), ("OUTBOX_DATABASE_CA_FILE", "/ca"));
+    let public = ("OUTBOX_DATABASE_TRUST", "public");
+    let file = ("OUTBOX_DATABASE_CA_FILE", "/ca");
     assert_eq!(security(&[]), Security::Verified { ca_file: None });
     assert_eq!(security(&[public]), Security::Public);
     assert_eq!(security(&[public, file]), Security::Verified { ca_file: Some("/ca".into()) });

@@ -1,9 +1,8 @@
 //! Logs: one line an event, a constant message and fields, and no secret at any level.
 //!
-//! The level of `OUTBOX_LOG_LEVEL` is that of the relay's own code. Libraries stay at warn whatever it
-//! says: below that the driver writes whole statements, and the SDK's HTTP stack headers and bodies
-//! (case L13). `RUST_LOG` is not read, for the same reason; nor is `AWS_LAMBDA_LOG_LEVEL`: Lambda drops by it
-//! what it is given, the metrics too, and a second filter here would say no more.
+//! `OUTBOX_LOG_LEVEL` applies only to our own code. Libraries stay at warn, because below that the driver logs whole
+//! statements, and the SDK logs headers and bodies. `RUST_LOG` is ignored for the same reason. `AWS_LAMBDA_LOG_LEVEL` is
+//! ignored because Lambda already filters by it.
 
 mod line;
 

@@ -126,7 +126,8 @@ impl Store {
         terms: Terms<'_>,
     ) -> Result<Claim, Error> {
         let token = ClaimToken::new(Uuid::new_v4());
-        let (uuid, lease_ms) = (token.as_uuid(), connection::milliseconds(terms.lease));
+        let uuid = token.as_uuid();
+        let lease_ms = connection::milliseconds(terms.lease);
         let Columns { destinations, n_messages, after, of_groups, groups, n_of_groups, probes } =
             Columns::from(wanted);
         let probe_ms = connection::milliseconds(PROBE);

@@ -30,7 +30,8 @@ impl Store {
         arrived: Option<i64>,
         n_futile: u8,
     ) -> Result<Option<NextWake>, Error> {
-        let (arrived, wait_seconds) = (arrived.unwrap_or(0), (1_i64 << n_futile.min(13)) / 8);
+        let arrived = arrived.unwrap_or(0);
+        let wait_seconds = (1_i64 << n_futile.min(13)) / 8;
         let params = [
             (&destinations as _, Type::TEXT_ARRAY),
             (&arrived as _, Type::INT8),

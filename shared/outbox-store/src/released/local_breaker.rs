@@ -74,7 +74,9 @@ impl LocalBreaker {
         let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
             let has_recovered = self.unwritten.has_recovered || self.has_shared_failures;
             self.unwritten = Changes { has_recovered, ..Changes::default() };
-            (self.is_open, self.failed_in_row, self.accepted_at) = (false, 0, Some(now));
+            self.is_open = false;
+            self.failed_in_row = 0;
+            self.accepted_at = Some(now);
             return true;
         };
         if let Some(&fault) = failures.iter().find(|it| it.is_relay_fault()) {
@@ -83,7 +85,8 @@ impl LocalBreaker {
         }
         if !failures.iter().all(|it| it.gives_attempt_back()) {
             // A message's own failure shows only that the destination answers.
-            (self.failed_in_row, self.unwritten.n_failed) = (0, 0);
+            self.failed_in_row = 0;
+            self.unwritten.n_failed = 0;
             return false;
         }
         self.failed_in_row += 1;
@@ -118,7 +121,8 @@ impl LocalBreaker {
     ) {
         let Changes { has_recovered, n_failed: n_requests, code, failed_probe: probe } =
             std::mem::take(&mut self.unwritten);
-        (self.is_writing, self.has_shared_failures) = (true, n_requests > 0);
+        self.is_writing = true;
+        self.has_shared_failures = n_requests > 0;
         recovered.extend(has_recovered.then(|| name.to_owned()));
         if n_requests > 0 {
             failed.push(FailedRequests { destination: name.to_owned(), n_requests, code, probe });
@@ -127,7 +131,8 @@ impl LocalBreaker {
 
     /// Ends that write, whether it succeeded or not.
     pub fn written(&mut self, now: Instant) {
-        (self.is_writing, self.changed_at) = (false, Some(now));
+        self.is_writing = false;
+        self.changed_at = Some(now);
     }
 }
 

@@ -58,7 +58,8 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn repairs(&self) -> Result<Repairs, Error> {
-        let (schema, wanted) = (self.schema.name(), Wanted::of_groups());
+        let schema = self.schema.name();
+        let wanted = Wanted::of_groups();
         let params = wanted.params(&schema);
         let rights = connection::query(&self.pool, &self.sql.lacking, &params).await?;
         let rights = of_rows(&rights, "role_name");
@@ -141,14 +142,16 @@ async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>
     if version(client, schema).await? != SCHEMA_VERSION {
         return Ok(Vec::new());
     }
-    let (sql, name) = (QUERIES.catalog.render(schema), schema.name());
+    let sql = QUERIES.catalog.render(schema);
+    let name = schema.name();
     let rows = client.query_typed(&sql, &[(&name, Type::TEXT)]).await?;
     Ok(catalog::differences(&rows, schema))
 }
 
 /// As [`Store::repairs`], on a connection.
 async fn rights_and_ids(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
-    let (name, wanted) = (schema.name(), Wanted::of_groups());
+    let name = schema.name();
+    let wanted = Wanted::of_groups();
     let sql = QUERIES.lacking.render(schema);
     let rights = client.query_typed(&sql, &wanted.params(&name)).await?;
     let rights = of_rows(&rights, "role_name");

@@ -246,7 +246,8 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn lacking(&self, role: impl Into<Login>) -> Result<Vec<Lacking>, Error> {
-        let (schema, wanted) = (self.schema.name(), Wanted::of_login(&[role.into()]));
+        let schema = self.schema.name();
+        let wanted = Wanted::of_login(&[role.into()]);
         let rows =
             connection::query(&self.pool, &self.sql.lacking, &wanted.params(&schema)).await?;
         let lacking = rows

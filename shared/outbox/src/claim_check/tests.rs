@@ -149,7 +149,8 @@ fn a_key_is_of_the_row_and_has_plain_characters_only() {
 
 #[test]
 fn a_message_is_ready_when_its_body_is_stored_and_its_group_waits_for_it() {
-    let (small, large) = (destination(usize::MAX), destination(0));
+    let small = destination(usize::MAX);
+    let large = destination(0);
     let entry = |id, group: Option<&str>, destination| {
         let message = Message { message_group: group.map(str::to_owned), ..message(id) };
         Entry::prepare(message, destination).unwrap()

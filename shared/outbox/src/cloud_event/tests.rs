@@ -41,7 +41,8 @@ fn an_event_has_what_the_row_has() {
 #[test]
 fn what_the_row_does_not_have_or_has_empty_is_left_out() {
     let bare = event(|m| {
-        (m.traceparent, m.correlation_id) = (Some(String::new()), Some(String::new()));
+        m.traceparent = Some(String::new());
+        m.correlation_id = Some(String::new());
         m.tracestate = Some("vendor=1".into());
         m.message_group = Some(String::new());
         m.content_type = String::new();

@@ -114,7 +114,8 @@ proptest! {
             .map(|(&(g, bytes), id)| entry(id, group_of(g).as_deref(), bytes)).collect();
         let all: InFlight = entries.iter().map(|e| (e.message.id, e.message.message_group.clone())).collect();
         let bytes_of: HashMap<i64, usize> = entries.iter().map(|e| (e.message.id, e.bytes)).collect();
-        let (mut sent, mut stopped) = (HashSet::new(), HashSet::new());
+        let mut sent = HashSet::new();
+        let mut stopped = HashSet::new();
         let mut in_flight: Vec<InFlight> = Vec::new();
         let mut packer = Packer::new(max_bytes, entries);
         let mut answers = answers.into_iter().cycle();

@@ -11,7 +11,9 @@ pub(super) fn sentence(of: &NotSent) -> String {
     let n_messages = messages(of.messages.unsigned_abs());
     let code = of.error_code.as_deref().unwrap_or("an unknown error");
     let in_time = |seconds: Option<f64>| age_in_words(seconds.unwrap_or_default().max(0.1));
-    let (next, last, id) = (in_time(of.next_seconds), in_time(of.last_seconds), of.id);
+    let next = in_time(of.next_seconds);
+    let last = in_time(of.last_seconds);
+    let id = of.id;
     let why = match of.reason {
         Reason::NotInSettings => "this relay's settings don't have the destination".to_owned(),
         Reason::Paused => "the destination is paused".to_owned(),
@@ -33,7 +35,8 @@ pub(super) fn sentence(of: &NotSent) -> String {
 
 /// What a person can do, as a command where there is one.
 pub(super) fn next_step(of: &NotSent) -> Option<String> {
-    let (id, destination) = (of.id, for_a_shell(&of.destination));
+    let id = of.id;
+    let destination = for_a_shell(&of.destination);
     Some(match of.reason {
         Reason::NotInSettings => format!(
             "add it to OUTBOX_DESTINATIONS, or start the relay that serves it.\n\

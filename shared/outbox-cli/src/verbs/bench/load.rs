@@ -38,7 +38,8 @@ impl Load {
         let batch_size = args.batch_size.unwrap_or(policy.batch_size);
         let batch_bytes = u64::from(batch_size) * u64::from(args.payload_bytes);
         if batch_bytes > MAX_BATCH_BYTES {
-            let (payload_bytes, most) = (args.payload_bytes, MAX_BATCH_BYTES >> 20);
+            let payload_bytes = args.payload_bytes;
+            let most = MAX_BATCH_BYTES >> 20;
             return Err(Failure::usage(format!(
                 "a batch of {batch_size} messages of {payload_bytes} bytes has {} MiB; allowed: up to {most} MiB, for \
                  example --payload-bytes {payload_bytes} --batch-size {}",
@@ -64,7 +65,8 @@ impl Load {
 
     /// What it asks of the server, in words.
     pub(crate) fn cost(&self) -> String {
-        let (messages, payload) = (u64::from(self.messages), u64::from(self.payload_bytes));
+        let messages = u64::from(self.messages);
+        let payload = u64::from(self.payload_bytes);
         // Every message is inserted, claimed and marked twice a round.
         let wal = 2 * u64::from(self.rounds) * messages * (payload + WAL_BYTES);
         let disk = messages * ((payload + ROW_BYTES) * 3 + INDEX_BYTES);
@@ -94,7 +96,10 @@ mod tests {
     use super::*;
 
     fn args(payload_bytes: u32, batch_size: Option<u32>) -> args::Bench {
-        let (messages, groups, rounds, yes) = (1_000, None, 3, true);
+        let messages = 1_000;
+        let groups = None;
+        let rounds = 3;
+        let yes = true;
         args::Bench { messages, payload_bytes, groups, batch_size, rounds, yes }
     }
 

@@ -94,7 +94,8 @@ impl Bed<'_> {
                 Some(drained) => drained,
                 None => self.through_relay(&relay, &payload, &of).await?,
             };
-            let (claims, marks) = (done.claims, done.marks);
+            let claims = done.claims;
+            let marks = done.marks;
             measured.rounds.push(Round { database, claims, marks, other_transactions, relay });
         }
         Ok(measured)
@@ -191,7 +192,8 @@ impl Bed<'_> {
     }
 
     async fn fill(&self, n_messages: u32, payload: &str, progress: &Progress) -> Result<(), Ended> {
-        let (all, at_once) = (i64::from(n_messages), i64::from(self.load.fill_messages()));
+        let all = i64::from(n_messages);
+        let at_once = i64::from(self.load.fill_messages());
         let mut first = 1;
         while first <= all {
             let last = all.min(first + at_once - 1);

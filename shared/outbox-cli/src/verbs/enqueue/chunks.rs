@@ -88,7 +88,8 @@ impl<R: BufRead> Chunks<R> {
         let end = self.source.n_bytes + CHUNK_BYTES;
         while chunk.messages.len() < CHUNK_MESSAGES && self.source.n_bytes < end {
             if self.skip_to(Next::Object)? == Next::End {
-                (chunk.ends_transaction, self.is_over) = (true, true);
+                chunk.ends_transaction = true;
+                self.is_over = true;
                 break;
             }
             let line = self.source.line;
@@ -98,7 +99,8 @@ impl<R: BufRead> Chunks<R> {
             if self.in_transaction >= TRANSACTION_MESSAGES {
                 let next = self.skip_to(Next::Line)?;
                 if next != Next::Object {
-                    (chunk.ends_transaction, self.is_over) = (true, next == Next::End);
+                    chunk.ends_transaction = true;
+                    self.is_over = next == Next::End;
                     break;
                 }
             }
@@ -163,7 +165,8 @@ impl<R: BufRead> Chunks<R> {
     /// Reads one object. The parser takes byte after byte, so that it names the first that is wrong.
     fn read_object(&mut self) -> Result<Vec<Written>, BadLine> {
         self.source.begin(MAX_OBJECT_BYTES);
-        let (line, column) = (self.source.line, self.source.column);
+        let line = self.source.line;
+        let column = self.source.column;
         let first = self.source.peek().map_err(|error| self.unread(&error))?;
         let mut parser = serde_json::Deserializer::from_reader(&mut self.source);
         let given = Given::deserialize(&mut parser);
@@ -186,7 +189,8 @@ impl<R: BufRead> Chunks<R> {
                 return BadLine { line, problem: format!("{problem} (column {column})") };
             }
             // The beginning may be what is wrong: a line that was cut off goes on in the next.
-            let (column, begin) = (error.column(), line);
+            let column = error.column();
+            let begin = line;
             let line = line + error.line() as u64 - 1;
             let problem =
                 format!("{problem} (column {column} of an object that begins in line {begin})");

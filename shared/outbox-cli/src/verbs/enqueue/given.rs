@@ -91,7 +91,9 @@ struct Fields<'h, A> {
 
 impl<'de, 'h, A: MapAccess<'de>> Fields<'h, A> {
     fn of(map: A, headers: &'h mut Option<Box<RawValue>>) -> Self {
-        let (is_of_row, has_payload, lacks_headers) = (false, false, false);
+        let is_of_row = false;
+        let has_payload = false;
+        let lacks_headers = false;
         Self { map, name: None, is_of_row, has_payload, headers, lacks_headers }
     }
 
@@ -177,7 +179,8 @@ fn text_of<E: Error>(payload: &RawValue) -> Result<String, E> {
 
 /// JSON on one line, with nothing between its parts.
 fn without_blanks(json: &str) -> String {
-    let (mut is_text, mut is_escaped) = (false, false);
+    let mut is_text = false;
+    let mut is_escaped = false;
     let is_kept = |c: &char| {
         let was_text = is_text;
         is_text ^= *c == '"' && !is_escaped;

@@ -35,7 +35,8 @@ impl<R: BufRead> Source<R> {
 
     /// Begins a new stretch, which may have so many bytes.
     pub(super) fn begin(&mut self, limit: u64) {
-        (self.limit, self.n_left) = (limit, limit);
+        self.limit = limit;
+        self.n_left = limit;
     }
 
     /// The number of the last line that was begun.

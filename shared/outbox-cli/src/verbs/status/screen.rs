@@ -164,7 +164,8 @@ fn last_run(run: Option<&LastRun>, numbers: &[&str]) -> String {
     });
     let done = done.collect::<Vec<_>>().join(", ");
     let end = run.error_code.as_ref().map_or(String::new(), |code| format!("failed with {code}; "));
-    let (age, seconds) = (age_in_words(run.ended_seconds_ago), run.duration_seconds);
+    let age = age_in_words(run.ended_seconds_ago);
+    let seconds = run.duration_seconds;
     format!("{age} ago, took {seconds:.1} s: {end}{done} ({})", run.run_by)
 }
 

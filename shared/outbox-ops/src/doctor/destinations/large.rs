@@ -77,7 +77,8 @@ pub(super) fn judge_bucket(
     looked: &Result<(), Failure>,
 ) -> Finding {
     let subject = subject(destination);
-    let (place, bucket) = (&claim_check.location, claim_check.location.bucket());
+    let place = &claim_check.location;
+    let bucket = claim_check.location.bucket();
     let Err(Failure { code, detail, .. }) = looked else {
         return Finding::ok(subject, format!("the bucket {bucket} for large messages exists"));
     };
@@ -188,7 +189,8 @@ mod tests {
             ("S3.http_301", Problem, "another region"),
             ("S3.connect_failed", Problem, "(S3.connect_failed): bucket my-bucket: said"),
         ] {
-            let (class, scope) = (FailureClass::DestinationFault, Scope::Request);
+            let class = FailureClass::DestinationFault;
+            let scope = Scope::Request;
             let detail = "bucket my-bucket: said".to_owned();
             let finding = judge(Err(Failure { class, scope, code: code.to_owned(), detail }));
             assert_eq!(finding.severity, severity, "{finding:?}");

@@ -85,7 +85,8 @@ fn open(name: &str) -> OpenBreaker {
 /// A destination with a message that has been due for ten minutes.
 fn late(name: &str) -> DestinationStatus {
     let mut late = destination(name);
-    (late.backlog.due, late.backlog.oldest_due_seconds) = (1, 600.0);
+    late.backlog.due = 1;
+    late.backlog.oldest_due_seconds = 600.0;
     late.oldest_waiting_seconds = 600.0;
     late
 }
@@ -123,7 +124,8 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
         (
             but(|f| {
                 let mut later = destination("orders");
-                (later.backlog.scheduled, later.oldest_waiting_seconds) = (5, 86_400.0);
+                later.backlog.scheduled = 5;
+                later.oldest_waiting_seconds = 86_400.0;
                 f.destinations.push(later);
             }),
             &[],
@@ -169,7 +171,8 @@ fn what_waits_for_a_person_is_told_with_the_command_that_ends_it() {
         (
             but(|f| {
                 let mut held = destination("orders");
-                (held.backlog.held_groups, held.backlog.held) = (1, 2);
+                held.backlog.held_groups = 1;
+                held.backlog.held = 2;
                 held.held_group = Some("customer 7".to_owned());
                 f.destinations.push(held);
             }),
@@ -250,7 +253,8 @@ fn a_database_that_holds_up_the_outbox_is_told() {
         ),
         (
             but(|f| {
-                let (name, age_seconds) = ("order's".to_owned(), 7_200.0);
+                let name = "order's".to_owned();
+                let age_seconds = 7_200.0;
                 f.database.prepared_transaction = Some(PreparedTransaction { name, age_seconds });
             }),
             &["old_prepared_transaction"],
@@ -258,7 +262,8 @@ fn a_database_that_holds_up_the_outbox_is_told() {
         ),
         (
             but(|f| {
-                let (name, age_transactions) = ("replica".to_owned(), 2_000_000);
+                let name = "replica".to_owned();
+                let age_transactions = 2_000_000;
                 f.database.replication_slot =
                     Some(SlotHorizon { name, in_use: false, age_transactions });
             }),

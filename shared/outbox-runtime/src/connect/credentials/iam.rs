@@ -1,7 +1,7 @@
 //! Tokens of IAM: a presigned request that RDS takes in the place of a password.
 //!
 //! A token is signed on this machine, which costs no request, and is good for fifteen minutes. So there is none to
-//! keep: each connection gets its own (case P23).
+//! keep: each connection gets its own.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,6 +1,6 @@
 //! A secret of AWS Secrets Manager: fetched at the first connection, and once more when the server refuses it.
 //!
-//! A rotation changes the password, or with two users in turn also the user (case P24). Whoever is signed in stays;
+//! A rotation changes the password, or with two users in turn also the user. Whoever is signed in stays;
 //! the next connection is refused, and finds the new login in the secret.
 
 use std::time::Duration;

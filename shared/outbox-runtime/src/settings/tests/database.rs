@@ -154,10 +154,8 @@ fn the_server_sees_which_program_is_connected() {
 #[test]
 fn a_connection_whose_other_end_is_gone_is_noticed_within_a_minute() {
     let connection = of_url("postgres://u@db/shop").unwrap().connection;
-    let (interval, retries) = (
-        connection.get_keepalives_interval().unwrap(),
-        connection.get_keepalives_retries().unwrap(),
-    );
+    let interval = connection.get_keepalives_interval().unwrap();
+    let retries = connection.get_keepalives_retries().unwrap();
     let while_idle = connection.get_keepalives_idle() + interval * retries;
     assert!(connection.get_keepalives() && while_idle < Duration::from_mins(1), "{while_idle:?}");
     assert_eq!(

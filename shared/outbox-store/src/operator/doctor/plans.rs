@@ -32,7 +32,8 @@ impl Store {
     /// See [`Error`].
     pub async fn plans(&self, role: Role) -> Result<Vec<Plan>, Error> {
         let token = Uuid::nil();
-        let (texts, numbers) = (vec!["doctor"], vec![1_i32]);
+        let texts = vec!["doctor"];
+        let numbers = vec![1_i32];
         let leased: [Param<'_>; 5] = [
             (&token, Type::UUID),
             (&"doctor", Type::TEXT),

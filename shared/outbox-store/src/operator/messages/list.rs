@@ -241,7 +241,8 @@ impl Store {
         let started = Instant::now();
         let (since, until) = self.times(filter).await?;
         let mut after = filter.begin();
-        let (state, newest_first) = (filter.state.map(State::as_str), !filter.oldest_first);
+        let state = filter.state.map(State::as_str);
+        let newest_first = !filter.oldest_first;
         let mut listed = Listed::default();
         let mut window = FIRST_WINDOW;
         loop {
@@ -275,7 +276,8 @@ impl Store {
                 _ => return Ok(listed),
             }
             if started.elapsed() >= walk.duration {
-                (listed.next, listed.ended_early) = (Some(after), true);
+                listed.next = Some(after);
+                listed.ended_early = true;
                 return Ok(listed);
             }
             window = (window * 4).min(walk.largest_window);

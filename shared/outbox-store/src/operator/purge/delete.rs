@@ -121,7 +121,8 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<Row, Error> {
-        let (retention_ms, n_rows) = (connection::milliseconds(retention), i64::from(n_rows));
+        let retention_ms = connection::milliseconds(retention);
+        let n_rows = i64::from(n_rows);
         let params: [Param<'_>; 3] =
             [(&retention_ms, Type::INT8), (&after, Type::INT8), (&n_rows, Type::INT8)];
         let [mut rows] = connection::guarded(&self.pool, [(sql, &params)]).await?;

@@ -40,7 +40,8 @@ pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> 
 /// An object with another definition.
 pub(super) fn changed(expected: &Object, found: &Object, schema: &Schema) -> Option<Difference> {
     let Object { kind, name, definition, .. } = expected;
-    let (table, object) = (table_of(expected, schema), qualified(name, schema));
+    let table = table_of(expected, schema);
+    let object = qualified(name, schema);
     let (is_harmful, cure) = match kind {
         Kind::Grant | Kind::NotNull => return None,
         Kind::Schema => return Some(owner_shut_out(found, schema)),
@@ -85,8 +86,10 @@ pub(super) fn out_of_order(found: &Object, schema: &Schema) -> Option<Difference
 
 /// Views and some functions run with their owner's rights, and only an object's owner can upgrade it.
 pub(super) fn wrong_owner(found: &Object, schema: &Schema) -> Option<Difference> {
-    let (wrong, right) = (found.wrong_owner.as_ref()?, found.right_owner.as_ref()?);
-    let (kind, object) = (word(found.kind).to_uppercase(), qualified(&found.name, schema));
+    let wrong = found.wrong_owner.as_ref()?;
+    let right = found.right_owner.as_ref()?;
+    let kind = word(found.kind).to_uppercase();
+    let object = qualified(&found.name, schema);
     let summary = format!("ALTER {kind} {object} OWNER TO {right}");
     let cure = match found.kind {
         Kind::Table => locked(summary, schema),
@@ -98,7 +101,8 @@ pub(super) fn wrong_owner(found: &Object, schema: &Schema) -> Option<Difference>
 
 /// A default on one of our columns that should have none. On `dispatched_at` it would keep every message from being sent.
 pub(super) fn extra_default(found: &Object, schema: &Schema) -> Difference {
-    let (table, column) = (table_of(found, schema), column(&found.name));
+    let table = table_of(found, schema);
+    let column = column(&found.name);
     let cure = run(&format!("ALTER TABLE {table} ALTER {column} DROP DEFAULT"));
     let is_harmful = ["dispatched_at", "dead_at", "locked_until", "paused_at"].contains(&column);
     difference(found, &format!("is {}, and not NULL", found.definition), is_harmful, cure)
@@ -184,7 +188,8 @@ fn create_view(view: &Object, schema: &Schema) -> Cure {
 
 fn create_trigger(trigger: &Object, schema: &Schema) -> Cure {
     let Object { name, definition, .. } = trigger;
-    let (table, enable) = (table_of(trigger, schema), enable_trigger(trigger, schema));
+    let table = table_of(trigger, schema);
+    let enable = enable_trigger(trigger, schema);
     let lock = schema.render(LOCK_TABLES);
     let sql = format!("{lock} DROP TRIGGER IF EXISTS {name} ON {table}; {definition}; {enable}");
     migrate(format!("CREATE TRIGGER {name} ON {table}"), sql)
@@ -203,7 +208,8 @@ fn enable_trigger(trigger: &Object, schema: &Schema) -> String {
 }
 
 fn set_default(default: &Object, schema: &Schema) -> String {
-    let (table, column) = (table_of(default, schema), column(&default.name));
+    let table = table_of(default, schema);
+    let column = column(&default.name);
     format!("ALTER TABLE {table} ALTER {column} SET DEFAULT {}", default.definition)
 }
 

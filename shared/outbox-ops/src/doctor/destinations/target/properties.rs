@@ -26,7 +26,8 @@ pub(super) fn is_there(target: &Target, told: &Properties) -> String {
         like.extend(keeps("visibility time-out", keeping.visibility_timeout));
         like.extend(keeping.dead_letter_queue.as_ref().map(|arn| format!("dead letters to {arn}")));
     }
-    let (kind, like) = (kind(target), like.join(", "));
+    let kind = kind(target);
+    let like = like.join(", ");
     format!("the {kind} exists and matches the settings ({like})")
 }
 
@@ -52,7 +53,8 @@ pub(super) fn compare(
 /// The limit in the settings against the real one.
 fn size(destination: &Destination, told: &Properties) -> Option<(Severity, String)> {
     let real = real_max_bytes(&destination.target, told)?;
-    let (kind, set) = (kind(&destination.target), destination.max_bytes);
+    let kind = kind(&destination.target);
+    let set = destination.max_bytes;
     let name = &destination.name;
     if set > real {
         let advice = format!(

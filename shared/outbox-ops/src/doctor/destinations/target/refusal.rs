@@ -20,7 +20,9 @@ fn permissions(target: &Target) -> (&'static str, &'static str) {
 
 /// A relay need not look, and by its template may not.
 pub(super) fn not_told(target: &Target, failure: &Failure) -> String {
-    let (kind, address, code) = (kind(target), address(target), &failure.code);
+    let kind = kind(target);
+    let address = address(target);
+    let code = &failure.code;
     let (look, _) = permissions(target);
     format!(
         "could not inspect the {kind} {address} ({code}). The relay doesn't need to. To check its \
@@ -30,7 +32,9 @@ pub(super) fn not_told(target: &Target, failure: &Failure) -> String {
 
 /// Why a request to send was refused, and what to do about it.
 pub(super) fn refused(target: &Target, failure: &Failure) -> (Severity, String) {
-    let (kind, address, code) = (kind(target), address(target), &failure.code);
+    let kind = kind(target);
+    let address = address(target);
+    let code = &failure.code;
     let (_, send) = permissions(target);
     if is_denied(failure) {
         let advice = format!(
@@ -62,7 +66,9 @@ fn is_missing(failure: &Failure) -> bool {
 
 /// Why nothing was told, and what to do about it.
 pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
-    let (kind, address, code) = (kind(target), address(target), &failure.code);
+    let kind = kind(target);
+    let address = address(target);
+    let code = &failure.code;
     match failure.class {
         // SQS says the same of another account's queue that lets nobody in.
         _ if is_missing(failure) => {

@@ -26,7 +26,8 @@ fn judged(target: &str, told: &Result<Properties, Failure>) -> Vec<(Severity, St
 }
 
 fn queue() -> Properties {
-    let (max_bytes, has_sqs_key) = (Some(1_048_576), true);
+    let max_bytes = Some(1_048_576);
+    let has_sqs_key = true;
     let keeping = Some(keeping());
     Properties { max_bytes, has_sqs_key, keeping, ..Properties::default() }
 }
@@ -46,7 +47,8 @@ fn keeps(keeping: Keeping) -> Properties {
 }
 
 fn refusal(code: &str) -> Failure {
-    let (class, scope) = (FailureClass::DestinationFault, Scope::Request);
+    let class = FailureClass::DestinationFault;
+    let scope = Scope::Request;
     Failure { class, scope, code: code.to_owned(), detail: "said".to_owned() }
 }
 
@@ -119,11 +121,10 @@ fn a_filter_by_the_body_is_a_note_where_the_body_is_not_the_payload() {
     let source = Source::of_destination("orders");
     let event = Destination { envelope: Envelope::CloudEvents { source }, ..plain() };
     let claim_check = Some(ClaimCheck::parse("s3://my-bucket", 2_000).unwrap());
-    let (checked, both) = (
-        Destination { claim_check: claim_check.clone(), ..plain() },
-        Destination { claim_check, ..event.clone() },
-    );
-    let (data, pointer) = ("payload under `data`", "more than 2000 bytes is a pointer");
+    let checked = Destination { claim_check: claim_check.clone(), ..plain() };
+    let both = Destination { claim_check, ..event.clone() };
+    let data = "payload under `data`";
+    let pointer = "more than 2000 bytes is a pointer";
     for (destination, said) in
         [(plain(), &[][..]), (event, &[data]), (checked, &[pointer]), (both, &[data, pointer])]
     {
@@ -145,7 +146,8 @@ fn queues_without_raw_delivery_and_queues_that_share_a_body_in_s3_are_notes() {
     let plain = Destination::new("orders", Target::parse(TOPIC).unwrap());
     let claim_check = Some(ClaimCheck::parse("s3://my-bucket", 262_144).unwrap());
     let checked = Destination { claim_check, ..plain.clone() };
-    let (wrapped, lost) = ("the payload under `Message`", "extended clients");
+    let wrapped = "the payload under `Message`";
+    let lost = "extended clients";
     let shared = "withPayloadSupportEnabled(s3, bucket, false)";
     for (destination, n_queues, n_raw, said) in [
         (&plain, 2, 2, &[][..]),
@@ -196,7 +198,8 @@ fn a_target_that_does_not_tell_is_a_problem_that_says_what_to_do() {
         (QUEUE, FailureClass::DestinationFault, "connect_failed", "(connect_failed): said"),
         (TOPIC, FailureClass::DestinationFault, "no_credentials", "(no_credentials): said"),
     ] {
-        let (code, detail) = (code.to_owned(), "said".to_owned());
+        let code = code.to_owned();
+        let detail = "said".to_owned();
         let judged = judged(target, &Err(Failure { class, scope: Scope::Request, code, detail }));
         assert_eq!(judged.len(), 1);
         assert_eq!(judged[0].0, Problem);
