@@ -23,6 +23,7 @@ mod deadly;
 mod discard;
 mod enqueue;
 mod envelope;
+mod facades;
 mod failover;
 mod fairness;
 mod function;

@@ -227,7 +227,7 @@ type ShownMessage = {
   status: string;
   waits_for: Array<string>;
   next: Array<string>;
-  can_redrive?: boolean;
+  can_redrive?: boolean | null;
   ahead_id?: number | null;
   attempts: number;
   lost_claims: number;

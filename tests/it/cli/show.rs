@@ -60,6 +60,21 @@ async fn payload_and_header_values_are_shown_on_request_only() {
 }
 
 #[tokio::test]
+async fn the_reply_has_fields_for_whether_a_redrive_helps_and_which_message_is_ahead() {
+    let db = dead().await;
+    db.insert(1, "'orders'", "'customer-7'").await;
+    let facts = async |id: &str| {
+        let (shown, _) = answer(&db, &["show", id]).await;
+        let message = &shown["messages"][0];
+        json!([message["can_redrive"], message["ahead_id"]])
+    };
+    assert_eq!(facts("1").await, json!([true, null]));
+    assert_eq!(facts("2").await, json!([null, 1]));
+    db.run("UPDATE outbox.message SET last_error_code = 'invalid_character' WHERE id = 1").await;
+    assert_eq!(facts("1").await, json!([false, null]));
+}
+
+#[tokio::test]
 async fn a_lost_payload_is_explained_and_its_message_can_be_redriven() {
     let db = Database::fresh().await;
     db.pending(1).await;

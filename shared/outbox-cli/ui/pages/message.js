@@ -26,7 +26,9 @@ export function MessagePage({ query }) {
 
 /** @param {ShownMessage} message */
 function summary(message) {
-  const { id, message_type, destination, message_group, status, waits_for, holds_group, can_redrive, ahead_id } = message;
+  const { id, message_type, destination, message_group, status, waits_for, holds_group, ahead_id } = message;
+  // An older admin function doesn't say.
+  const canRedrive = message.can_redrive ?? true;
   const error = message.last_error;
   const what = `message #${id}`;
   const isDead = status === "dead";
@@ -40,7 +42,7 @@ function summary(message) {
         "What to do": status !== "dispatched" && error && sentence(error.advice),
       })}
       <p class="actions">
-        ${isDead && buttons(can_redrive ? ["Redrive", "Re-route", "Discard"] : ["Discard"], what, { ids: [id] })}
+        ${isDead && buttons(canRedrive ? ["Redrive", "Re-route", "Discard"] : ["Discard"], what, { ids: [id] })}
         ${status === "pending" && buttons(["Re-route", "Discard"], what, { ids: [id], pending: true })}
         ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
         ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}

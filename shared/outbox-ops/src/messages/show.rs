@@ -58,9 +58,9 @@ pub struct ShownMessage {
     pub waits_for: Vec<String>,
     /// Commands that may help.
     pub next: Vec<String>,
-    /// Whether it is dead, and a redrive may help.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub can_redrive: bool,
+    /// For a dead message: whether a redrive may help.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub can_redrive: Option<bool>,
     /// The earlier message of its group that it waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ahead_id: Option<i64>,
@@ -175,8 +175,8 @@ fn not_there(audit: &[AuditEntry]) -> String {
 impl From<Message> for ShownMessage {
     fn from(of: Message) -> Self {
         let (waits_for, next) = waits::judge(&of);
-        let can_redrive = of.status == "dead"
-            && can_be_redriven(of.last_error_code.as_deref().unwrap_or_default());
+        let code = of.last_error_code.as_deref().unwrap_or_default();
+        let can_redrive = (of.status == "dead").then(|| can_be_redriven(code));
         let ahead_id = of.head.as_ref().filter(|_| of.status == "pending").map(|head| head.id);
         let has_failed = of.last_error_code.is_some() || of.last_error.is_some();
         let last_error = has_failed.then(|| {
