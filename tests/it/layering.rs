@@ -111,6 +111,12 @@ fn the_producer_has_no_pool_migrator_or_aws_in_its_whole_tree() {
 }
 
 #[test]
+fn the_operators_library_has_no_aws_in_its_whole_tree() {
+    let tree = tree_of(&["--package", "outbox-admin", "--no-default-features"]);
+    assert!(!tree.contains("aws-"), "{tree}");
+}
+
+#[test]
 fn the_crates_require_each_other_in_the_version_of_the_workspace() {
     let ours = include_str!("../../Cargo.toml").lines().filter(|line| line.starts_with("outbox"));
     for line in ours {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
 use outbox_ops::via::{Envelope, TIME_LIMIT};
-use outbox_ops::{Diagnosis, Doctor, Event, Failure, Fault, Reply, Request};
+use outbox_ops::{Diagnosis, Doctor, Event, Failure, Reply, Request, VerbError};
 use outbox_runtime::settings::{Migration, wake_queue};
 use outbox_runtime::{Invocation, Metrics, Program, Settings, logs};
 use outbox_store::{Schema, Store, TimeLimits};
@@ -62,7 +62,7 @@ impl Function {
     async fn answer(&self, event: LambdaEvent<Event>) -> Result<Reply, Failure> {
         let run = self.metrics.start();
         let Event { request, operator, is_via } = event.payload;
-        let request = request.map_err(|fault| self.failure(&fault))?;
+        let request = request.map_err(|error| self.failure(&error))?;
         let actor = actor(&event.context, operator.as_deref());
         let deadline = outbox_runtime::deadline(event.context.deadline);
         let reply = match request {
@@ -74,7 +74,7 @@ impl Function {
             request => {
                 let step_end = Instant::now() + TIME_LIMIT;
                 let deadline = if is_via { deadline.min(step_end) } else { deadline };
-                self.run(&request, &actor, deadline).await.map_err(|fault| self.failure(&fault))?
+                self.run(&request, &actor, deadline).await.map_err(|error| self.failure(&error))?
             }
         };
         run.answered();
@@ -82,10 +82,15 @@ impl Function {
     }
 
     /// Runs a request, and does its part that needs the wake queue.
-    async fn run(&self, request: &Request, actor: &str, deadline: Instant) -> Result<Reply, Fault> {
+    async fn run(
+        &self,
+        request: &Request,
+        actor: &str,
+        deadline: Instant,
+    ) -> Result<Reply, VerbError> {
         let answered = Box::pin(request.run(&self.store, actor, self.limits(deadline))).await;
         let Some(queue) = &self.queue else { return answered };
-        if answered.as_ref().map_or_else(Fault::needs_wake, |reply| reply.needs_wake) {
+        if answered.as_ref().map_or_else(VerbError::needs_wake, |reply| reply.needs_wake) {
             Box::pin(wake_relay(queue, &self.metrics, deadline)).await;
         }
         if let Request::Doctor(_) = request {
@@ -101,10 +106,10 @@ impl Function {
         TimeLimits::before(deadline, self.settings.relay.policy.deadline_margin)
     }
 
-    /// Logs the fault and explains it. It points to `migrate` if the login or the schema may be missing.
-    fn failure(&self, fault: &Fault) -> Failure {
-        let mut failure = fault.explain(&self.settings.database, Some("outbox_admin"));
-        if let Fault::TooMuch(_) = fault {
+    /// Logs the error and explains it. It points to `migrate` if the login or the schema may be missing.
+    fn failure(&self, error: &VerbError) -> Failure {
+        let mut failure = error.explain(&self.settings.database, Some("outbox_admin"));
+        if let VerbError::TooMuch(_) = error {
             tracing::warn!(error = failure.message, "command timed out");
         } else {
             log::failed(&failure);

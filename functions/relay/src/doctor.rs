@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use outbox_ops::{Diagnosis, Doctor, Fault, Finding};
+use outbox_ops::{Diagnosis, Doctor, Finding, VerbError};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::wake_queue;
 use outbox_runtime::{SdkConfig, Settings, describe};
@@ -42,7 +42,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
             findings.extend(Doctor::unknown_destinations(&examined.backlog, destinations));
             allowed_bytes = examined.allowed_bytes;
         }
-        Err(Fault::Store(error)) => {
+        Err(VerbError::Store(error)) => {
             let cause = describe(&settings.database, &error);
             findings.push(Finding::problem("database", cause.to_string()));
         }

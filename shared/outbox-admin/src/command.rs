@@ -45,7 +45,7 @@ pub struct Request {
     pub operator: Option<String>,
 }
 
-/// Verbs of the command line that are no [`Command`]. The admin function reads `migrate` with `FullRequest`.
+/// Verbs of the command line that are no [`Command`]. `FullRequest` reads `migrate`.
 const ONLY_TYPED: [&str; 5] = ["tail", "migrate", "enqueue", "relay", "bench"];
 
 /// What came of it; in JSON the object of the verb.

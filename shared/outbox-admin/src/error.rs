@@ -1,6 +1,6 @@
 //! The released error.
 
-use outbox_ops::{Action, Fault};
+use outbox_ops::{Action, VerbError};
 use outbox_store::Interrupted;
 use thiserror::Error;
 
@@ -44,12 +44,14 @@ impl Error {
         }
     }
 
-    pub(crate) fn of(fault: Fault) -> Self {
-        match fault {
-            Fault::Usage(problem) => Self::Usage(problem),
-            Fault::Store(error) => Self::Store(error),
-            Fault::TooMuch(error) => Self::TooMuch(error),
-            Fault::Interrupted { action, interrupted } => Self::Interrupted { action, interrupted },
+    pub(crate) fn of(error: VerbError) -> Self {
+        match error {
+            VerbError::Usage(problem) | VerbError::Unreadable(problem) => Self::Usage(problem),
+            VerbError::Store(error) => Self::Store(error),
+            VerbError::TooMuch(error) => Self::TooMuch(error),
+            VerbError::Interrupted { action, interrupted } => {
+                Self::Interrupted { action, interrupted }
+            }
         }
     }
 }

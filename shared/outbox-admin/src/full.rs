@@ -19,7 +19,7 @@ pub struct FullCommand {
     pub command: Command,
     /// For a redrive or a discard.
     pub reach: Reach,
-    /// For the doctor; overrides [`Doctor::role`].
+    /// For the doctor; overrides [`Doctor::role`](crate::Doctor::role).
     pub login: Option<Login>,
     /// Makes a redrive or a discard do one step from there. See [`FullReply::progress`].
     pub progress: Option<Progress>,

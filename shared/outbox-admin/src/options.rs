@@ -9,7 +9,7 @@ use crate::convert::convert;
 use crate::error::Error;
 use crate::replies::Preview;
 
-/// Which messages; whatever is given must match.
+/// Which messages to list. A message must match every filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct List {
@@ -138,7 +138,8 @@ impl Resume {
     }
 }
 
-/// Which messages, how, and why: dead ones, unless a [`Reach`] says otherwise. Whatever is given must match; something must be.
+/// The options of a redrive or a discard. It selects dead messages, unless a [`Reach`] says otherwise. A message must match
+/// every filter, and `all` is needed if there is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
@@ -160,8 +161,7 @@ pub struct Operation {
     /// Those that died no longer ago than this only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_after: Option<Age>,
-    /// All that are left by the above: needed where nothing else is given, so that nobody takes everything by
-    /// leaving something out.
+    /// Allows a selection without ids or filters, which nobody should make by accident.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
     /// For a redrive: how many messages of each destination fall due a second; all at once if left out.

@@ -1,15 +1,54 @@
 //! What `outbox --via` and the admin function exchange. Scripts should send plain commands instead.
 
 use outbox_ops::Request;
-pub use outbox_ops::via::{Envelope, TIME_LIMIT};
-pub use outbox_ops::{Failure as Refusal, TAIL_LIMIT};
+pub use outbox_ops::TAIL_LIMIT;
+pub use outbox_ops::via::TIME_LIMIT;
 use outbox_store::{Followed, Store};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::command::not_a_command;
+use crate::convert::convert;
 use crate::error::Error;
 use crate::query::{Query, read};
+
+/// The function's answer.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Envelope {
+    /// The function's version.
+    #[serde(rename = "outbox_admin")]
+    pub version: String,
+    /// The command's reply, or why there is none.
+    pub result: Result<Box<RawValue>, Refusal>,
+}
+
+/// Why a command failed.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Refusal {
+    /// The kind of error, as a label of few values.
+    pub code: String,
+    /// One sentence, without a secret.
+    pub message: String,
+    /// Whether the same command may succeed later.
+    pub is_transient: bool,
+}
+
+impl Envelope {
+    /// Wraps a result. A reply that is too large for Lambda becomes a refusal.
+    pub fn new(result: Result<impl Serialize, Refusal>) -> Self {
+        convert(&outbox_ops::via::Envelope::new(result.map_err(|refusal| convert(&refusal))))
+    }
+}
+
+impl Refusal {
+    /// One that is not transient.
+    pub fn new(code: &str, message: String) -> Self {
+        Self { code: code.to_owned(), message, is_transient: false }
+    }
+}
 
 /// A read-only request whose reply is plain JSON.
 #[derive(Debug, Deserialize)]

@@ -4,7 +4,7 @@ mod errors;
 mod function;
 
 use indicatif::ProgressBar;
-use outbox_ops::{Failure, Fault, Reply, Request};
+use outbox_ops::{Effect, Failure, Reply, Request, VerbError};
 use outbox_runtime::Program;
 use outbox_store::{Progress, Store, TimeLimits};
 use serde::de::DeserializeOwned;
@@ -37,13 +37,13 @@ impl Backend {
         }
     }
 
-    /// Runs a request that has no steps and needs no operator's name. `T` is the type of its reply.
-    pub(crate) async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
-        self.execute(request, &Who { operator: None }, &ProgressBar::hidden()).await
+    /// Runs a request that writes no audit row, and reads the reply as its type `T`.
+    pub(crate) async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
+        self.send_as(request, &Who { operator: None }, &ProgressBar::hidden()).await
     }
 
-    /// Like [`Backend::run`], but reads the reply as its type `T`.
-    pub(crate) async fn execute<T: DeserializeOwned>(
+    /// The same for any request, in an operator's name.
+    pub(crate) async fn send_as<T: DeserializeOwned>(
         &self,
         request: Request,
         who: &Who,
@@ -51,11 +51,7 @@ impl Backend {
     ) -> Result<T, Failure> {
         let effect = request.effect();
         let (reply, _) = self.run(request, who, bar).await?;
-        match self {
-            Self::Database { .. } => Ok(reply.read().expect("a verb knows the type of its reply")),
-            // The parser's error is left out, because it may quote a payload.
-            Self::Function(function) => reply.read().map_err(|_| function.unreadable_reply(effect)),
-        }
+        reply.read().map_err(|_| self.unreadable_reply(effect))
     }
 
     /// Runs a request to its end, and wakes the relay. A redrive or a discard moves the bar after each step. Also returns the
@@ -74,16 +70,19 @@ impl Backend {
             let answered = match self {
                 Self::Database { context, store } => {
                     let run = Box::pin(request.run(store, &actor, TimeLimits::default())).await;
-                    needs_wake |= run.as_ref().map_or_else(Fault::needs_wake, |it| it.needs_wake);
-                    run.map_err(|fault| context.failure(fault))
+                    needs_wake |=
+                        run.as_ref().map_or_else(VerbError::needs_wake, |it| it.needs_wake);
+                    run.map_err(|error| context.failure(error))
                 }
                 // The function wakes the relay itself.
                 Self::Function(function) => Box::pin(function.send(&request, &actor)).await,
             };
             let Some(action) = action else { break answered };
             match answered.as_ref().map(Reply::progress) {
-                Ok(Some(next)) => progress = next,
-                _ => break answered.map_err(|failure| failure.after_steps(action, &progress)),
+                Ok(Ok(Some(next))) => progress = next,
+                Ok(Ok(None)) => break answered,
+                Ok(Err(_)) => break Err(self.unreadable_reply(request.effect())),
+                Err(failure) => break Err(failure.clone().after_steps(action, &progress)),
             }
             bar.set_position(progress.n_messages);
         };
@@ -94,5 +93,13 @@ impl Backend {
         };
         warn(warning.as_deref());
         Ok((ended?, warning))
+    }
+
+    /// The parser's error is left out, because it may quote a payload.
+    fn unreadable_reply(&self, effect: Effect) -> Failure {
+        match self {
+            Self::Database { .. } => unreachable!("a verb knows the type of its reply"),
+            Self::Function(function) => function.unreadable_reply(effect),
+        }
     }
 }

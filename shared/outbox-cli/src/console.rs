@@ -47,8 +47,9 @@ pub(crate) async fn run(args: args::Ui, via: Option<&str>) -> Result<Exit, Failu
 }
 
 async fn serve(console: Rc<Console>, stream: TcpStream) {
-    let service = service_fn(|request| async {
-        Ok::<_, Infallible>(routes::respond(&console, request).await)
+    let service = service_fn(|received: hyper::Request<_>| async {
+        let (head, body) = received.into_parts();
+        Ok::<_, Infallible>(routes::respond(&console, head, body).await)
     });
     // An error here means that the browser has gone away.
     _ = http1::Builder::new()

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{self, IsTerminal};
 use std::process;
 
-use outbox_ops::{Failure, Fault};
+use outbox_ops::{Failure, VerbError};
 use outbox_runtime::settings::{LogFormat, run_interval};
 use outbox_runtime::{Program, Settings, logs};
 use outbox_store::{Schema, Store};
@@ -52,8 +52,8 @@ impl Context {
     }
 
     /// What a failed command means to the user.
-    pub(crate) fn failure(&self, fault: impl Into<Fault>) -> Failure {
-        fault.into().explain(&self.settings.database, self.role)
+    pub(crate) fn failure(&self, error: impl Into<VerbError>) -> Failure {
+        error.into().explain(&self.settings.database, self.role)
     }
 
     /// What a failed statement means to the user.

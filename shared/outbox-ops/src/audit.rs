@@ -4,7 +4,7 @@ use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::moment::time;
 
 /// The reply to `audit`.
@@ -33,7 +33,7 @@ pub struct AuditRow {
     pub reason: String,
 }
 
-pub(crate) async fn page(store: &Store, after: Option<i64>) -> Result<AuditPage, Fault> {
+pub(crate) async fn page(store: &Store, after: Option<i64>) -> Result<AuditPage, VerbError> {
     store.check_version().await?;
     let (operations, next) = store.audit(after).await?;
     let entries = operations.into_iter().map(|operation| AuditRow {

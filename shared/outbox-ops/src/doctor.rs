@@ -20,7 +20,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use outbox_store::{Backlog, Login, Role, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 #[cfg(feature = "destinations")]
 pub use destinations::address;
 pub use finding::{Finding, Severity};
@@ -65,15 +65,15 @@ pub struct Examined {
 }
 
 impl Doctor {
-    pub(crate) async fn run(self, store: &Store) -> Result<Diagnosis, Fault> {
+    pub(crate) async fn run(self, store: &Store) -> Result<Diagnosis, VerbError> {
         Ok(Self::examine_as(store, self.role).await?.findings.into())
     }
 
     /// Checks the database and the login, and writes nothing.
     ///
     /// # Errors
-    /// [`Fault::Store`] if the database is down. A statement that it refuses becomes a finding.
-    pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, Fault> {
+    /// [`VerbError::Store`] if the database is down. A statement that it refuses becomes a finding.
+    pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, VerbError> {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let schema = store.schema();
         let asked = now();
@@ -124,7 +124,7 @@ impl Doctor {
 fn or_finding<T>(
     answer: Result<T, outbox_store::Error>,
     findings: &mut Vec<Finding>,
-) -> Result<Option<T>, Fault> {
+) -> Result<Option<T>, VerbError> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
         Err(error) if error.is_transient() => Err(error.into()),

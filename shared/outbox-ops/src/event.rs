@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::protocol::Request;
 
 /// Shown to an invoker whose event is not a request.
@@ -39,7 +39,7 @@ const MAX_OPERATOR_CHARS: usize = 128;
 #[derive(Debug)]
 pub struct Event {
     /// The request, or why there is none.
-    pub request: Result<Request, Fault>,
+    pub request: Result<Request, VerbError>,
     /// The person who asks, for the audit.
     pub operator: Option<String>,
     /// Whether the reply goes into an [`Envelope`](crate::via::Envelope).
@@ -64,7 +64,9 @@ impl Event {
         });
         match operator.transpose() {
             Ok(operator) => Self { request: read_request(event), operator, is_via },
-            Err(problem) => Self { request: Err(Fault::Usage(problem)), operator: None, is_via },
+            Err(problem) => {
+                Self { request: Err(VerbError::Usage(problem)), operator: None, is_via }
+            }
         }
     }
 }
@@ -80,10 +82,14 @@ impl<'de> Deserialize<'de> for Event {
     }
 }
 
-fn read_request(event: Value) -> Result<Request, Fault> {
+fn read_request(event: Value) -> Result<Request, VerbError> {
+    // Serde would also read an array as a request.
+    if event.is_array() {
+        return Err(not_a_command(&"expected an object, not an array"));
+    }
     if let Some(verb) = event["command"].as_str().filter(|verb| COMMAND_LINE_ONLY.contains(verb)) {
         let instead = if verb == "tail" { "; use list instead" } else { "" };
-        return Err(Fault::Usage(format!(
+        return Err(VerbError::Usage(format!(
             "{verb} needs the program outbox on the command line{instead}"
         )));
     }
@@ -91,8 +97,8 @@ fn read_request(event: Value) -> Result<Request, Fault> {
 }
 
 /// The `outbox --via` of commit 73e9e41 recognises this error by its first three words.
-fn not_a_command(problem: &dyn fmt::Display) -> Fault {
-    Fault::Usage(format!("not a command: {problem}; allowed: {}", EXAMPLES.join(" or ")))
+fn not_a_command(problem: &dyn fmt::Display) -> VerbError {
+    VerbError::Unreadable(format!("not a command: {problem}; allowed: {}", EXAMPLES.join(" or ")))
 }
 
 /// Checks and trims an operator's name.
@@ -128,7 +134,7 @@ mod tests {
 
     fn refusal(event: &str) -> String {
         match read(event).request {
-            Err(Fault::Usage(text)) => text,
+            Err(VerbError::Usage(text) | VerbError::Unreadable(text)) => text,
             other => panic!("{event}: {other:?}"),
         }
     }
@@ -156,6 +162,7 @@ mod tests {
             (r#"{"command": "resume", "key": "customer-7", "reason": "r"}"#, "`key`"),
             ("{}", "`command`"),
             ("null", "null"),
+            (r#"["migrate"]"#, "array"),
             ("", "EOF"),
             ("status", "line 1"),
             (r#"{"command": "status""#, "EOF"),

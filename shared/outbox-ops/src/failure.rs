@@ -1,9 +1,8 @@
 //! How a request fails.
 //!
-//! A verb returns a [`Fault`], which still holds the driver's error. [`Fault::explain`] turns that into the [`Failure`] that
+//! A verb returns a [`VerbError`], which still holds the driver's error. `explain.rs` turns that into the [`Failure`] that
 //! the command line, the console and the admin function pass on.
 
-use outbox_runtime::{Database, SettingsError, describe};
 use outbox_store::{Interrupted, Progress};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -13,7 +12,10 @@ use crate::repairs::MIGRATE;
 
 /// What stopped a verb.
 #[derive(Debug, thiserror::Error)]
-pub enum Fault {
+pub enum VerbError {
+    /// The event is not a request of this release. Nothing was done.
+    #[error("{0}")]
+    Unreadable(String),
     /// The request makes no sense. Nothing was done.
     #[error("{0}")]
     Usage(String),
@@ -46,6 +48,9 @@ pub struct Failure {
     pub message: String,
     /// Whether the same command may succeed later.
     pub is_transient: bool,
+    /// Whether the admin function could not read the request. A program of the same release never causes that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unreadable: bool,
     /// The redrive or discard whose partial result the message reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Uuid>,
@@ -62,31 +67,23 @@ pub enum FailureKind {
     Problem,
 }
 
-impl Fault {
+impl VerbError {
     /// Whether the request may have made messages ready to send before it failed.
     pub fn needs_wake(&self) -> bool {
         matches!(self, Self::Interrupted { .. })
-    }
-
-    /// Says what went wrong and what to do. `role` has the rights for the request; `None` if only the schema's owner has.
-    pub fn explain(&self, database: &Database, role: Option<&str>) -> Failure {
-        match self {
-            Self::Usage(problem) => Failure::usage(problem),
-            Self::Store(error) => Failure::of_store(database, error).with_grant_hint(error, role),
-            Self::TooMuch(error) => Failure::new(error.code(), self.to_string()),
-            Self::Interrupted { action, interrupted } => {
-                let Interrupted { operation, n_messages, source } = interrupted;
-                let failure = Failure::of_store(database, source).with_grant_hint(source, role);
-                failure.with_partial_result(*action, *operation, *n_messages)
-            }
-        }
     }
 }
 
 impl Failure {
     /// A failure that is not transient.
     pub fn new(code: &str, message: String) -> Self {
-        Self { code: code.to_owned(), message, is_transient: false, operation: None }
+        Self {
+            code: code.to_owned(),
+            message,
+            is_transient: false,
+            is_unreadable: false,
+            operation: None,
+        }
     }
 
     /// The command or a setting is wrong.
@@ -102,12 +99,6 @@ impl Failure {
     /// A problem with a message, a file or the outbox.
     pub fn problem(message: impl Into<String>) -> Self {
         Self::new("problem", message.into())
-    }
-
-    /// A failed statement, or a failed connection to that database.
-    pub fn of_store(database: &Database, error: &outbox_store::Error) -> Self {
-        let cause = describe(database, error);
-        Self { is_transient: cause.is_transient(), ..Self::new(cause.code(), cause.to_string()) }
     }
 
     /// Which group its code belongs to.
@@ -137,11 +128,16 @@ impl Failure {
         self.with_partial_result(action, earlier.operation, earlier.n_messages)
     }
 
-    fn with_partial_result(self, action: Action, operation: Uuid, n_messages: u64) -> Self {
+    pub(crate) fn with_partial_result(
+        self,
+        action: Action,
+        operation: Uuid,
+        n_messages: u64,
+    ) -> Self {
         Self { operation: Some(operation), ..self.and(&action.so_far(operation, n_messages)) }
     }
 
-    /// Says how to get the missing right, if that is the error. `role` is as for [`Fault::explain`].
+    /// Says how to get the missing right, if that is the error. `role` has the rights; `None` if only the owner has.
     #[must_use]
     pub fn with_grant_hint(self, error: &outbox_store::Error, role: Option<&str>) -> Self {
         match role.and_then(|role| how_to_grant(error, role)) {
@@ -151,18 +147,6 @@ impl Failure {
             }
             None => self,
         }
-    }
-}
-
-impl From<SettingsError> for Failure {
-    fn from(error: SettingsError) -> Self {
-        outbox_runtime::Error::from(error).into()
-    }
-}
-
-impl From<outbox_runtime::Error> for Failure {
-    fn from(error: outbox_runtime::Error) -> Self {
-        Self { is_transient: error.is_transient(), ..Self::new(error.code(), error.to_string()) }
     }
 }
 
@@ -178,28 +162,9 @@ pub fn how_to_grant(error: &outbox_store::Error, role: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use outbox_runtime::Error;
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn a_database_that_is_down_or_refuses_us_is_unreachable_and_a_bad_setting_is_wrong_usage() {
-        let text = String::new;
-        let no_secret =
-            Error::Credentials { database: text(), problem: text(), is_transient: false };
-        for (error, kind) in [
-            (Error::Unreachable { database: text(), problem: text() }, FailureKind::Unreachable),
-            (Error::Busy { database: text(), problem: text() }, FailureKind::Unreachable),
-            (Error::SignIn { database: text(), problem: text() }, FailureKind::Unreachable),
-            (Error::Tls { database: text(), problem: text() }, FailureKind::Unreachable),
-            (no_secret, FailureKind::Unreachable),
-            (Error::Pooled { database: text() }, FailureKind::Usage),
-            (Error::CaFile { path: "ca.pem".into(), problem: text() }, FailureKind::Usage),
-        ] {
-            assert_eq!(Failure::from(error.clone()).kind(), kind, "{error:?}");
-        }
-    }
 
     #[test]
     fn the_earlier_steps_are_reported_once() {

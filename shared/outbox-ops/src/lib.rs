@@ -14,6 +14,8 @@ mod age;
 mod audit;
 mod doctor;
 mod event;
+#[cfg(feature = "explain")]
+mod explain;
 mod failure;
 pub mod meaning;
 mod messages;
@@ -34,7 +36,7 @@ pub use audit::{AuditPage, AuditRow};
 pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
 pub use event::{EXAMPLES, Event, operator_name};
-pub use failure::{Failure, FailureKind, Fault, how_to_grant};
+pub use failure::{Failure, FailureKind, VerbError, how_to_grant};
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::list::{Item, List, Page};

@@ -3,7 +3,7 @@
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::words::for_a_shell;
 
 /// Which destination to pause, and why.
@@ -61,12 +61,12 @@ impl Pause {
     /// Checks that a reason is given, and a destination that can be one.
     ///
     /// # Errors
-    /// [`Fault::Usage`] says what is wrong, and how to put it right.
-    pub fn check(&self) -> Result<(), Fault> {
+    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
+    pub fn check(&self) -> Result<(), VerbError> {
         check("pause", self.destination.as_deref(), &self.reason)
     }
 
-    pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Paused, Fault> {
+    pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Paused, VerbError> {
         self.check()?;
         let paused = store.pause(name(self.destination.as_deref()), actor, &self.reason).await?;
         let note = match self.destination.as_deref() {
@@ -85,8 +85,8 @@ impl Resume {
     /// Checks that a reason is given, a destination that can be one, and with a group a destination at all.
     ///
     /// # Errors
-    /// [`Fault::Usage`] says what is wrong, and how to put it right.
-    pub fn check(&self) -> Result<(), Fault> {
+    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
+    pub fn check(&self) -> Result<(), VerbError> {
         check("resume", self.destination.as_deref(), &self.reason)?;
         let problem = match (&self.message_group, name(self.destination.as_deref())) {
             (Some(group), ALL_DESTINATIONS) => format!(
@@ -98,10 +98,10 @@ impl Resume {
             }
             _ => return Ok(()),
         };
-        Err(Fault::Usage(problem))
+        Err(VerbError::Usage(problem))
     }
 
-    pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Resumed, Fault> {
+    pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Resumed, VerbError> {
         self.check()?;
         let destination = name(self.destination.as_deref());
         let reason = self.reason.as_str();
@@ -147,7 +147,7 @@ fn unknown(name: &str) -> String {
     )
 }
 
-fn check(verb: &str, destination: Option<&str>, reason: &str) -> Result<(), Fault> {
+fn check(verb: &str, destination: Option<&str>, reason: &str) -> Result<(), VerbError> {
     let problem = if reason.trim().is_empty() {
         format!("a {verb} needs a reason for the audit log, for example \"queue repaired\"")
     } else if destination.is_some_and(|name| name.trim().is_empty()) {
@@ -157,7 +157,7 @@ fn check(verb: &str, destination: Option<&str>, reason: &str) -> Result<(), Faul
     } else {
         return Ok(());
     };
-    Err(Fault::Usage(problem))
+    Err(VerbError::Usage(problem))
 }
 
 fn name(destination: Option<&str>) -> &str {

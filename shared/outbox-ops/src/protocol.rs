@@ -9,7 +9,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use crate::audit;
 use crate::doctor::Doctor;
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::messages::action::Action;
 use crate::messages::list::List;
 use crate::messages::operation::Operation;
@@ -72,7 +72,7 @@ pub enum Request {
     },
 }
 
-/// What a request does. This decides whether it may be retried, and whether a read-only console allows it.
+/// What a request does. This decides whether it may be retried, and how long it may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// It changes nothing.
@@ -98,13 +98,13 @@ impl Request {
     /// other statement has a time limit of its own.
     ///
     /// # Errors
-    /// See [`Fault`].
+    /// See [`VerbError`].
     pub async fn run(
         &self,
         store: &Store,
         actor: &str,
         limits: TimeLimits,
-    ) -> Result<Reply, Fault> {
+    ) -> Result<Reply, VerbError> {
         Ok(match self {
             Self::Status(options) => Reply::new(&status(store, *options).await?),
             Self::Doctor(doctor) => Reply::new(&doctor.run(store).await?),
@@ -131,7 +131,9 @@ impl Request {
                 Reply::new(&reply).wake_if(reply.resumed)
             }
             Self::Migrate(_) => {
-                return Err(Fault::Usage("migrate needs the login of the schema's owner".into()));
+                return Err(VerbError::Usage(
+                    "migrate needs the login of the schema's owner".into(),
+                ));
             }
             Self::Activity(options) => Reply::new(&options.run(store).await?),
             Self::Audit { after } => Reply::new(&audit::page(store, *after).await?),
@@ -209,12 +211,15 @@ impl Reply {
     }
 
     /// The progress in the reply to a step, if work is left. See [`Request::step_from`].
-    pub fn progress(&self) -> Option<Progress> {
+    ///
+    /// # Errors
+    /// As [`Reply::read`].
+    pub fn progress(&self) -> serde_json::Result<Option<Progress>> {
         #[derive(Deserialize)]
         struct Step {
             progress: Option<Progress>,
         }
-        self.read::<Step>().ok()?.progress
+        Ok(self.read::<Step>()?.progress)
     }
 }
 

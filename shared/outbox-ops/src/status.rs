@@ -12,7 +12,7 @@ use outbox_store::{
 use serde::{Deserialize, Serialize};
 
 use crate::age::Age;
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Problem};
 
 /// How a status is asked for.
@@ -79,8 +79,8 @@ pub struct DestinationRow {
 /// Gathers the facts and judges them. It does a limited amount of work however long the backlog is.
 ///
 /// # Errors
-/// [`Fault::Store`].
-pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Fault> {
+/// [`VerbError::Store`].
+pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, VerbError> {
     store.check_version().await?;
     let database = store.database_status().await?;
     let last_runs = store.last_runs().await?;

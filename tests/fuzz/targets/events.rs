@@ -7,7 +7,7 @@ mod event;
 
 use outbox::NewMessage;
 use outbox_fuzz::Dice;
-use outbox_ops::{Action, Event, Fault, Request};
+use outbox_ops::{Action, Event, Request, VerbError};
 use outbox_runtime::AnyEvent;
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
@@ -78,7 +78,7 @@ fn any_event_of_the_admin_function_is_a_command_or_is_refused_in_words() {
                 let text = error.to_string();
                 let says_how = ["for example ", "command line", "allowed: {"];
                 assert!(says_how.iter().any(|said| text.contains(said)), "{text}");
-                assert!(matches!(error, Fault::Usage(_)));
+                assert!(matches!(error, VerbError::Usage(_) | VerbError::Unreadable(_)));
             }
         }
     });

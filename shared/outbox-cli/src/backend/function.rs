@@ -79,30 +79,26 @@ impl AdminFunction {
     pub(super) async fn send(&self, request: &Request, actor: &str) -> Result<Reply, Failure> {
         let event = Event::via(request, &plain(actor));
         let Envelope { version, result, .. } = self.invoke(&event, request.effect()).await?;
-        let is_other_release = version != OUR_VERSION;
         self.version.replace(version);
         match result {
             Ok(reply) => Ok(reply.into()),
-            // Another release may not know a verb or an option of ours.
-            Err(failure) if is_other_release && failure.code == "usage" => {
-                Err(failure.and(&self.mismatch()))
-            }
+            Err(failure) if failure.is_unreadable => Err(self.mismatch()),
             Err(failure) => Err(failure),
         }
     }
 
     /// The failure for a reply that doesn't have the form of this release.
     pub(super) fn unreadable_reply(&self, effect: Effect) -> Failure {
-        in_doubt(Failure::usage(self.mismatch()), effect)
+        in_doubt(self.mismatch(), effect)
     }
 
-    fn mismatch(&self) -> String {
-        format!(
+    fn mismatch(&self) -> Failure {
+        Failure::usage(format!(
             "the admin function {} (version {}) does not match this program (version \
              {OUR_VERSION}): use the same release for both",
             self.name,
             plain(&self.version.borrow()),
-        )
+        ))
     }
 
     async fn invoke(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue, SET_COOKIE};
+use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
 use indicatif::ProgressBar;
 use outbox_ops::{FailureKind, Reply, Request};
@@ -40,14 +41,16 @@ pub(super) struct Console {
     pub(super) backend: Backend,
 }
 
-type HttpRequest = hyper::Request<Incoming>;
-
 struct Refusal(StatusCode, String);
 
 type Answer = Result<Response<String>, Refusal>;
 
-pub(super) async fn respond(console: &Rc<Console>, request: HttpRequest) -> Response<String> {
-    let mut response = route(console, request).await.unwrap_or_else(|Refusal(status, error)| {
+pub(super) async fn respond(
+    console: &Rc<Console>,
+    head: Parts,
+    body: Incoming,
+) -> Response<String> {
+    let mut response = route(console, head, body).await.unwrap_or_else(|Refusal(status, error)| {
         let mut response = ok(JSON, json!({ "error": error }).to_string());
         *response.status_mut() = status;
         response
@@ -58,8 +61,7 @@ pub(super) async fn respond(console: &Rc<Console>, request: HttpRequest) -> Resp
     response
 }
 
-async fn route(console: &Rc<Console>, request: HttpRequest) -> Answer {
-    let (head, body) = request.into_parts();
+async fn route(console: &Rc<Console>, head: Parts, body: Incoming) -> Answer {
     let not_found = || refuse(StatusCode::NOT_FOUND, "no such page");
     if !console.access.is_own_host(&head.headers) {
         return refuse(StatusCode::FORBIDDEN, "use the address that outbox ui printed");

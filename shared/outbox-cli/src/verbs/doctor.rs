@@ -20,7 +20,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
     let report: Diagnosis = match via {
         Some(_) => {
             let request = Request::Doctor(outbox_ops::Doctor { role: args.role });
-            Backend::open(via).await?.ask(request).await?
+            Backend::open(via).await?.send(request).await?
         }
         None => examine(args).await?,
     };

@@ -15,7 +15,7 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let list = of(args);
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
-    let page: Page = Backend::open(via).await?.ask(Request::List(Box::new(list))).await?;
+    let page: Page = Backend::open(via).await?.send(Request::List(Box::new(list))).await?;
     output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
     Ok(Exit::Ok)
 }

@@ -39,7 +39,7 @@ pub(crate) async fn run(
     let mut command = outbox_ops::Migrate::default();
     command.check = args.check;
     let report: MigrateReport = match via {
-        Some(_) => Backend::open(via).await?.ask(Request::Migrate(command)).await?,
+        Some(_) => Backend::open(via).await?.send(Request::Migrate(command)).await?,
         None => migrate(command).await?,
     };
     let MigrateReport { schema, logins, problems, .. } = &report;

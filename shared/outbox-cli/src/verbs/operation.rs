@@ -75,13 +75,12 @@ async fn carry_out(
     let backend = Backend::open(via).await?;
     let is_to_unused = match operation.to.clone() {
         Some(destination) => {
-            !backend.ask::<bool>(Request::KnowsDestination { destination }).await?
+            !backend.send::<bool>(Request::KnowsDestination { destination }).await?
         }
         None => false,
     };
     let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
-    let hidden = ProgressBar::hidden();
-    let count = backend.execute::<Preview>(dry_run, who, &hidden);
+    let count = backend.send::<Preview>(dry_run);
     let summary = Summary::new(action, operation, is_to_unused);
     if operation.dry_run {
         let preview = count.await?;
@@ -103,11 +102,11 @@ async fn carry_out(
     let request = request(action, operation.clone());
     match action {
         Action::Redrive => {
-            let reply: Redriven = backend.execute(request, who, &bar).await?;
+            let reply: Redriven = backend.send_as(request, who, &bar).await?;
             summary.of_redrive(&reply).show(&reply, output)
         }
         Action::Discard => {
-            let reply: Discarded = backend.execute(request, who, &bar).await?;
+            let reply: Discarded = backend.send_as(request, who, &bar).await?;
             summary.of_discard(&reply).show(&reply, output)
         }
     }

@@ -18,7 +18,7 @@ pub(crate) async fn pause(
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
     let backend = Backend::open(via).await?;
     let mut reply: Paused =
-        backend.execute(Request::Pause(pause), &who, &ProgressBar::hidden()).await?;
+        backend.send_as(Request::Pause(pause), &who, &ProgressBar::hidden()).await?;
     // The settings know a destination before its first message, so its name is no typo.
     if let (Backend::Database { context, .. }, Some(name)) = (&backend, &destination)
         && context.settings.relay.destinations.get(name).is_some()
@@ -46,7 +46,7 @@ pub(crate) async fn resume(
     resume.check().map_err(|error| Failure::usage(error.to_string()))?;
     let backend = Backend::open(via).await?;
     let reply: Resumed =
-        backend.execute(Request::Resume(resume), &who, &ProgressBar::hidden()).await?;
+        backend.send_as(Request::Resume(resume), &who, &ProgressBar::hidden()).await?;
     let text = if reply.resumed {
         format!("resumed {what}")
     } else {

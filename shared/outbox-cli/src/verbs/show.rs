@@ -21,7 +21,7 @@ pub(crate) async fn run(
     };
     let payload = args.payload || args.payload_only;
     let show = Show { id, message_id, payload, headers: args.headers };
-    let shown: Shown = Backend::open(via).await?.ask(Request::Show(show)).await?;
+    let shown: Shown = Backend::open(via).await?.send(Request::Show(show)).await?;
     if args.payload_only {
         return write_payload(&shown);
     }

@@ -16,7 +16,7 @@ pub(crate) async fn run(
     output: Output,
 ) -> Result<Exit, Failure> {
     let options = StatusOptions { oldest_due_limit: args.oldest_due_limit };
-    let status: Status = Backend::open(via).await?.ask(Request::Status(options)).await?;
+    let status: Status = Backend::open(via).await?.send(Request::Status(options)).await?;
     let lines: Vec<_> = status.destinations.iter().map(|row| &row.counts).collect();
     output.show_list(&status, &lines, || screen::text(&status, Colour::for_stdout()))?;
     Ok(if status.healthy { Exit::Ok } else { Exit::Problem })

@@ -80,7 +80,7 @@ async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Fail
 
 /// Follows the messages that are already there, without printing them.
 async fn begin(backend: &Backend) -> Result<Following, Failure> {
-    let (latest, kept): (Vec<i64>, Vec<i64>) = backend.ask(Request::TailStart).await?;
+    let (latest, kept): (Vec<i64>, Vec<i64>) = backend.send(Request::TailStart).await?;
     let mut following = Following::new(&latest, kept);
     let (seen, _) = poll(backend, &following).await?;
     following.learn(seen);
@@ -90,7 +90,7 @@ async fn begin(backend: &Backend) -> Result<Following, Failure> {
 /// Returns the new and changed messages, and whether there may be more new ones.
 async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bool), Failure> {
     let (after, followed) = following.question();
-    let seen: Vec<Seen> = backend.ask(Request::TailPoll { after, followed }).await?;
+    let seen: Vec<Seen> = backend.send(Request::TailPoll { after, followed }).await?;
     let n_new = seen.iter().filter(|seen| seen.id > after).count() as u64;
     Ok((seen, n_new >= TAIL_LIMIT.unsigned_abs()))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use outbox_store::{DeadCount, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::messages::list::List;
 
@@ -33,7 +33,10 @@ pub struct Meaning {
     pub can_redrive: bool,
 }
 
-pub(crate) async fn count(store: &Store, destination: Option<&str>) -> Result<DeadLetters, Fault> {
+pub(crate) async fn count(
+    store: &Store,
+    destination: Option<&str>,
+) -> Result<DeadLetters, VerbError> {
     List { destination: destination.map(str::to_owned), ..List::default() }.check()?;
     store.check_version().await?;
     let (groups, is_partial) = store.dead_groups(destination).await?;

@@ -4,7 +4,7 @@ use outbox_store::{Filter, Listed, ListedMessage, State, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::moment::{Moment, time};
 
 /// The default and the largest number of messages on a page.
@@ -92,8 +92,8 @@ impl List {
     /// Checks that every part makes sense.
     ///
     /// # Errors
-    /// [`Fault::Usage`] says what is wrong, and how to put it right.
-    pub fn check(&self) -> Result<(), Fault> {
+    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
+    pub fn check(&self) -> Result<(), VerbError> {
         let named = [
             ("destination", &self.destination, "orders"),
             ("type", &self.message_type, "order.placed.v1"),
@@ -119,10 +119,10 @@ impl List {
         } else {
             return Ok(());
         };
-        Err(Fault::Usage(problem))
+        Err(VerbError::Usage(problem))
     }
 
-    pub(crate) async fn run(&self, store: &Store) -> Result<Page, Fault> {
+    pub(crate) async fn run(&self, store: &Store) -> Result<Page, VerbError> {
         self.check()?;
         store.check_version().await?;
         let listed = match self.message_id {
@@ -130,14 +130,14 @@ impl List {
             None => store.list(&self.filter()).await,
         };
         let listed = listed.map_err(|error| match error {
-            error if error.is_cancelled() => Fault::TooMuch(error),
-            error => Fault::Store(error),
+            error if error.is_cancelled() => VerbError::TooMuch(error),
+            error => VerbError::Store(error),
         })?;
         Ok(listed.into())
     }
 
     /// Like `run`, but it reads a limited number of rows, however large the table is.
-    pub(crate) async fn search(&self, store: &Store) -> Result<Page, Fault> {
+    pub(crate) async fn search(&self, store: &Store) -> Result<Page, VerbError> {
         self.check()?;
         store.check_version().await?;
         let listed = match self.message_id {

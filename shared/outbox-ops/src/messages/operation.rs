@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::age::Age;
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::messages::action::Action;
 
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if there is none.
@@ -123,7 +123,7 @@ impl Operation {
         store: &Store,
         actor: &str,
         limits: TimeLimits,
-    ) -> Result<Redriven, Fault> {
+    ) -> Result<Redriven, VerbError> {
         self.check(Action::Redrive)?;
         store.check_version().await?;
         let redrive = Redrive {
@@ -152,7 +152,7 @@ impl Operation {
         store: &Store,
         actor: &str,
         limits: TimeLimits,
-    ) -> Result<Discarded, Fault> {
+    ) -> Result<Discarded, VerbError> {
         self.check(Action::Discard)?;
         store.check_version().await?;
         let discard = Discard {
@@ -172,7 +172,11 @@ impl Operation {
     }
 
     /// The dry run of that action.
-    pub(crate) async fn preview(&self, store: &Store, action: Action) -> Result<Preview, Fault> {
+    pub(crate) async fn preview(
+        &self,
+        store: &Store,
+        action: Action,
+    ) -> Result<Preview, VerbError> {
         self.check(action)?;
         self.count(store).await
     }
@@ -180,8 +184,8 @@ impl Operation {
     /// Counts the selected messages.
     ///
     /// # Errors
-    /// [`Fault::Store`].
-    pub async fn count(&self, store: &Store) -> Result<Preview, Fault> {
+    /// [`VerbError::Store`].
+    pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         let selection = self.selection();
         if self.pending {
@@ -224,7 +228,7 @@ fn outcome(
     ended: Result<Done, Interrupted>,
     action: Action,
     progress: Option<Progress>,
-) -> Result<(Done, Option<Progress>), Fault> {
+) -> Result<(Done, Option<Progress>), VerbError> {
     match ended {
         Ok(done) => Ok((done, None)),
         Err(Interrupted { operation, n_messages, source: outbox_store::Error::OutOfTime })
@@ -232,12 +236,12 @@ fn outcome(
         {
             Ok((Done { operation, n_messages, n_skipped: None }, progress))
         }
-        Err(Interrupted { n_messages: 0, source, .. }) => Err(Fault::Store(source)),
-        Err(interrupted) => Err(Fault::Interrupted { action, interrupted }),
+        Err(Interrupted { n_messages: 0, source, .. }) => Err(VerbError::Store(source)),
+        Err(interrupted) => Err(VerbError::Interrupted { action, interrupted }),
     }
 }
 
-/// Refuses `null`, which would also select by the other filters alone.
+/// Refuses `"ids": null`. Like an empty list, it is more likely a mistake than a wish to select everything.
 fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<i64>>, D::Error> {
     Vec::deserialize(deserializer).map(Some)
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
 use uuid::Uuid;
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::time;
 
@@ -128,17 +128,17 @@ impl Show {
     /// Checks that it names a message, and one only.
     ///
     /// # Errors
-    /// [`Fault::Usage`] says what is wrong, and how to put it right.
-    pub fn check(&self) -> Result<(), Fault> {
+    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
+    pub fn check(&self) -> Result<(), VerbError> {
         match (self.id, self.message_id) {
             (Some(_), None) | (None, Some(_)) => Ok(()),
-            _ => Err(Fault::Usage(
+            _ => Err(VerbError::Usage(
                 "show needs either a row id or a message id (UUID), for example {\"command\": \"show\", \"id\": 7}".to_owned(),
             )),
         }
     }
 
-    pub(crate) async fn run(&self, store: &Store) -> Result<Shown, Fault> {
+    pub(crate) async fn run(&self, store: &Store) -> Result<Shown, VerbError> {
         self.check()?;
         store.check_version().await?;
         let wanted = WantedContent { headers: self.headers, payload: self.payload };

@@ -2,7 +2,7 @@
 
 use outbox_store::{Filter, Followed, ListedMessage, Seen, Store};
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 
 /// The most new messages that one poll returns.
 pub const TAIL_LIMIT: i64 = 1_000;
@@ -11,7 +11,7 @@ pub const TAIL_LIMIT: i64 = 1_000;
 const FOLLOWED_AT_START: i64 = 500;
 
 /// Returns the ids of the latest messages, and of the latest that are pending or dead.
-pub(crate) async fn start(store: &Store) -> Result<(Vec<i64>, Vec<i64>), Fault> {
+pub(crate) async fn start(store: &Store) -> Result<(Vec<i64>, Vec<i64>), VerbError> {
     store.check_version().await?;
     let latest = store.list(&Filter { limit: 100, ..Filter::default() }).await?.messages;
     let kept = match store.newest_kept(FOLLOWED_AT_START).await {
@@ -27,6 +27,6 @@ pub(crate) async fn poll(
     store: &Store,
     after: i64,
     followed: &[Followed],
-) -> Result<Vec<Seen>, Fault> {
+) -> Result<Vec<Seen>, VerbError> {
     Ok(store.tail(after, followed, TAIL_LIMIT).await?)
 }

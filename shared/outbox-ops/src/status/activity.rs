@@ -3,7 +3,7 @@
 use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::moment::time;
 
 /// `outbox.run` keeps seven days.
@@ -72,17 +72,17 @@ impl ActivityOptions {
     /// Checks the period.
     ///
     /// # Errors
-    /// [`Fault::Usage`] says what is allowed.
-    pub fn check(self) -> Result<(), Fault> {
+    /// [`VerbError::Usage`] says what is allowed.
+    pub fn check(self) -> Result<(), VerbError> {
         match self.hours {
-            Some(hours) if !(1..=MAX_HOURS).contains(&hours) => Err(Fault::Usage(format!(
+            Some(hours) if !(1..=MAX_HOURS).contains(&hours) => Err(VerbError::Usage(format!(
                 "{hours} hours are not allowed; allowed: 1 to {MAX_HOURS}, for example 24"
             ))),
             _ => Ok(()),
         }
     }
 
-    pub(crate) async fn run(self, store: &Store) -> Result<ActivityReport, Fault> {
+    pub(crate) async fn run(self, store: &Store) -> Result<ActivityReport, VerbError> {
         self.check()?;
         store.check_version().await?;
         let step_seconds = self.hours.unwrap_or(1) * 60;

@@ -29,6 +29,14 @@ async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
         ),
         (Return(r#"{"paused": true}"#), 2, "not the admin function"),
         (Return(r#"{"outbox_admin": "99.0.0", "result": {"Ok": {}}}"#), 2, "version 99.0.0"),
+        (
+            Return(
+                r#"{"outbox_admin": "98.0.0", "result": {"Err":
+                    {"code": "usage", "message": "m", "is_transient": false, "is_unreadable": true}}}"#,
+            ),
+            2,
+            "version 98.0.0",
+        ),
     ] {
         let lambda = ScriptedLambda::start(answer);
         assert_fails(&via(&lambda, "pause --reason r").await, code, said);

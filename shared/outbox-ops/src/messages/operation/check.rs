@@ -1,7 +1,7 @@
 //! What a redrive or a discard must and must not ask for.
 
 use super::Operation;
-use crate::failure::Fault;
+use crate::failure::VerbError;
 use crate::messages::action::Action;
 
 /// To select more messages, use a filter.
@@ -17,14 +17,14 @@ impl Operation {
     /// Checks the selection, the reason and each option.
     ///
     /// # Errors
-    /// [`Fault::Usage`] says what is wrong, and how to put it right.
-    pub fn check(&self, action: Action) -> Result<(), Fault> {
+    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
+    pub fn check(&self, action: Action) -> Result<(), VerbError> {
         let problem = self
             .wrong_selection(action)
             .or_else(|| self.wrong_terms(action))
             .or_else(|| self.wrong_destination(action))
             .or_else(|| self.wrong_for_pending(action));
-        problem.map_or(Ok(()), |problem| Err(Fault::Usage(problem)))
+        problem.map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
     }
 
     fn wrong_selection(&self, action: Action) -> Option<String> {

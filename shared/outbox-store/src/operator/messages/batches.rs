@@ -26,7 +26,7 @@ use crate::time_limits::TimeLimits;
 /// Most messages of one transaction: 0.2 s of work for the server.
 const BATCH_SIZE: usize = 5_000;
 
-/// Pending messages of one look, each of which reads all that are scheduled or retrying without a group.
+/// Pending messages to find at once. Each search reads all scheduled and retrying messages without a group, so it takes many.
 const PENDING_OF_A_LOOK: usize = 50_000;
 
 /// A step looks for no more messages after this time, so that its caller can show progress.
@@ -52,9 +52,8 @@ pub struct Done {
     pub operation: Uuid,
     /// Messages that it changed.
     pub n_messages: u64,
-    /// Messages that match and are as before. Of the dead somebody else held the rows: again, and they are taken too. A pending
-    /// one may also have been tried by a relay, or stand behind one of its group that stays. `None` if they could not be
-    /// counted, in time or at all.
+    /// Messages that match but were left alone. A dead one was locked by another transaction, so a repeat takes it. A pending
+    /// one may also have been attempted, or wait behind such a message in its group. `None` if they could not be counted.
     pub n_skipped: Option<u64>,
 }
 
@@ -64,10 +63,10 @@ pub struct Done {
 pub struct Interrupted {
     /// Which it was.
     pub operation: Uuid,
-    /// Messages that it had changed, those of the failed batch aside.
+    /// Messages that it had changed before the failed batch.
     pub n_messages: u64,
-    /// What it failed at; its batch is done or not after [`Error::Timeout`] or a lost connection, else not.
-    /// [`Error::OutOfTime`] if there was no time for another.
+    /// Why it stopped. After [`Error::Timeout`] or a lost connection, the last batch may have committed.
+    /// [`Error::OutOfTime`] means that there was no time for another batch.
     pub source: Error,
 }
 

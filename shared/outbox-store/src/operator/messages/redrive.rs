@@ -1,4 +1,6 @@
-//! Redrive: dead messages become pending again, or messages go to another destination, because a person says so.
+//! Redrive: makes dead messages pending again (`redrive.sql`), or moves messages to another destination (`reroute.sql`).
+//!
+//! Both statements are beside this file. They get a batch of ids at a time, and check each row again under its lock.
 
 use std::num::NonZeroU32;
 
@@ -18,8 +20,8 @@ pub struct Redrive {
     pub selection: Selection,
     /// How many messages of each destination fall due a second; all at once if `None`.
     pub rate: Option<NonZeroU32>,
-    /// Whether each message gets a fresh message id. To every consumer it is then a message never seen before, copies that
-    /// went out earlier notwithstanding; the audit keeps the old and the new id.
+    /// Whether each message gets a new message id. Consumers then treat it as new, even if they got a copy before. The audit
+    /// keeps both ids.
     pub new_dedup_id: bool,
     /// Who asks.
     pub actor: String,
