@@ -38,7 +38,7 @@ check: ## Formatting, lints, documentation and layering; warnings are errors
 	@cargo nextest run --workspace --no-tests fail layering generated_files
 
 .PHONY: docs
-docs: ## Write the reference pages and .env.example from the code and the template
+docs: ## Write the reference pages, .env.example, and the parameters of the template, the CDK and Terraform
 	@cargo build --workspace --bin docs --test generated # With a test, so that dependencies get the features of make test.
 	@"$${CARGO_TARGET_DIR:-target}/debug/docs"
 

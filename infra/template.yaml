@@ -9,11 +9,16 @@ AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: Transactional outbox relay - publishes rows of a Postgres table to SQS, SNS and EventBridge.
 
+# BEGIN generated: edit infra/parameters.yaml, then run make docs.
 Metadata:
   AWS::CloudFormation::Interface:
     ParameterGroups:
       - Label: { default: Network }
-        Parameters: [SubnetIds, SecurityGroupIds, VpcId, Ipv6DualStack]
+        Parameters:
+          - SubnetIds
+          - SecurityGroupIds
+          - VpcId
+          - Ipv6DualStack
       - Label: { default: Database }
         Parameters:
           - DatabaseHost
@@ -33,7 +38,10 @@ Metadata:
           - DatabaseConnectTimeoutSeconds
           - DatabasePauses
       - Label: { default: Migration }
-        Parameters: [MigrationSecretArn, MigrationDatabaseHost, ProducerDatabaseUsers]
+        Parameters:
+          - MigrationSecretArn
+          - MigrationDatabaseHost
+          - ProducerDatabaseUsers
       - Label: { default: Destinations }
         Parameters:
           - Destinations
@@ -86,7 +94,11 @@ Metadata:
           - HeldGroupsLimit
           - PurgeAlarmHours
       - Label: { default: Governance }
-        Parameters: [NamePrefix, RolePath, PermissionsBoundaryArn, CodeSigningConfigArn]
+        Parameters:
+          - NamePrefix
+          - RolePath
+          - PermissionsBoundaryArn
+          - CodeSigningConfigArn
 
 Parameters:
   SubnetIds:
@@ -94,7 +106,6 @@ Parameters:
     Description: Subnets that reach the database and the AWS services you use. If empty, no VPC.
     Default: ""
   SecurityGroupIds:
-    # No list of AWS's own ids: such a parameter cannot be left empty.
     Type: CommaDelimitedList
     Description: Security groups for the functions. The database must admit them. If empty, one is created in VpcId.
     Default: ""
@@ -161,33 +172,33 @@ Parameters:
     Default: ""
   DatabaseSslMode:
     Type: String
-    Description: TLS mode. Use disable only with a local emulator.
+    Description: TLS mode. verify-full checks the certificate and the host name. Use disable only with a local emulator.
     Default: verify-full
     AllowedValues: [verify-full, disable]
   DatabaseTrust:
     Type: String
-    Description: Certificate authorities to trust.
+    Description: Trust Amazon's certificate authorities (rds), or also those that browsers trust (public).
     Default: rds
     AllowedValues: [rds, public]
   DatabaseCaFile:
     Type: String
-    Description: PEM file in a layer, such as /opt/ca.pem. It replaces the built-in certificate authorities.
+    Description: Trust only these certificate authorities. Give the path of a PEM file in a layer, such as /opt/ca.pem.
     Default: ""
   DatabaseConnectTimeoutSeconds:
     Type: Number
-    Description: Time limit for connecting.
+    Description: Time limit for connecting, including DNS, TLS and sign-in.
     Default: 5
     MinValue: 1
     MaxValue: 50
   DatabasePauses:
     Type: String
-    Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting.
+    Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs WakeUp and a slow Schedule.
     Default: "false"
     AllowedValues: ["true", "false"]
 
   MigrationSecretArn:
     Type: String
-    Description: Secret of the login that owns the schema. It enables the admin function's migrate command. The subnets must reach Secrets Manager.
+    Description: Secret with the schema owner's username and password. It enables the admin function's migrate command. The subnets must reach Secrets Manager.
     Default: ""
   MigrationDatabaseHost:
     Type: String
@@ -200,11 +211,11 @@ Parameters:
 
   Destinations:
     Type: String
-    Description: 'The target of each destination, such as {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}. Lambda limits the whole environment to 4 KB.'
+    Description: 'The queue, topic or event bus of each destination. For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}. Lambda limits the whole environment to 4 KB.'
     Default: ""
   DestinationsFile:
     Type: String
-    Description: JSON file in a layer, such as /opt/destinations.json. Use it instead of Destinations for long lists.
+    Description: The destinations in a JSON file, if they are too large for the environment. Give a path in a layer, such as /opt/destinations.json, instead of Destinations.
     Default: ""
   QueueArns:
     Type: CommaDelimitedList
@@ -220,13 +231,12 @@ Parameters:
     Default: ""
   DestinationKmsKeyArns:
     Type: CommaDelimitedList
-    Description: Customer managed keys of those queues and topics.
+    Description: Customer managed keys of the destinations' queues and topics.
     Default: ""
   ClaimCheckLocation:
     Type: String
     Description: Where the relay may upload large bodies, as s3://BUCKET[/PREFIX] without a trailing slash. Every claim_check must be inside it.
     Default: ""
-    # As claim_check: no character that would stand for another in the role's policy.
     AllowedPattern: "^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9_.-]+)*)?$"
   ClaimCheckKmsKeyArn:
     Type: String
@@ -244,7 +254,7 @@ Parameters:
     Default: rate(1 minute)
   ScheduleState:
     Type: String
-    Description: DISABLED stops the relay and purge schedules.
+    Description: DISABLED stops the relay and purge schedules. Wakes still start runs.
     Default: ENABLED
     AllowedValues: [ENABLED, DISABLED]
   Linger:
@@ -260,19 +270,19 @@ Parameters:
     MaxValue: 60000
   FanoutThreshold:
     Type: Number
-    Description: Start one extra relay per this many due messages. 0 disables it. The subnets must reach the Lambda API.
+    Description: Start one extra relay function per this many due messages. 0 disables it. The subnets must reach the Lambda API.
     Default: 0
     MinValue: 0
     MaxValue: 50000
   MaxHelpers:
     Type: Number
-    Description: Maximum extra relays per run. Each uses two connections.
+    Description: Maximum extra relays that one run starts. Each uses two connections.
     Default: 4
     MinValue: 1
     MaxValue: 10
   RelayEnabled:
     Type: String
-    Description: If false, every relay run ends at once. Producers, purge and admin still work.
+    Description: If false, every relay run ends at once. Producers can still enqueue. Purge and admin still work.
     Default: "true"
     AllowedValues: ["true", "false"]
   BatchSize:
@@ -323,9 +333,8 @@ Parameters:
     MaxValue: 100000
   ArchiveLocation:
     Type: String
-    Description: Archive messages here before deleting them, as s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived.
+    Description: Archive messages here before deleting them. Give s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived.
     Default: ""
-    # As OUTBOX_ARCHIVE, but for the asterisk: in the role's policy it would stand for anything.
     AllowedPattern: "^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)?$"
   ArchiveKmsKeyArn:
     Type: String
@@ -365,7 +374,7 @@ Parameters:
     AllowedValues: [PassThrough, Active]
   LogLevel:
     Type: String
-    Description: Lowest level logged. Metrics are unaffected.
+    Description: Lowest level logged. Libraries stay at warn, so they cannot log secrets. Metrics are unaffected.
     Default: info
     AllowedValues: [error, warn, info, debug, trace]
   LogRetentionDays:
@@ -437,6 +446,7 @@ Parameters:
     Type: String
     Description: Code signing configuration. Sign with sam deploy --signing-profiles.
     Default: ""
+# END generated
 
 Rules:
   FunctionsNeedASecurityGroup:

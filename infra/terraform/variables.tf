@@ -1,3 +1,5 @@
+# Generated: edit infra/parameters.yaml, then run make docs.
+#
 # A first plan needs zips, database_host, destinations and, for a VPC, subnet_ids.
 # Apart from zips and tags, these are the SAM template's parameters in snake case.
 
@@ -26,6 +28,13 @@ variable "zips" {
   }
 }
 
+variable "tags" {
+  description = "Tags for every resource that supports them."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+}
+
 # --- Network --------------------------------------------------------------------------------------
 
 variable "subnet_ids" {
@@ -48,7 +57,7 @@ variable "security_group_ids" {
 }
 
 variable "vpc_id" {
-  description = "VPC for the new security group. Defaults to the first subnet's. Set it if this module has depends_on, which delays that lookup and would replace the group."
+  description = "VPC for a new security group, which allows only outbound HTTPS and the database port. Defaults to the first subnet's. Set it if this module has depends_on, which delays that lookup and would replace the group."
   type        = string
   default     = null
 
@@ -200,7 +209,7 @@ variable "secret_kms_key_arn" {
 }
 
 variable "database_ssl_mode" {
-  description = "TLS mode. Use disable only with a local emulator."
+  description = "TLS mode. verify-full checks the certificate and the host name. Use disable only with a local emulator."
   type        = string
   default     = "verify-full"
   nullable    = false
@@ -212,7 +221,7 @@ variable "database_ssl_mode" {
 }
 
 variable "database_trust" {
-  description = "Certificate authorities to trust."
+  description = "Trust Amazon's certificate authorities (rds), or also those that browsers trust (public)."
   type        = string
   default     = "rds"
   nullable    = false
@@ -224,13 +233,13 @@ variable "database_trust" {
 }
 
 variable "database_ca_file" {
-  description = "PEM file in a layer, such as /opt/ca.pem. It replaces the built-in certificate authorities."
+  description = "Trust only these certificate authorities. Give the path of a PEM file in a layer, such as /opt/ca.pem."
   type        = string
   default     = null
 }
 
 variable "database_connect_timeout_seconds" {
-  description = "Time limit for connecting. Defaults to 5, or 40 with database_pauses."
+  description = "Time limit for connecting, including DNS, TLS and sign-in. Defaults to 5, or 40 with database_pauses."
   type        = number
   default     = null
 
@@ -241,7 +250,7 @@ variable "database_connect_timeout_seconds" {
 }
 
 variable "database_pauses" {
-  description = "Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting."
+  description = "Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs wake_up and a slow schedule."
   type        = bool
   default     = false
   nullable    = false
@@ -255,7 +264,7 @@ variable "database_pauses" {
 # --- Migration ------------------------------------------------------------------------------------
 
 variable "migration_secret_arn" {
-  description = "Secret of the login that owns the schema. It enables the admin function's migrate command. The subnets must reach Secrets Manager."
+  description = "Secret with the schema owner's username and password. It enables the admin function's migrate command. The subnets must reach Secrets Manager."
   type        = string
   default     = null
 
@@ -281,7 +290,7 @@ variable "producer_database_users" {
 # --- Destinations ---------------------------------------------------------------------------------
 
 variable "destinations" {
-  description = "The target of each destination, and its options (docs/destinations.md). The relay gets permission to send to every target."
+  description = "The queue, topic or event bus of each destination. The relay gets permission to send to every target. docs/destinations.md describes the options. Lambda limits the whole environment to 4 KB."
   type = map(object({
     target            = string
     max_bytes         = optional(number)
@@ -316,7 +325,7 @@ variable "destinations" {
 }
 
 variable "destinations_file" {
-  description = "JSON file in a layer, such as /opt/destinations.json. Use it instead of destinations for long lists."
+  description = "The destinations in a JSON file, if they are too large for the environment. Give a path in a layer, such as /opt/destinations.json, instead of destinations."
   type        = string
   default     = null
 
@@ -327,7 +336,7 @@ variable "destinations_file" {
 }
 
 variable "queue_arns" {
-  description = "Queues that the relay may send to besides those in destinations. Use it with destinations_file."
+  description = "Queues that the relay may send to. The module adds those in destinations. Use it with destinations_file."
   type        = list(string)
   default     = []
   nullable    = false
@@ -339,7 +348,7 @@ variable "queue_arns" {
 }
 
 variable "topic_arns" {
-  description = "Topics that the relay may publish to besides those in destinations."
+  description = "Topics that the relay may publish to. The module adds those in destinations."
   type        = list(string)
   default     = []
   nullable    = false
@@ -351,7 +360,7 @@ variable "topic_arns" {
 }
 
 variable "event_bus_arns" {
-  description = "Buses that the relay may send to besides those in destinations."
+  description = "Buses that the relay may send to. The module adds those in destinations."
   type        = list(string)
   default     = []
   nullable    = false
@@ -426,7 +435,7 @@ variable "schedule" {
 }
 
 variable "schedule_state" {
-  description = "DISABLED stops the relay and purge schedules."
+  description = "DISABLED stops the relay and purge schedules. Wakes still start runs."
   type        = string
   default     = "ENABLED"
   nullable    = false
@@ -457,7 +466,7 @@ variable "poll_ms" {
 }
 
 variable "fanout_threshold" {
-  description = "Start one extra relay per this many due messages. 0 disables it. The subnets must reach the Lambda API."
+  description = "Start one extra relay function per this many due messages. 0 disables it. The subnets must reach the Lambda API."
   type        = number
   default     = 0
   nullable    = false
@@ -469,7 +478,7 @@ variable "fanout_threshold" {
 }
 
 variable "max_helpers" {
-  description = "Maximum extra relays per run. Each uses two connections."
+  description = "Maximum extra relays that one run starts. Each uses two connections."
   type        = number
   default     = 4
   nullable    = false
@@ -481,7 +490,7 @@ variable "max_helpers" {
 }
 
 variable "relay_enabled" {
-  description = "If false, every relay run ends at once. Producers, purge and admin still work."
+  description = "If false, every relay run ends at once. Producers can still enqueue. Purge and admin still work."
   type        = bool
   default     = true
   nullable    = false
@@ -583,7 +592,7 @@ variable "purge_batch_size" {
 }
 
 variable "archive_location" {
-  description = "Archive messages here before deleting them, as s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is archived."
+  description = "Archive messages here before deleting them. Give s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is archived."
   type        = string
   default     = null
 
@@ -607,7 +616,7 @@ variable "archive_kms_key_arn" {
 # --- Functions ------------------------------------------------------------------------------------
 
 variable "architecture" {
-  description = "Processor type, which must match the zips. Defaults to x86_64 if the relay zip's name, or the folder of relay.zip, says so, otherwise arm64."
+  description = "Processor type, which must match the zips. arm64 costs a fifth less. Defaults to x86_64 if the relay zip's name, or the folder of relay.zip, says so, otherwise arm64."
   type        = string
   default     = null
 
@@ -682,7 +691,7 @@ variable "tracing_mode" {
 }
 
 variable "log_level" {
-  description = "Lowest level logged. Metrics are unaffected."
+  description = "Lowest level logged. Libraries stay at warn, so they cannot log secrets. Metrics are unaffected."
   type        = string
   default     = "info"
   nullable    = false
@@ -857,11 +866,4 @@ variable "code_signing_config_arn" {
     condition     = var.code_signing_config_arn == null || can(regex("^arn:[a-z-]+:lambda:", var.code_signing_config_arn))
     error_message = "code_signing_config_arn must be an ARN (arn:aws:lambda:...)."
   }
-}
-
-variable "tags" {
-  description = "Tags for every resource that supports them."
-  type        = map(string)
-  default     = {}
-  nullable    = false
 }

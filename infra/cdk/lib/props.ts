@@ -1,152 +1,141 @@
-import type { IEventBus } from 'aws-cdk-lib/aws-events';
-import type { ITopic } from 'aws-cdk-lib/aws-sns';
-import type { IQueue } from 'aws-cdk-lib/aws-sqs';
+// Generated: edit infra/parameters.yaml, then run make docs.
 
-/** A queue's ARN or URL, the ARN of a topic or bus, or a queue, topic or bus of this app. */
-export type Target = string | IQueue | ITopic | IEventBus;
+import type { DestinationSettings, OutboxCode, Target } from './types';
 
-/** A destination with settings of its own, as in `OUTBOX_DESTINATIONS`. */
-export interface DestinationSettings {
-  /** Where its messages go. */
-  readonly target: Target;
-  /** Most bytes of a message that it takes. */
-  readonly maxBytes?: number;
-  /** Whether a standard queue gets the message group, for fair queues. */
-  readonly fair?: boolean;
-  /** In what each payload is sent: in nothing, or in an event of CloudEvents 1.0. */
-  readonly envelope?: 'raw' | 'cloudevents';
-  /** The attribute `source` of its events, a URI-reference; by default `/outbox/` and the destination's name. For a bus, the default is the name alone. */
-  readonly source?: string;
-  /** For a bus, the detail type of its events. The default is the message type. */
-  readonly detailType?: string;
-  /** Where the bodies of large messages go, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end. */
-  readonly claimCheck?: string;
-  /** Most bytes of a message that is sent whole; by default maxBytes. */
-  readonly claimCheckAbove?: number;
-  /** Whether a dead message holds back its group. */
-  readonly onDead?: 'continue' | 'hold';
-}
+export type { DestinationSettings, OutboxCode, Target, Zips } from './types';
 
-/** The zip of each function. */
-export interface Zips {
-  /** Path of the relay's zip. */
-  readonly relay: string;
-  /** Path of the purge's zip. */
-  readonly purge: string;
-  /** Path of the admin function's zip. */
-  readonly admin: string;
-}
-
-/** Where the functions' code comes from. */
-export type OutboxCode =
-  /** Zips that `make package` or a release made: a path for each, or the folder that holds them. */
-  | { readonly zips: string | Zips }
-  /** The checkout to build them from, with cargo-lambda on this machine. */
-  | { readonly source: string };
-
-/** The parameters of `infra/template.yaml`, under the same names, and the code. */
+/** The functions' code, tags, and the parameters of the SAM template in camel case. */
 export interface OutboxRelayProps {
   /** The functions' code: `{ zips: FOLDER }`, `{ zips: { relay, purge, admin } }` or `{ source: CHECKOUT }`. */
   readonly code: OutboxCode;
+  /** Tags for every resource that supports them. */
+  readonly tags?: Record<string, string>;
 
-  /** Subnets of the functions, with a way to the database, to SQS and to SNS (and to Secrets Manager with DatabaseAuth secret). Leave it out to run without a VPC. */
+  // --- Network -----------------------------------------------------------------------------------
+
+  /** Subnets that reach the database and the AWS services you use. If empty, no VPC. */
   readonly subnetIds?: string[];
-  /** Security groups of the functions; the database's must let them in. Without them one is made in vpcId. */
+  /** Security groups for the functions. The database must admit them. If empty, one is created in `vpcId`. */
   readonly securityGroupIds?: string[];
-  /** The VPC of the subnets, where a security group is to be made; it lets nothing in, and out only to HTTPS and to the database's port. */
+  /** VPC for a new security group, which allows only outbound HTTPS and the database port. */
   readonly vpcId?: string;
   /**
-   * Whether the functions use IPv6 too, in subnets that have both, and the dual-stack endpoints of AWS; an egress-only internet gateway is then the way there, without NAT.
+   * Use IPv6 and dual-stack AWS endpoints, so an egress-only internet gateway can replace NAT. Needs dual-stack subnets.
    * @default false
    */
   readonly ipv6DualStack?: boolean;
 
-  /** Host of the database or of its proxy. */
+  // --- Database ----------------------------------------------------------------------------------
+
+  /** Host of the database or its proxy. */
   readonly databaseHost: string;
   /**
-   * Port of the database or of its proxy.
+   * Port of the database or its proxy. Allowed: 1 to 65535.
    * @default 5432
    */
   readonly databasePort?: number;
-  /** Name of the database that has the outbox. */
+  /** Database that holds the outbox. */
   readonly databaseName: string;
   /**
-   * Schema of the outbox tables and functions. All outboxes of a server share their roles; REVOKE USAGE ON SCHEMA parts them (docs/database.md).
+   * Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA.
    * @default outbox
    */
   readonly schema?: string;
   /**
-   * How the functions sign in - with a token of IAM, or with a secret of Secrets Manager.
+   * Sign in with an IAM token or a Secrets Manager secret.
    * @default iam
    */
   readonly databaseAuth?: 'iam' | 'secret';
-  /** For iam, the resource id of the instance (db-...), the cluster (cluster-...) or the proxy (prx-...); not its name. */
+  /** For iam, the resource id (db-..., cluster-... or prx-...), not the name. */
   readonly databaseResourceId?: string;
   /**
-   * For iam, a login in the role outbox_relay and in rds_iam.
+   * For iam, the relay's login. It needs the roles outbox_relay and rds_iam.
    * @default outbox_relay_login
    */
   readonly relayDatabaseUser?: string;
   /**
-   * For iam, a login in the role outbox_admin and in rds_iam, for purge and admin.
+   * For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam.
    * @default outbox_admin_login
    */
   readonly adminDatabaseUser?: string;
-  /** For secret, the secret of a login in the role outbox_relay. */
+  /** For secret, the relay's secret. Its login needs the role outbox_relay. */
   readonly relaySecretArn?: string;
-  /** For secret, the secret of a login in the role outbox_admin, for purge and admin. */
+  /** For secret, the purge and admin secret. Its login needs the role outbox_admin. */
   readonly adminSecretArn?: string;
-  /** The customer managed key of these secrets, if they have one. */
+  /** Customer managed key of the secrets, if any. */
   readonly secretKmsKeyArn?: string;
   /**
-   * verify-full encrypts, and verifies certificate and host name. disable does neither - for an emulator on one machine, and for nothing else.
+   * TLS mode. verify-full checks the certificate and the host name. Use disable only with a local emulator.
    * @default verify-full
    */
   readonly databaseSslMode?: 'verify-full' | 'disable';
   /**
-   * Certificate authorities to trust. `public` adds the public ones to those of RDS.
+   * Trust Amazon's certificate authorities (rds), or also those that browsers trust (public).
    * @default rds
    */
   readonly databaseTrust?: 'rds' | 'public';
-  /** PEM file of the only authorities to trust, as /opt/ca.pem from one of the layers; without it those that are built in are trusted. */
+  /** Trust only these certificate authorities. Give the path of a PEM file in a layer, such as /opt/ca.pem. */
   readonly databaseCaFile?: string;
   /**
-   * Longest time to open one connection, in seconds.
+   * Time limit for connecting, including DNS, TLS and sign-in. Allowed: 1 to 50.
    * @default 5
    */
   readonly databaseConnectTimeoutSeconds?: number;
   /**
-   * Close idle connections, so that the database can pause. Changes the defaults to a daily purge and 40 seconds for connecting. Needs wakeUp and a slow schedule.
+   * Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs `wakeUp` and a slow
+   * `schedule`.
    * @default false
    */
   readonly databasePauses?: boolean;
 
-  /** Secret of the login that owns the schema. It enables the admin function's migrate command. */
+  // --- Migration ---------------------------------------------------------------------------------
+
+  /**
+   * Secret with the schema owner's username and password. It enables the admin function's migrate command. The subnets must
+   * reach Secrets Manager.
+   */
   readonly migrationSecretArn?: string;
-  /** Host for migrate, if databaseHost is a proxy or pooler. */
+  /** Host for migrate, if `databaseHost` is a proxy or pooler. */
   readonly migrationDatabaseHost?: string;
   /** Existing logins of your applications. migrate grants them outbox_producer. */
   readonly producerDatabaseUsers?: string[];
 
-  /** Where each destination goes, by its name: a queue, topic or bus, its ARN, or an object with `target` and settings. The environment of a function holds 4 KB in all; for more there is destinationsFile. */
-  readonly destinations?: Record<string, Target | DestinationSettings>;
-  /** The same as JSON in a file, as /opt/destinations.json from one of the layers; then leave destinations out. */
-  readonly destinationsFile?: string;
-  /** Queues that the relay may send to, beside those that `destinations` shows; needed for a queue given by its URL. */
-  readonly queueArns?: string[];
-  /** Topics that the relay may publish to, beside those that `destinations` shows. */
-  readonly topicArns?: string[];
-  /** Buses that the relay may send to, besides those in `destinations`. */
-  readonly eventBusArns?: string[];
-  /** Customer managed keys that these queues and topics are encrypted with, beside those of queues and topics of this app. */
-  readonly destinationKmsKeyArns?: string[];
-  /** Where the relay may put the bodies of large messages, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end; by default the `claimCheck` of the destinations, if they have the same. With destinationsFile it has to be given. */
-  readonly claimCheckLocation?: string;
-  /** The customer managed key that this bucket encrypts with, if it has one. */
-  readonly claimCheckKmsKeyArn?: string;
+  // --- Destinations ------------------------------------------------------------------------------
 
   /**
-   * Create a queue that wakes the relay. Call `grantWake` for each producer. The schedule can then be rate(1 hour).
+   * The queue, topic or event bus of each destination. Give a construct, an ARN, or an object with `target` and options.
+   * Lambda limits the whole environment to 4 KB.
+   */
+  readonly destinations?: Record<string, Target | DestinationSettings>;
+  /**
+   * The destinations in a JSON file, if they are too large for the environment. Give a path in a layer, such as
+   * /opt/destinations.json, instead of `destinations`.
+   */
+  readonly destinationsFile?: string;
+  /**
+   * Queues that the relay may send to. The construct adds those in `destinations`. List a queue here if you give it by its
+   * URL.
+   */
+  readonly queueArns?: string[];
+  /** Topics that the relay may publish to. The construct adds those in `destinations`. */
+  readonly topicArns?: string[];
+  /** Buses that the relay may send to. The construct adds those in `destinations`. */
+  readonly eventBusArns?: string[];
+  /** Customer managed keys of the destinations' queues and topics. The construct adds those of this app's queues and topics. */
+  readonly destinationKmsKeyArns?: string[];
+  /**
+   * Where the relay may upload large bodies, as s3://BUCKET[/PREFIX] without a trailing slash. Every `claimCheck` must be
+   * inside it. Defaults to the destinations' `claimCheck`, if they all have the same. With `destinationsFile`, set it
+   * yourself.
+   */
+  readonly claimCheckLocation?: string;
+  /** Customer managed key of the claim check bucket, if any. */
+  readonly claimCheckKmsKeyArn?: string;
+
+  // --- Runs --------------------------------------------------------------------------------------
+
+  /**
+   * Create a queue that wakes the relay. Call `grantWake` for each producer.
    * @default false
    */
   readonly wakeUp?: boolean;
@@ -161,162 +150,176 @@ export interface OutboxRelayProps {
    */
   readonly scheduleState?: 'ENABLED' | 'DISABLED';
   /**
-   * Whether a drained relay polls on until the next minute for a latency below a second; each minute of it is paid for. Needs the schedule rate(1 minute).
+   * Keep polling until the next run, for latency below a second. You pay for that time. Needs `schedule` rate(1 minute).
    * @default false
    */
   readonly linger?: boolean;
   /**
-   * Milliseconds between polls while lingering.
+   * Pause between polls while lingering. Allowed: 10 to 60000.
    * @default 200
    */
   readonly pollMs?: number;
   /**
-   * Due messages above which a run of the relay invokes helpers, one for each further so many; 0 never does. Needs a way to Lambda's API.
+   * Start one extra relay function per this many due messages. 0 disables it. The subnets must reach the Lambda API.
+   * Allowed: 0 to 50000.
    * @default 0
    */
   readonly fanoutThreshold?: number;
   /**
-   * Most helpers that a run invokes, each with two connections.
+   * Maximum extra relays that one run starts. Each uses two connections. Allowed: 1 to 10.
    * @default 4
    */
   readonly maxHelpers?: number;
   /**
-   * false ends every run of the relay at once, while producers go on writing; purge and admin stay.
+   * If false, every relay run ends at once. Producers can still enqueue. Purge and admin still work.
    * @default true
    */
   readonly relayEnabled?: boolean;
   /**
-   * Most messages of one claim. Two batches are in memory, and up to eight while destinations do not answer.
+   * Maximum messages per claim. Allowed: 1 to 10000.
    * @default 500
    */
   readonly batchSize?: number;
   /**
-   * Requests to SQS and SNS in flight at once.
+   * Maximum parallel requests to SQS and SNS. Allowed: 1 to 256.
    * @default 16
    */
   readonly concurrency?: number;
   /**
-   * Attempts after which a message that keeps failing is dead.
+   * A message is dead after this many failed attempts. Allowed: 1 to 1000.
    * @default 10
    */
   readonly maxAttempts?: number;
   /**
-   * Longest wait in milliseconds after a message's first failure; each further failure doubles it.
+   * Maximum wait before the first retry. It doubles with each failure. Allowed: 1 to 3600000.
    * @default 1000
    */
   readonly backoffBaseMs?: number;
   /**
-   * Longest wait in milliseconds after any failure; no less than backoffBaseMs.
+   * Maximum wait before any retry. At least `backoffBaseMs`. Allowed: 1 to 86400000.
    * @default 300000
    */
   readonly backoffMaxMs?: number;
   /**
-   * When dispatched messages past their retention are deleted.
+   * When the purge runs.
    * @default rate(1 hour)
    */
   readonly purgeSchedule?: string;
   /**
-   * Hours for which a dispatched message is kept.
+   * How long dispatched messages are kept. Allowed: 0 to 87600.
    * @default 168
    */
   readonly retentionHours?: number;
   /**
-   * Most messages of one purge statement.
+   * Maximum messages deleted per statement. Allowed: 1 to 100000.
    * @default 2000
    */
   readonly purgeBatchSize?: number;
-  /** Where the purge archives what it deletes, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end; without it, it only deletes. */
+  /**
+   * Archive messages here before deleting them. Give s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is
+   * archived.
+   */
   readonly archiveLocation?: string;
-  /** The customer managed key that the archive's bucket encrypts with, if it has one. */
+  /** Customer managed key of the archive bucket, if any. */
   readonly archiveKmsKeyArn?: string;
 
+  // --- Functions ---------------------------------------------------------------------------------
+
   /**
-   * Processor of the functions. arm64 costs a fifth less; the code must be built for the same one.
+   * Processor type, which must match the build. arm64 costs a fifth less.
    * @default arm64
    */
   readonly architecture?: 'arm64' | 'x86_64';
   /**
-   * Megabytes of the relay; 500 messages of the largest size must fit.
+   * Relay memory in MB. Messages over 1 MiB need at least 256. Allowed: 128 to 10240.
    * @default 256
    */
   readonly memorySize?: number;
   /**
-   * Megabytes of the purge; an archive of large messages wants more.
+   * Purge memory in MB. Raise it to archive large messages. Allowed: 128 to 10240.
    * @default 128
    */
   readonly purgeMemorySize?: number;
-  /** Most relays at once, each with two connections; without it nothing is reserved. With linger, 1 leaves a gap of five seconds each minute. In an account with a small quota reserving fails. */
+  /**
+   * Maximum parallel relays, with two connections each. With `linger`, 1 leaves a five-second gap every minute. Reserving
+   * fails if the account's quota is small.
+   */
   readonly reservedConcurrency?: number;
-  /** ARNs of layer versions, at most five, for all functions; for databaseCaFile, destinationsFile or an agent. */
+  /** Up to five layer version ARNs for all functions. */
   readonly layers?: string[];
   /**
-   * Active has Lambda send a trace of sampled runs to X-Ray.
+   * Active sends traces of sampled runs to X-Ray.
    * @default PassThrough
    */
   readonly tracingMode?: 'PassThrough' | 'Active';
   /**
-   * Least severity that is logged. Metrics are written in any case.
+   * Lowest level logged. Libraries stay at warn, so they cannot log secrets. Metrics are unaffected.
    * @default info
    */
   readonly logLevel?: 'error' | 'warn' | 'info' | 'debug' | 'trace';
   /**
-   * Days for which log lines are kept.
+   * How long logs are kept. Allowed: 1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1827 or 3653.
    * @default 30
    */
   readonly logRetentionDays?: number;
-  /** Customer managed key of the log groups, whose policy lets logs.REGION.amazonaws.com use it; without it CloudWatch Logs' own. */
+  /** Customer managed key for the logs, if any. Its policy must allow logs.REGION.amazonaws.com. */
   readonly logKmsKeyArn?: string;
 
+  // --- Metrics and alarms ------------------------------------------------------------------------
+
   /**
-   * CloudWatch namespace of the metrics, which the alarms read.
+   * CloudWatch namespace of the metrics.
    * @default Outbox
    */
   readonly metricsNamespace?: string;
   /**
-   * Whether there is a dashboard in CloudWatch; an account's first three are free.
+   * Create a CloudWatch dashboard. An account's first three are free.
    * @default true
    */
   readonly dashboard?: boolean;
-  /** SNS topic that alarms are sent to; without one they only show in the console. */
+  /** SNS topic for alarms. If unset, they only show in the console. */
   readonly alarmTopicArn?: string;
   /**
-   * Seconds for which a message may be due before that is an alarm.
+   * Alarm when a due message has waited longer than this. Allowed: 1 or more.
    * @default 300
    */
   readonly oldestDueLimitSeconds?: number;
   /**
-   * Seconds without a run of the relay that are an alarm, or three times as many with a custom schedule; no less than two intervals of schedule.
+   * Alarm after this long without a relay run, or three times as long with a custom `schedule`. At least two `schedule`
+   * intervals. Allowed: 60, 120, 180, 300, 600, 900, 1800, 3600, 7200, 21600 or 86400.
    * @default 180
    */
   readonly alarmPeriodSeconds?: number;
   /**
-   * So many messages may die within five minutes without an alarm.
+   * Alarm when more messages than this die within five minutes. Allowed: 0 or more.
    * @default 0
    */
   readonly deadMessagesLimit?: number;
   /**
-   * So many message groups may be held by a dead message without an alarm.
+   * Alarm when dead messages hold more groups than this. Allowed: 0 or more.
    * @default 0
    */
   readonly heldGroupsLimit?: number;
   /**
-   * Hours without a run of the purge that are an alarm; no less than two intervals of purgeSchedule.
+   * Alarm after this long without a purge. At least two `purgeSchedule` intervals. Allowed: 2 to 168.
    * @default 6
    */
   readonly purgeAlarmHours?: number;
 
-  /** What the names of functions, schedules, log groups, queue, alarms and dashboard begin with; without it the name of the stack. To change it later makes them anew. Two in one stack need one each. */
+  // --- Governance --------------------------------------------------------------------------------
+
+  /**
+   * Prefix of resource names, except roles. If unset, the stack name. Changing it replaces the resources. If a stack has two
+   * of these constructs, give each its own.
+   */
   readonly namePrefix?: string;
   /**
-   * Path of all roles and of their policy.
+   * IAM path of the roles and their policy.
    * @default /
    */
   readonly rolePath?: string;
-  /** Permissions boundary of all roles, where the account asks for one. */
+  /** Permissions boundary for all roles. */
   readonly permissionsBoundaryArn?: string;
-  /** Code signing configuration of the functions, whose zips are then signed. */
+  /** Code signing configuration. The zips must be signed. */
   readonly codeSigningConfigArn?: string;
-
-  /** Tags of all that can be tagged; the template gets them by `sam deploy --tags`. */
-  readonly tags?: Record<string, string>;
 }

@@ -7,9 +7,6 @@ export function refusal(prop: string, value: unknown, allowed: string, example: 
   return new Error(`OutboxRelay: ${prop} is ${JSON.stringify(value)}; allowed: ${allowed}; for example: ${example}`);
 }
 
-/** Parameters whose prop is no text, number or boolean. */
-const OF_ANOTHER_TYPE = ['Destinations', 'SubnetIds', 'SecurityGroupIds', 'QueueArns', 'TopicArns', 'EventBusArns', 'DestinationKmsKeyArns', 'Layers', 'ProducerDatabaseUsers'];
-
 /**
  * What CloudFormation refuses of the template's parameters and by its rules, refused at synthesis. Tokens are left to
  * CloudFormation.
@@ -19,7 +16,7 @@ const OF_ANOTHER_TYPE = ['Destinations', 'SubnetIds', 'SecurityGroupIds', 'Queue
 export function validate(props: OutboxRelayProps): void {
   const given = Object.fromEntries(Object.entries(props).map(([prop, value]) => [parameterOf(prop), { prop, value }]));
   for (const [name, parameter] of Object.entries(PARAMETERS)) {
-    if (OF_ANOTHER_TYPE.includes(name)) continue;
+    if (name === 'Destinations' || parameter.Type === 'CommaDelimitedList') continue;
     const { prop, value } = given[name] ?? { prop: name.charAt(0).toLowerCase() + name.slice(1), value: undefined };
     check(prop, value, parameter);
   }

@@ -56,7 +56,7 @@ test('every parameter of the template was given a value that is not its default'
   const given = cases.map(([, props]) => parameters(props as never));
   for (const [name, parameter] of Object.entries(sam.template.Parameters ?? {})) {
     const standard = String(parameter.Default ?? '');
-    assert.ok(given.some((set) => (set[name] ?? standard) !== standard), name);
+    assert.ok(given.some((set) => (set[name] ?? standard) !== standard), `give ${name} a value in test/support/cases.ts`);
   }
 });
 

@@ -125,21 +125,10 @@ fn the_default_is_a_connection_that_is_verified_by_what_is_built_in() {
     assert_eq!(parameters["DatabaseCaFile"]["Default"], "");
 }
 
-/// Whoever fills in a form has to know what for.
 #[test]
-fn every_parameter_has_a_sentence_and_a_place_in_the_form() {
-    let template = template();
-    let form = &template["Metadata"]["AWS::CloudFormation::Interface"]["ParameterGroups"];
-    let groups = form.as_array().unwrap().iter();
-    let mut placed: Vec<_> = groups
-        .flat_map(|group| group["Parameters"].as_array().unwrap())
-        .map(|name| name.as_str().unwrap())
-        .collect();
-    placed.sort_unstable();
-    let parameters = template["Parameters"].as_object().unwrap();
-    assert_eq!(placed, parameters.keys().collect::<Vec<_>>());
-    for (name, parameter) in parameters {
+fn every_parameter_is_described_in_a_sentence() {
+    for (name, parameter) in template()["Parameters"].as_object().unwrap() {
         let sentence = parameter["Description"].as_str().unwrap_or_default();
-        assert!(sentence.ends_with(['.', '}']) && sentence.len() > 10, "{name}: {sentence}");
+        assert!(sentence.ends_with('.') && sentence.len() > 10, "{name}: {sentence}");
     }
 }

@@ -1,4 +1,4 @@
-//! `make docs`: writes the reference pages and `.env.example` from the code and the template.
+//! `make docs`: writes the reference pages, `.env.example` and the deploy parameters.
 //!
 //! Each module makes one page. It holds the page's fixed text and reads the rest from the table that the programs use.
 
@@ -13,34 +13,44 @@ mod replies;
 mod settings;
 
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use clap::Parser;
 
-/// Write the reference pages and .env.example
+use crate::parameters::{Parameters, SOURCE, cdk, reference, template, terraform};
+
+const TEMPLATE: &str = "infra/template.yaml";
+
+/// Write the reference pages, .env.example and the deploy parameters
 #[derive(Parser)]
 struct Args {
     /// Write nothing, and fail if a file is stale
     #[arg(long)]
     check: bool,
+    /// The checkout to read and write
+    #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))]
+    root: PathBuf,
 }
 
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let template = fs::read_to_string(root.join("infra/template.yaml"))?;
+    let read = |name| fs::read_to_string(args.root.join(name)).context(name);
+    let parameters = Parameters::read(&read(SOURCE)?).context(SOURCE)?;
     let files = [
         (".env.example", settings::env_example()),
         ("docs/settings.md", settings::page()),
         ("docs/codes.md", codes::page()?),
         ("docs/metrics.md", metrics::page()),
-        ("docs/parameters.md", parameters::page(&template).context("infra/template.yaml")?),
+        ("docs/parameters.md", reference::page(&parameters)),
         ("docs/commands.md", commands::page()),
         ("shared/outbox-cli/ui/replies.d.ts", replies::declarations()),
+        (TEMPLATE, template::updated(&read(TEMPLATE)?, &parameters).context(TEMPLATE)?),
+        ("infra/cdk/lib/props.ts", cdk::props(&parameters).context(SOURCE)?),
+        ("infra/terraform/variables.tf", terraform::variables(&parameters).context(SOURCE)?),
     ];
     for (name, text) in files {
-        let path = root.join(name);
+        let path = args.root.join(name);
         if fs::read_to_string(&path).is_ok_and(|old| old == text) {
             continue;
         }

@@ -4,6 +4,7 @@ import * as path from 'node:path';
 import { App, Stack } from 'aws-cdk-lib';
 import { OutboxRelay, type OutboxRelayProps } from '../../lib';
 import type { Template } from './resolve';
+import { samplesBesides } from './samples';
 
 const ACCOUNT = 'eu-west-1:123456789012';
 const QUEUE = `arn:aws:sqs:${ACCOUNT}:orders`;
@@ -48,8 +49,7 @@ export const PAUSING: OutboxRelayProps = {
   schedule: 'rate(1 hour)',
 };
 
-/** Sets of props that together meet each condition of the template both ways. */
-export const CASES: Record<string, OutboxRelayProps> = {
+const FEATURES: Record<string, OutboxRelayProps> = {
   'iam, the least': LEAST,
   'secret': { ...WITHOUT_IAM, databaseAuth: 'secret', relaySecretArn: secret('relay'), adminSecretArn: secret('admin') },
   'secret with a key of its own': {
@@ -109,44 +109,6 @@ export const CASES: Record<string, OutboxRelayProps> = {
     permissionsBoundaryArn: 'arn:aws:iam::123456789012:policy/boundary',
     alarmTopicArn: `arn:aws:sns:${ACCOUNT}:alarms`,
   },
-  'no default left': {
-    ...LEAST,
-    databasePort: 6432,
-    schema: 'Messages',
-    relayDatabaseUser: 'relay',
-    adminDatabaseUser: 'operator',
-    schedule: 'rate(5 minutes)',
-    scheduleState: 'DISABLED',
-    purgeSchedule: 'cron(0 3 * * ? *)',
-    retentionHours: 0,
-    architecture: 'x86_64',
-    logLevel: 'debug',
-    logRetentionDays: 365,
-    metricsNamespace: 'Shop/Outbox',
-    oldestDueLimitSeconds: 900,
-    alarmPeriodSeconds: 900,
-    databaseConnectTimeoutSeconds: 20,
-    pollMs: 50,
-    fanoutThreshold: 5_000,
-    maxHelpers: 2,
-    relayEnabled: false,
-    batchSize: 100,
-    concurrency: 4,
-    maxAttempts: 5,
-    backoffBaseMs: 500,
-    backoffMaxMs: 60_000,
-    purgeBatchSize: 500,
-    purgeMemorySize: 256,
-    tracingMode: 'Active',
-    logKmsKeyArn: key('logs'),
-    dashboard: false,
-    deadMessagesLimit: 3,
-    heldGroupsLimit: 2,
-    purgeAlarmHours: 48,
-    namePrefix: 'shop-outbox',
-    rolePath: '/apps/',
-    codeSigningConfigArn: `arn:aws:lambda:${ACCOUNT}:code-signing-config:csc-0123456789abcdef0`,
-  },
   'a security group of its own, and IPv6': {
     ...LEAST,
     securityGroupIds: undefined,
@@ -161,6 +123,37 @@ export const CASES: Record<string, OutboxRelayProps> = {
     databaseSslMode: 'disable',
     layers: [`arn:aws:lambda:${ACCOUNT}:layer:files:1`],
   },
+};
+
+/** Values other than the default. `samplesBesides` picks them for the remaining ranges and choices. */
+const CHANGED: OutboxRelayProps = {
+  ...LEAST,
+  databasePort: 6432,
+  schema: 'Messages',
+  relayDatabaseUser: 'relay',
+  adminDatabaseUser: 'operator',
+  schedule: 'rate(5 minutes)',
+  purgeSchedule: 'cron(0 3 * * ? *)',
+  retentionHours: 0,
+  architecture: 'x86_64',
+  logRetentionDays: 365,
+  metricsNamespace: 'Shop/Outbox',
+  oldestDueLimitSeconds: 900,
+  alarmPeriodSeconds: 900,
+  purgeMemorySize: 256,
+  logKmsKeyArn: key('logs'),
+  deadMessagesLimit: 3,
+  heldGroupsLimit: 2,
+  purgeAlarmHours: 48,
+  namePrefix: 'shop-outbox',
+  rolePath: '/apps/',
+  codeSigningConfigArn: `arn:aws:lambda:${ACCOUNT}:code-signing-config:csc-0123456789abcdef0`,
+};
+
+/** Sets of props that together meet each condition of the template both ways. */
+export const CASES: Record<string, OutboxRelayProps> = {
+  ...FEATURES,
+  'no default left': { ...CHANGED, ...samplesBesides([CHANGED, ...Object.values(FEATURES)]) },
 };
 
 /** A stack of the name that the resolver knows, with the construct. */

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import * as path from 'node:path';
+import { PARAMETERS } from '../../lib/parameters';
 import type { Template, Value } from './resolve';
 
 /** The folder of the package, from the folder of the compiled tests. */
@@ -33,7 +34,7 @@ export function parameterOf(prop: string): string {
 }
 
 function text(prop: string, value: Value): string {
-  if (['relayEnabled', 'wakeUp', 'databasePauses'].includes(prop)) return String(value);
+  if (PARAMETERS[parameterOf(prop)]?.AllowedValues?.includes('true')) return String(value);
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   if (Array.isArray(value)) return value.join(',');
   return typeof value === 'object' ? JSON.stringify(value) : String(value);

@@ -1,11 +1,10 @@
 // Checks that the variables accept and refuse what the template's parameters do.
 
 import assert from 'node:assert/strict';
-import * as fs from 'node:fs';
 import { test } from 'node:test';
 import type { Value } from '../../../cdk/dist/test/support/resolve';
 import { translate } from '../../../cdk/dist/test/support/sam';
-import { type Attributes, MODULE, snakeCase, Workspace } from './terraform';
+import { type Attributes, snakeCase, Workspace } from './terraform';
 
 /** Variables, and those that must be refused. */
 type Trial = [variables: Attributes, ...refused: string[]];
@@ -48,11 +47,6 @@ test('the module is valid, and a first plan needs only subnets or none, a host, 
   workspace.run('init');
   workspace.run('validate');
   assert.match(workspace.run('test'), /Success! [1-9]/);
-});
-
-test('there is one variable for each parameter', () => {
-  const declared = fs.readFileSync(`${MODULE}/variables.tf`, 'utf8').match(/(?<=^variable ")\w+/gm) ?? [];
-  assert.deepEqual(declared.sort(), [...parameters.map(([name]) => snakeCase(name)), 'tags', 'zips'].sort());
 });
 
 test("each variable has its parameter's limits", () => {

@@ -1,0 +1,45 @@
+import type { IEventBus } from 'aws-cdk-lib/aws-events';
+import type { ITopic } from 'aws-cdk-lib/aws-sns';
+import type { IQueue } from 'aws-cdk-lib/aws-sqs';
+
+/** A queue's ARN or URL, the ARN of a topic or bus, or a queue, topic or bus of this app. */
+export type Target = string | IQueue | ITopic | IEventBus;
+
+/** A destination with settings of its own, as in `OUTBOX_DESTINATIONS`. */
+export interface DestinationSettings {
+  /** Where its messages go. */
+  readonly target: Target;
+  /** Most bytes of a message that it takes. */
+  readonly maxBytes?: number;
+  /** Whether a standard queue gets the message group, for fair queues. */
+  readonly fair?: boolean;
+  /** In what each payload is sent: in nothing, or in an event of CloudEvents 1.0. */
+  readonly envelope?: 'raw' | 'cloudevents';
+  /** The attribute `source` of its events, a URI-reference; by default `/outbox/` and the destination's name. For a bus, the default is the name alone. */
+  readonly source?: string;
+  /** For a bus, the detail type of its events. The default is the message type. */
+  readonly detailType?: string;
+  /** Where the bodies of large messages go, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end. */
+  readonly claimCheck?: string;
+  /** Most bytes of a message that is sent whole; by default maxBytes. */
+  readonly claimCheckAbove?: number;
+  /** Whether a dead message holds back its group. */
+  readonly onDead?: 'continue' | 'hold';
+}
+
+/** The zip of each function. */
+export interface Zips {
+  /** Path of the relay's zip. */
+  readonly relay: string;
+  /** Path of the purge's zip. */
+  readonly purge: string;
+  /** Path of the admin function's zip. */
+  readonly admin: string;
+}
+
+/** Where the functions' code comes from. */
+export type OutboxCode =
+  /** Zips that `make package` or a release made: a path for each, or the folder that holds them. */
+  | { readonly zips: string | Zips }
+  /** The checkout to build them from, with cargo-lambda on this machine. */
+  | { readonly source: string };

@@ -1,0 +1,532 @@
+# Every deploy parameter, described once. From this file, `make docs` writes the parameters of template.yaml,
+# cdk/lib/props.ts, terraform/variables.tf and docs/parameters.md.
+#
+# An entry is a CloudFormation parameter, listed under its group. Without a Default it is required. It may also have:
+#
+#   Setting           Take the type, text, default and limits from this entry of the settings table.
+#   Replace, Add      Reword phrases of that text, or append to it. `make docs` fails if a phrase is no longer there.
+#   Cdk, Terraform    What differs there. Both take Replace, Add and Type. Terraform also takes:
+#     Default           The default, in HCL. An empty default becomes null or [] by itself.
+#     ArnOf             The service whose ARNs the variable accepts.
+#     PatternInWords    AllowedPattern in words, for the error "NAME must be ...".
+#     Validations       Checks to add to those that follow from the limits.
+#     SkipLimits        Derive no check from the limits, because Validations has it.
+#
+# In a text, write a parameter's name in backticks, and each tool gets its own spelling. {default} is the template's default.
+
+Groups:
+  Network:
+    SubnetIds:
+      Type: CommaDelimitedList
+      Description: Subnets that reach the database and the AWS services you use. If empty, no VPC.
+      Default: ""
+    SecurityGroupIds:
+      # Not List<AWS::EC2::SecurityGroup::Id>, which cannot be left empty.
+      Type: CommaDelimitedList
+      Description: Security groups for the functions. The database must admit them. If empty, one is created in `VpcId`.
+      Default: ""
+      Terraform:
+        Replace: { "one is created in `VpcId`": the module creates one that allows only outbound HTTPS and the database port }
+        Validations:
+          - Condition: length(var.security_group_ids) == 0 || length(var.subnet_ids) > 0
+            Message: security_group_ids needs subnet_ids.
+    VpcId:
+      Type: String
+      Description: VPC for a new security group, which allows only outbound HTTPS and the database port.
+      Default: ""
+      AllowedPattern: "^(vpc-[0-9a-z]+)?$"
+      Terraform:
+        Add: Defaults to the first subnet's. Set it if this module has depends_on, which delays that lookup and would replace the group.
+        PatternInWords: a VPC id (vpc-...)
+        Validations:
+          - Condition: var.vpc_id == null || length(var.subnet_ids) > 0
+            Message: vpc_id needs subnet_ids.
+    Ipv6DualStack:
+      Type: String
+      Description: Use IPv6 and dual-stack AWS endpoints, so an egress-only internet gateway can replace NAT. Needs dual-stack subnets.
+      Default: "off"
+      AllowedValues: ["off", "on"]
+
+  Database:
+    DatabaseHost:
+      Setting: OUTBOX_DATABASE_HOST
+      Replace: { "Database host, if no URL is set.": Host of the database or its proxy. }
+      MinLength: 1
+      Terraform:
+        SkipLimits: true
+        Validations:
+          - Condition: can(regex("^[^/@ ]+$", var.database_host)) && !can(regex("^[^:]+:[0-9]+$", var.database_host))
+            Message: database_host must be a host without a port. For an aws_db_instance, use address instead of endpoint.
+    DatabasePort:
+      Setting: OUTBOX_DATABASE_PORT
+      Replace: { "Database port, if no URL is set.": Port of the database or its proxy. }
+    DatabaseName:
+      Setting: OUTBOX_DATABASE_NAME
+      Replace: { "name, if no URL is set": that holds the outbox }
+      MinLength: 1
+      Terraform: { Default: '"postgres"' }
+    Schema:
+      Setting: OUTBOX_SCHEMA
+      MinLength: 1
+      MaxLength: 63
+    DatabaseAuth:
+      Setting: OUTBOX_DATABASE_AUTH
+      Replace: { "a password, ": "" }
+      Default: iam
+      AllowedValues: [iam, secret]
+    DatabaseResourceId:
+      Type: String
+      Description: For iam, the resource id (db-..., cluster-... or prx-...), not the name.
+      Default: ""
+      AllowedPattern: "^((db|cluster|prx)-[A-Za-z0-9]+)?$"
+      Terraform:
+        Add: The functions cannot sign in without it.
+        PatternInWords: an id that starts with db-, cluster- or prx-
+    RelayDatabaseUser:
+      Type: String
+      Description: For iam, the relay's login. It needs the roles outbox_relay and rds_iam.
+      Default: outbox_relay_login
+    AdminDatabaseUser:
+      Type: String
+      Description: For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam.
+      Default: outbox_admin_login
+    RelaySecretArn:
+      Type: String
+      Description: For secret, the relay's secret. Its login needs the role outbox_relay.
+      Default: ""
+      Terraform:
+        ArnOf: secretsmanager
+        Validations:
+          - Condition: var.database_auth != "secret" || var.relay_secret_arn != null
+            Message: database_auth "secret" needs relay_secret_arn.
+    AdminSecretArn:
+      Type: String
+      Description: For secret, the purge and admin secret. Its login needs the role outbox_admin.
+      Default: ""
+      Terraform:
+        ArnOf: secretsmanager
+        Validations:
+          - Condition: var.database_auth != "secret" || var.admin_secret_arn != null
+            Message: database_auth "secret" needs admin_secret_arn.
+    SecretKmsKeyArn:
+      Type: String
+      Description: Customer managed key of the secrets, if any.
+      Default: ""
+      Terraform: { ArnOf: kms }
+    DatabaseSslMode:
+      Setting: OUTBOX_DATABASE_SSLMODE
+      Replace: { Both require and verify-full check: verify-full checks }
+      Add: Use disable only with a local emulator.
+      Default: verify-full
+      AllowedValues: [verify-full, disable]
+    DatabaseTrust:
+      Setting: OUTBOX_DATABASE_TRUST
+    DatabaseCaFile:
+      Setting: OUTBOX_DATABASE_CA_FILE
+      Add: Give the path of a PEM file in a layer, such as /opt/ca.pem.
+      Default: ""
+    DatabaseConnectTimeoutSeconds:
+      Setting: OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS
+      Replace: { " With OUTBOX_DATABASE_IDLE_SECONDS, the default is 40.": "" }
+      Terraform:
+        Add: Defaults to {default}, or 40 with `DatabasePauses`.
+        Default: "null"
+    DatabasePauses:
+      Type: String
+      Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs `WakeUp` and a slow `Schedule`.
+      Default: "false"
+      AllowedValues: ["true", "false"]
+      Terraform:
+        Validations:
+          - Condition: '!var.database_pauses || (var.wake_up && var.schedule != "rate(1 minute)")'
+            Message: database_pauses needs wake_up and a slow schedule, such as rate(1 hour).
+
+  Migration:
+    MigrationSecretArn:
+      Setting: OUTBOX_MIGRATION_SECRET_ARN
+      Replace: { Only migrate reads it.: It enables the admin function's migrate command. }
+      Add: The subnets must reach Secrets Manager.
+      Default: ""
+      Terraform: { ArnOf: secretsmanager }
+    MigrationDatabaseHost:
+      Setting: OUTBOX_MIGRATION_HOST
+      Replace: { the function's database host: "`DatabaseHost`" }
+      Default: ""
+    ProducerDatabaseUsers:
+      Setting: OUTBOX_MIGRATION_PRODUCERS
+      Type: CommaDelimitedList
+      Default: ""
+
+  Destinations:
+    Destinations:
+      Setting: OUTBOX_DESTINATIONS
+      Replace: { The relay needs this or the file.: 'For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}.' }
+      Add: Lambda limits the whole environment to 4 KB.
+      Default: ""
+      Cdk:
+        Replace:
+          'For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}.':
+            Give a construct, an ARN, or an object with `target` and options.
+        Type: Record<string, Target | DestinationSettings>
+      Terraform:
+        Replace:
+          'For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}.':
+            The relay gets permission to send to every target. docs/destinations.md describes the options.
+        Type: |-
+          map(object({
+            target            = string
+            max_bytes         = optional(number)
+            fair              = optional(bool)
+            on_dead           = optional(string)
+            envelope          = optional(string)
+            source            = optional(string)
+            detail_type       = optional(string)
+            claim_check       = optional(string)
+            claim_check_above = optional(number)
+          }))
+        Default: "{}"
+        Validations:
+          - Condition: |-
+              alltrue([
+                for arn in values(var.destinations)[*].target :
+                can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus/)[A-Za-z0-9_.-]+$", arn))
+              ])
+            Message: Each target must be the ARN of one queue, topic or event bus, such as aws_sqs_queue.orders.arn.
+          - Condition: 'alltrue([for value in compact(values(var.destinations)[*].on_dead) : contains(["continue", "hold"], value)])'
+            Message: on_dead must be continue or hold.
+          - Condition: 'alltrue([for value in compact(values(var.destinations)[*].envelope) : contains(["raw", "cloudevents"], value)])'
+            Message: envelope must be raw or cloudevents.
+    DestinationsFile:
+      Setting: OUTBOX_DESTINATIONS_FILE
+      Replace: { "The same JSON in a file, if it is": "The destinations in a JSON file, if they are" }
+      Add: Give a path in a layer, such as /opt/destinations.json, instead of `Destinations`.
+      Default: ""
+      Terraform:
+        Validations:
+          - Condition: (var.destinations_file == null) != (length(var.destinations) == 0)
+            Message: Set exactly one of destinations and destinations_file.
+    QueueArns:
+      Type: CommaDelimitedList
+      Description: Queues that the relay may send to. The deploy script adds those in `Destinations`.
+      Default: ""
+      Cdk:
+        Replace: { The deploy script adds: The construct adds }
+        Add: List a queue here if you give it by its URL.
+      Terraform:
+        Replace: { The deploy script adds: The module adds }
+        Add: Use it with `DestinationsFile`.
+        ArnOf: sqs
+    TopicArns:
+      Type: CommaDelimitedList
+      Description: Topics that the relay may publish to. The deploy script adds those in `Destinations`.
+      Default: ""
+      Cdk:
+        Replace: { The deploy script adds: The construct adds }
+      Terraform:
+        Replace: { The deploy script adds: The module adds }
+        ArnOf: sns
+    EventBusArns:
+      Type: CommaDelimitedList
+      Description: Buses that the relay may send to. The deploy script adds those in `Destinations`.
+      Default: ""
+      Cdk:
+        Replace: { The deploy script adds: The construct adds }
+      Terraform:
+        Replace: { The deploy script adds: The module adds }
+        ArnOf: events
+    DestinationKmsKeyArns:
+      Type: CommaDelimitedList
+      Description: Customer managed keys of the destinations' queues and topics.
+      Default: ""
+      Cdk: { Add: The construct adds those of this app's queues and topics. }
+      Terraform: { ArnOf: kms }
+    ClaimCheckLocation:
+      Type: String
+      Description: Where the relay may upload large bodies, as s3://BUCKET[/PREFIX] without a trailing slash. Every claim_check must be inside it.
+      Default: ""
+      # Like claim_check, it allows no character that is a wildcard in the role's policy.
+      AllowedPattern: "^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9_.-]+)*)?$"
+      Cdk:
+        Replace: { claim_check: "`claimCheck`" }
+        Add: Defaults to the destinations' `claimCheck`, if they all have the same. With `DestinationsFile`, set it yourself.
+      Terraform:
+        PatternInWords: s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash
+        Validations:
+          - Condition: |-
+              alltrue([
+                for place in compact(values(var.destinations)[*].claim_check) :
+                var.claim_check_location == null ? false : startswith("${place}/", "${var.claim_check_location}/")
+              ])
+            Message: Set claim_check_location to a location that contains every destination's claim_check.
+    ClaimCheckKmsKeyArn:
+      Type: String
+      Description: Customer managed key of the claim check bucket, if any.
+      Default: ""
+      Terraform: { ArnOf: kms }
+
+  Runs:
+    WakeUp:
+      Type: String
+      Description: Create a queue that wakes the relay.
+      Default: "false"
+      AllowedValues: ["true", "false"]
+      Cdk: { Add: Call `grantWake` for each producer. }
+    Schedule:
+      Type: String
+      Description: When the relay runs.
+      Default: rate(1 minute)
+      Terraform:
+        Validations:
+          - Condition: can(regex("^(rate|cron|at)[(].+[)]$", var.schedule))
+            Message: schedule must be a schedule expression, such as rate(1 hour).
+    ScheduleState:
+      Type: String
+      Description: DISABLED stops the relay and purge schedules. Wakes still start runs.
+      Default: ENABLED
+      AllowedValues: [ENABLED, DISABLED]
+    Linger:
+      Type: String
+      Description: Keep polling until the next run, for latency below a second. You pay for that time. Needs `Schedule` rate(1 minute).
+      Default: "off"
+      AllowedValues: ["off", "on"]
+    PollMs:
+      Setting: OUTBOX_POLL_MS
+    FanoutThreshold:
+      Setting: OUTBOX_FANOUT_THRESHOLD
+      Add: The subnets must reach the Lambda API.
+    MaxHelpers:
+      Setting: OUTBOX_MAX_HELPERS
+      Add: Each uses two connections.
+    RelayEnabled:
+      Setting: OUTBOX_ENABLED
+      Add: Purge and admin still work.
+    BatchSize:
+      Setting: OUTBOX_BATCH_SIZE
+    Concurrency:
+      Setting: OUTBOX_CONCURRENCY
+    MaxAttempts:
+      Setting: OUTBOX_MAX_ATTEMPTS
+    BackoffBaseMs:
+      Setting: OUTBOX_BACKOFF_BASE_MS
+    BackoffMaxMs:
+      Setting: OUTBOX_BACKOFF_MAX_MS
+      Replace: { the base: "`BackoffBaseMs`" }
+    PurgeSchedule:
+      Type: String
+      Description: When the purge runs.
+      Default: rate(1 hour)
+      Terraform:
+        Add: Defaults to {default}, or rate(1 day) with `DatabasePauses`.
+        Default: "null"
+        Validations:
+          - Condition: var.purge_schedule == null || can(regex("^(rate|cron|at)[(].+[)]$", var.purge_schedule))
+            Message: purge_schedule must be a schedule expression, such as rate(1 hour).
+    RetentionHours:
+      Setting: OUTBOX_RETENTION_HOURS
+    PurgeBatchSize:
+      Setting: OUTBOX_PURGE_BATCH_SIZE
+    ArchiveLocation:
+      Setting: OUTBOX_ARCHIVE
+      Add: Give s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived.
+      Default: ""
+      # The setting also allows an asterisk, which would be a wildcard in the role's policy.
+      AllowedPattern: "^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)?$"
+      Terraform:
+        PatternInWords: s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash
+    ArchiveKmsKeyArn:
+      Type: String
+      Description: Customer managed key of the archive bucket, if any.
+      Default: ""
+      Terraform: { ArnOf: kms }
+
+  Functions:
+    Architecture:
+      Type: String
+      Description: Processor type, which must match the build. arm64 costs a fifth less.
+      Default: arm64
+      AllowedValues: [arm64, x86_64]
+      Terraform:
+        Replace: { the build: the zips }
+        Add: Defaults to x86_64 if the relay zip's name, or the folder of relay.zip, says so, otherwise {default}.
+        Default: "null"
+    MemorySize:
+      Type: Number
+      Description: Relay memory in MB. Messages over 1 MiB need at least 256.
+      Default: 256
+      MinValue: 128
+      MaxValue: 10240
+    PurgeMemorySize:
+      Type: Number
+      Description: Purge memory in MB. Raise it to archive large messages.
+      Default: 128
+      MinValue: 128
+      MaxValue: 10240
+    ReservedConcurrency:
+      Type: String
+      Description: Maximum parallel relays, with two connections each. With `Linger`, 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+      Default: ""
+      AllowedPattern: "^([1-9][0-9]*)?$"
+      Cdk: { Type: number }
+      Terraform:
+        Type: number
+        SkipLimits: true
+        Validations:
+          - Condition: 'var.reserved_concurrency == null ? true : var.reserved_concurrency >= 1 && var.reserved_concurrency % 1 == 0'
+            Message: reserved_concurrency must be a whole number, at least 1.
+          - Condition: '!var.wake_up || coalesce(var.reserved_concurrency, 3) >= 3'
+            Message: wake_up runs two relays besides the timer's. Set reserved_concurrency to 3 or more, or leave it unset.
+    Layers:
+      Type: CommaDelimitedList
+      Description: Up to five layer version ARNs for all functions.
+      Default: ""
+      Terraform:
+        Validations:
+          - Condition: length(var.layers) <= 5
+            Message: Lambda allows at most five layers.
+    TracingMode:
+      Type: String
+      Description: Active sends traces of sampled runs to X-Ray.
+      Default: PassThrough
+      AllowedValues: [PassThrough, Active]
+    LogLevel:
+      Setting: OUTBOX_LOG_LEVEL
+      Add: Metrics are unaffected.
+    LogRetentionDays:
+      Type: Number
+      Description: How long logs are kept.
+      Default: 30
+      AllowedValues: [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1827, 3653]
+    LogKmsKeyArn:
+      Type: String
+      Description: Customer managed key for the logs, if any. Its policy must allow logs.REGION.amazonaws.com.
+      Default: ""
+      Terraform: { ArnOf: kms }
+
+  Metrics and alarms:
+    MetricsNamespace:
+      Setting: OUTBOX_METRICS_NAMESPACE
+      Replace: { ", or off to disable them": "" } # The alarms need them.
+      AllowedPattern: "^(?!off$)(?!AWS/)[A-Za-z0-9._/#-][A-Za-z0-9._/#:-]{0,254}$"
+      Terraform:
+        SkipLimits: true # Terraform's patterns have no lookahead.
+        Validations:
+          - Condition: can(regex("^[A-Za-z0-9._/#-][A-Za-z0-9._/#:-]{0,254}$", var.metrics_namespace)) && !can(regex("^(off$|AWS/)", var.metrics_namespace))
+            Message: metrics_namespace must be a CloudWatch namespace other than off and AWS/..., such as Shop/Outbox.
+    Dashboard:
+      Type: String
+      Description: Create a CloudWatch dashboard. An account's first three are free.
+      Default: "on"
+      AllowedValues: ["on", "off"]
+    AlarmTopicArn:
+      Type: String
+      Description: SNS topic for alarms. If empty, they only show in the console.
+      Default: ""
+      Terraform: { ArnOf: sns }
+    OldestDueLimitSeconds:
+      Type: Number
+      Description: Alarm when a due message has waited longer than this.
+      Default: 300
+      MinValue: 1
+    AlarmPeriodSeconds:
+      Type: Number
+      Description: Alarm after this long without a relay run, or three times as long with a custom `Schedule`. At least two `Schedule` intervals.
+      Default: 180
+      AllowedValues: [60, 120, 180, 300, 600, 900, 1800, 3600, 7200, 21600, 86400]
+      Terraform:
+        Add: Defaults to {default}, or 3600 with `WakeUp` and rate(1 hour).
+        Default: "null"
+        Validations:
+          - Condition: '!var.wake_up || var.alarm_period_seconds != null || contains(["rate(1 minute)", "rate(1 hour)"], var.schedule)'
+            Message: With wake_up and this schedule, set alarm_period_seconds to at least two of its intervals.
+    DeadMessagesLimit:
+      Type: Number
+      Description: Alarm when more messages than this die within five minutes.
+      Default: 0
+      MinValue: 0
+    HeldGroupsLimit:
+      Type: Number
+      Description: Alarm when dead messages hold more groups than this.
+      Default: 0
+      MinValue: 0
+    PurgeAlarmHours:
+      Type: Number
+      Description: Alarm after this long without a purge. At least two `PurgeSchedule` intervals.
+      Default: 6
+      MinValue: 2
+      MaxValue: 168
+      Terraform:
+        Add: Defaults to {default}, or 48 for rate(1 day).
+        Default: "null"
+
+  Governance:
+    NamePrefix:
+      Type: String
+      Description: Prefix of resource names, except roles. If empty, the stack name. Changing it replaces the resources.
+      Default: ""
+      AllowedPattern: "^([A-Za-z0-9][A-Za-z0-9_-]{0,49})?$"
+      Cdk: { Add: "If a stack has two of these constructs, give each its own." }
+      Terraform:
+        Replace: { "except roles. If empty, the stack name": unique in the account and region }
+        Default: '"outbox"'
+        PatternInWords: 1 to 50 letters, digits, hyphens or underscores, starting with a letter or digit
+    RolePath:
+      Type: String
+      Description: IAM path of the roles and their policy.
+      Default: /
+      AllowedPattern: "^/([A-Za-z0-9+=,.@_-]+/)*$"
+      Terraform:
+        PatternInWords: a path that starts and ends with a slash, such as /apps/
+    PermissionsBoundaryArn:
+      Type: String
+      Description: Permissions boundary for all roles.
+      Default: ""
+      Terraform: { ArnOf: iam }
+    CodeSigningConfigArn:
+      Type: String
+      Description: Code signing configuration. Sign with sam deploy --signing-profiles.
+      Default: ""
+      Cdk:
+        Replace: { Sign with sam deploy --signing-profiles.: The zips must be signed. }
+      Terraform:
+        Replace: { Sign with sam deploy --signing-profiles.: The zips must be signed S3 objects. }
+        ArnOf: lambda
+
+# The props and variables that are not parameters of the template. They are copied as they are.
+CdkOnly: |
+  /** The functions' code: `{ zips: FOLDER }`, `{ zips: { relay, purge, admin } }` or `{ source: CHECKOUT }`. */
+  readonly code: OutboxCode;
+  /** Tags for every resource that supports them. */
+  readonly tags?: Record<string, string>;
+
+TerraformOnly: |
+  variable "zips" {
+    description = "The code of relay, purge and admin, each as a local path or an S3 object. To deploy new code from S3, change the key or version."
+    type = map(object({
+      path              = optional(string)
+      s3_bucket         = optional(string)
+      s3_key            = optional(string)
+      s3_object_version = optional(string)
+    }))
+    nullable = false
+
+    validation {
+      condition     = toset(keys(var.zips)) == toset(["relay", "purge", "admin"])
+      error_message = "zips must have the keys relay, purge and admin."
+    }
+
+    validation {
+      condition = alltrue([
+        for zip in var.zips : zip.path == null
+        ? zip.s3_bucket != null && zip.s3_key != null
+        : zip.s3_bucket == null && zip.s3_key == null && zip.s3_object_version == null
+      ])
+      error_message = "Give each zip either a path, or s3_bucket and s3_key."
+    }
+  }
+
+  variable "tags" {
+    description = "Tags for every resource that supports them."
+    type        = map(string)
+    default     = {}
+    nullable    = false
+  }
