@@ -1,6 +1,7 @@
 //! All that a run knows of one destination: what is due, what is queued, and whether it answers. No I/O happens here.
 
 mod batch;
+mod breaker;
 mod bucket;
 mod groups;
 
@@ -8,11 +9,12 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy};
-use outbox_store::{Breaker, DueDestination, LocalBreaker, Quota, Wanted};
+use outbox_store::{Breaker, DueDestination, Quota, Wanted};
 
 use crate::logs;
 
 pub(crate) use batch::Batch;
+pub(crate) use breaker::LocalBreaker;
 pub(crate) use bucket::{Bucket, UploadPermit};
 pub(crate) use groups::{Groups, Level, NOT_SUSPECT};
 
@@ -117,14 +119,14 @@ impl DestinationState {
         limit: usize,
         now: Instant,
     ) -> Option<(ClaimToken, Instant, Vec<Entry>)> {
-        if self.breaker.n_requests >= limit || self.breaker.is_at_limit() {
+        if !self.breaker.has_free_request(limit) {
             return None;
         }
         let mut open = self.queue.iter_mut().filter(|batch| batch.may_send(&self.breaker, now));
         let (entries, batch) =
             open.find_map(|batch| Some((batch.packer.next_request()?, batch)))?;
         batch.n_calls += 1;
-        self.breaker.n_requests += 1;
+        self.breaker.request_started();
         Some((batch.token, batch.cutoff.answer, entries))
     }
 
@@ -181,7 +183,7 @@ impl DestinationState {
                 return None;
             }
             Some(Err(failure)) if failure.is_relay_fault() => {
-                self.breaker.own_fault = Some(failure);
+                self.breaker.set_own_fault(failure);
                 Mark::Released
             }
             Some(Err(Failure { code, detail, .. })) => {

@@ -159,8 +159,8 @@ impl DestinationStates {
 
     /// Returns that destination's refusal of the relay's credentials if it holds for all. Otherwise only logs it.
     pub(crate) fn fatal_fault(&self, index: usize, known: &Destinations) -> Option<Failure> {
-        let fault = self.all[index].breaker.own_fault.as_ref()?;
-        let refusing = self.all.iter().filter(|it| it.breaker.own_fault.is_some());
+        let fault = self.all[index].breaker.own_fault()?;
+        let refusing = self.all.iter().filter(|it| it.breaker.own_fault().is_some());
         let regions: HashSet<_> = refusing.map(|it| it.settings.target.region()).collect();
         let is_regional = REFUSED_BY_A_REGION.contains(&fault.code.as_str());
         if !is_regional || known.iter().all(|it| regions.contains(&it.target.region())) {

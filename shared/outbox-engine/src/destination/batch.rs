@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use outbox::{ClaimToken, Destination, Mark, Message, Packer, RunPolicy};
-use outbox_store::LocalBreaker;
 
+use super::LocalBreaker;
 use crate::cutoff::Cutoff;
 use crate::logs;
 

@@ -1,10 +1,10 @@
 use outbox::FailureClass::{DestinationFault, Permanent, Transient};
-use outbox_store::LocalBreaker;
 
 use super::*;
+use crate::destination::LocalBreaker;
 
 fn answer(breaker: &mut LocalBreaker, outcome: Outcome) {
-    breaker.n_requests += 1;
+    breaker.request_started();
     breaker.answered(&[outcome], None, Instant::now());
 }
 

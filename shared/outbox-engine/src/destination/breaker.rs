@@ -1,0 +1,169 @@
+//! A run's copy of a destination's circuit breaker.
+//!
+//! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its probes. The copy
+//! reacts to answers at once, and keeps the changes that are still to be written.
+
+use std::time::{Duration, Instant};
+
+use outbox::{ClaimToken, FAILURES_TO_OPEN, Failure, Outcome, blame_request};
+use outbox_store::{DueDestination, FailedRequests};
+
+/// A destination counts as working for this long after it accepted a message.
+const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
+
+/// A run's copy of one destination's breaker. It does no I/O.
+#[derive(Debug, Default)]
+pub(crate) struct LocalBreaker {
+    /// Requests in flight.
+    n_requests: usize,
+    /// A fault of this relay. It never opens the shared breaker.
+    own_fault: Option<Failure>,
+    is_open: bool,
+    failed_in_row: u32,
+    accepted_at: Option<Instant>,
+    unwritten: Changes,
+    /// Whether the shared breaker counts failures, which the next accepted message must reset.
+    has_shared_failures: bool,
+    is_writing: bool,
+    changed_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Changes {
+    has_recovered: bool,
+    n_failed: u32,
+    code: String,
+    failed_probe: Option<ClaimToken>,
+}
+
+impl LocalBreaker {
+    /// Whether requests may be sent at all. Only a probe passes an open breaker.
+    pub(crate) fn allows(&self, is_probe: bool) -> bool {
+        self.own_fault.is_none() && (is_probe || !self.is_open)
+    }
+
+    /// Why this relay can't send there for the rest of the run.
+    pub(crate) fn own_fault(&self) -> Option<&Failure> {
+        self.own_fault.as_ref()
+    }
+
+    /// Stops this run's requests, because the relay's own credentials or settings are at fault.
+    pub(crate) fn set_own_fault(&mut self, fault: Failure) {
+        self.own_fault = Some(fault);
+    }
+
+    /// Whether another request may start, if `limit` may be in flight at once.
+    pub(crate) fn has_free_request(&self, limit: usize) -> bool {
+        self.n_requests < limit && !self.is_at_limit()
+    }
+
+    /// Counts a request as in flight until it is [`answered`](Self::answered).
+    pub(crate) fn request_started(&mut self) {
+        self.n_requests += 1;
+    }
+
+    /// Until a destination has accepted something, and after a failure, it gets only as many requests as would open its
+    /// breaker. Returns whether those are all in flight.
+    pub(crate) fn is_at_limit(&self) -> bool {
+        let is_healthy = self.accepted_at.is_some() && self.failed_in_row == 0;
+        let limit = FAILURES_TO_OPEN.saturating_sub(self.failed_in_row).max(1);
+        !is_healthy && self.n_requests >= limit as usize
+    }
+
+    /// Adopts the shared state, unless this run knows something newer than the scan.
+    pub(crate) fn scanned(&mut self, due: &DueDestination, started: Instant) {
+        self.has_shared_failures |= due.failed_requests > 0 && !self.is_writing;
+        if self.has_changes() || self.is_writing || self.changed_at >= Some(started) {
+            return;
+        }
+        self.is_open = due.breaker.is_open();
+        self.failed_in_row = u32::try_from(due.failed_requests).unwrap_or(0);
+    }
+
+    /// Counts the answer to a request. Returns whether it shows that the destination is up, or that it is down.
+    pub(crate) fn answered(
+        &mut self,
+        outcomes: &[Outcome],
+        probe: Option<ClaimToken>,
+        now: Instant,
+    ) -> bool {
+        self.n_requests -= 1;
+        self.changed_at = Some(now);
+        let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
+            // At least one entry was accepted.
+            let has_recovered = self.unwritten.has_recovered || self.has_shared_failures;
+            self.unwritten = Changes { has_recovered, ..Changes::default() };
+            self.is_open = false;
+            self.failed_in_row = 0;
+            self.accepted_at = Some(now);
+            return true;
+        };
+        if let Some(&fault) = failures.iter().find(|it| it.is_relay_fault()) {
+            self.own_fault = Some(fault.clone());
+            return false;
+        }
+        if !failures.iter().all(|it| it.gives_attempt_back()) {
+            // A message's own failure shows only that the destination answers.
+            self.failed_in_row = 0;
+            self.unwritten.n_failed = 0;
+            return false;
+        }
+        self.failed_in_row += 1;
+        self.is_open |= self.failed_in_row >= FAILURES_TO_OPEN;
+        self.unwritten.n_failed += 1;
+        self.unwritten.code.clone_from(&failures[0].code);
+        self.unwritten.failed_probe = probe.or(self.unwritten.failed_probe);
+        true
+    }
+
+    /// If every entry failed, that costs the messages no attempt unless the destination is known to work. One failed
+    /// entry is too little to blame a destination that has accepted nothing in this run.
+    pub(crate) fn assign_blame(&self, outcomes: &mut [Outcome], now: Instant) {
+        match self.accepted_at {
+            Some(at) if now < at + KNOWN_TO_WORK => {}
+            Some(_) => blame_request(outcomes, 1),
+            None => blame_request(outcomes, 2),
+        }
+    }
+
+    /// Whether something is still to be written to the shared breaker.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.unwritten.has_recovered || self.unwritten.n_failed > 0
+    }
+
+    /// Starts a write: adds the changes to the arguments of `Store::recovered` and `Store::requests_failed`.
+    pub(crate) fn take_changes(
+        &mut self,
+        name: &str,
+        recovered: &mut Vec<String>,
+        failed: &mut Vec<FailedRequests>,
+    ) {
+        let changes = std::mem::take(&mut self.unwritten);
+        self.is_writing = true;
+        self.has_shared_failures = changes.n_failed > 0;
+        if changes.has_recovered {
+            recovered.push(name.to_owned());
+        }
+        if changes.n_failed > 0 {
+            failed.push(FailedRequests {
+                destination: name.to_owned(),
+                n_requests: changes.n_failed,
+                code: changes.code,
+                probe: changes.failed_probe,
+            });
+        }
+    }
+
+    /// Ends that write, whether it succeeded or not.
+    pub(crate) fn written(&mut self, now: Instant) {
+        self.is_writing = false;
+        self.changed_at = Some(now);
+    }
+}
+
+fn failure(outcome: &Outcome) -> Option<&Failure> {
+    match outcome {
+        Outcome::Accepted { .. } => None,
+        Outcome::Failed(failure) => Some(failure),
+    }
+}
