@@ -29,9 +29,12 @@ impl<P: Publish> Calls<P> {
         lost_claims: RangeInclusive<i32>,
         times: Times,
     ) -> Result<Claim, Error> {
-        let RunPolicy { lease, claim_bytes: max_bytes, .. } = self.policy;
-        let for_envelopes = self.destinations.any_enveloped();
-        let terms = Terms { lease, claimed_by: &self.claimed_by, max_bytes, for_envelopes };
+        let terms = Terms {
+            lease: self.policy.lease,
+            claimed_by: &self.claimed_by,
+            max_bytes: self.policy.claim_bytes,
+            for_envelopes: self.destinations.any_enveloped(),
+        };
         let claim = within(times.claim_until, self.store.claim(wanted, lost_claims, terms));
         let span = span::claim();
         let claim = span::traced(span.clone(), claim.map_err(Error::Claim)).await?;
@@ -55,10 +58,13 @@ impl<P: Publish> Calls<P> {
     ) -> Vec<Outcome> {
         let answer = self.publisher.publish(destination, entries);
         let mut outcomes = tokio::time::timeout_at(until.into(), answer).await.unwrap_or_default();
-        let (class, scope) = (FailureClass::Unknown, Scope::Request);
         outcomes.resize_with(entries.len(), || {
-            let detail = "no answer before the end of the lease or of the run".to_owned();
-            Outcome::Failed(Failure { class, scope, code: "timeout".to_owned(), detail })
+            Outcome::Failed(Failure {
+                class: FailureClass::Unknown,
+                scope: Scope::Request,
+                code: "timeout".to_owned(),
+                detail: "no answer before the end of the lease or of the run".to_owned(),
+            })
         });
         outcomes
     }

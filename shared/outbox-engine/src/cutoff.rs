@@ -4,6 +4,9 @@ use std::time::{Duration, Instant};
 
 use outbox::RunPolicy;
 
+/// The margin before a lease's end is a tenth of the lease, up to this.
+const LONGEST_LEASE_MARGIN: Duration = Duration::from_secs(10);
+
 /// The time limits of a run, on the monotonic clock. `None` means that it has no deadline.
 #[derive(Clone, Copy)]
 pub(crate) struct Times {
@@ -15,6 +18,7 @@ pub(crate) struct Times {
     pub(crate) claim_until: Option<Instant>,
     /// Any query is given up. The rest of the time is for the function's response.
     pub(crate) query_until: Option<Instant>,
+    /// See [`Cutoff::end`].
     end: Option<Instant>,
     lease_margin: Duration,
 }
@@ -25,20 +29,28 @@ impl Times {
         deadline: Option<Instant>,
         policy: &RunPolicy,
     ) -> Self {
-        let [start_until, claim_until, query_until, end] =
-            [1, 2, 4, 8].map(|part| Some(before(deadline?, policy.deadline_margin / part)));
-        let lease_margin = (policy.lease / 10).min(Duration::from_secs(10));
-        Self { linger_until, start_until, claim_until, query_until, end, lease_margin }
+        let margin = policy.deadline_margin;
+        let before_deadline = |by| deadline.map(|deadline| before(deadline, by));
+        Self {
+            linger_until,
+            start_until: before_deadline(margin),
+            claim_until: before_deadline(margin / 2),
+            query_until: before_deadline(margin / 4),
+            end: before_deadline(margin / 8),
+            lease_margin: (policy.lease / 10).min(LONGEST_LEASE_MARGIN),
+        }
     }
 
     /// Nothing is sent in the margin before the lease's end or the deadline. Its first half is for answers, and the
     /// next quarter for the mark.
     pub(crate) fn cutoff(self, leased_until: Instant) -> Cutoff {
-        let limits = [(1, self.start_until), (2, self.claim_until), (4, self.query_until)];
-        let [send, answer, mark] = limits.map(|(part, by_deadline)| {
-            before(leased_until, self.lease_margin / part).min(by_deadline.unwrap_or(leased_until))
-        });
-        Cutoff { send, answer, mark, end: self.end }
+        let margin = self.lease_margin;
+        Cutoff {
+            send: earlier(before(leased_until, margin), self.start_until),
+            answer: earlier(before(leased_until, margin / 2), self.claim_until),
+            mark: earlier(before(leased_until, margin / 4), self.query_until),
+            end: self.end,
+        }
     }
 
     pub(crate) fn is_too_late_to_claim(self) -> bool {
@@ -61,6 +73,11 @@ pub(crate) struct Cutoff {
 
 pub(crate) fn before(end: Instant, by: Duration) -> Instant {
     end.checked_sub(by).unwrap_or(end)
+}
+
+/// Returns `time`, or `limit` if there is one and it comes first.
+pub(crate) fn earlier(time: Instant, limit: Option<Instant>) -> Instant {
+    limit.map_or(time, |limit| time.min(limit))
 }
 
 pub(crate) type Answer<T> = Result<T, outbox_store::Error>;

@@ -31,6 +31,13 @@ pub(crate) struct DestinationState {
     pub(crate) bucket: Bucket,
 }
 
+/// The entries of one request, and when it is given up.
+pub(crate) struct Request {
+    pub(crate) token: ClaimToken,
+    pub(crate) until: Instant,
+    pub(crate) entries: Vec<Entry>,
+}
+
 /// An entry whose large body must be in S3 before it is sent.
 pub(crate) struct Upload {
     pub(crate) token: ClaimToken,
@@ -42,8 +49,15 @@ pub(crate) struct Upload {
 /// Filling the queue.
 impl DestinationState {
     pub(crate) fn new(settings: Arc<Destination>, group_position: String, bucket: Bucket) -> Self {
-        let (groups, breaker) = (Groups::at(group_position), LocalBreaker::default());
-        Self { settings, due: None, cursor: 0, groups, queue: Vec::new(), breaker, bucket }
+        Self {
+            settings,
+            due: None,
+            cursor: 0,
+            groups: Groups::at(group_position),
+            queue: Vec::new(),
+            breaker: LocalBreaker::default(),
+            bucket,
+        }
     }
 
     /// Applies a scan. Nothing is claimed for a destination that is paused, or whose breaker is open.
@@ -84,14 +98,18 @@ impl DestinationState {
         let Some(due) = &self.due else { return };
         let share = ask_probe(due, wanted).unwrap_or(share);
         let n_grouped = match (due.has_groups && self.groups.has_free(), due.has_ungrouped) {
+            // Chance decides which kind gets the odd message.
             (true, true) => share / 2 + fastrand::u32(..=share % 2),
             (true, false) => share,
             (false, _) => 0,
         };
         wanted.groups.extend(self.groups.take_free(&due.destination, n_grouped));
         if share > n_grouped {
-            let (destination, n_messages) = (due.destination.clone(), share - n_grouped);
-            wanted.ungrouped.push(Quota { destination, n_messages, after: self.cursor });
+            wanted.ungrouped.push(Quota {
+                destination: due.destination.clone(),
+                n_messages: share - n_grouped,
+                after: self.cursor,
+            });
         }
     }
 
@@ -103,7 +121,8 @@ impl DestinationState {
     pub(crate) fn ask_suspects(&mut self, groups: Option<&Level>, share: u32, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
         let n_messages = ask_probe(due, wanted).unwrap_or(share);
-        let (destination, after) = (due.destination.clone(), before_first(due));
+        let destination = due.destination.clone();
+        let after = before_first(due);
         match groups {
             Some(at) => wanted.groups.extend(self.groups.suspects(&destination, at, n_messages)),
             None => wanted.ungrouped.push(Quota { destination, n_messages, after }),
@@ -113,12 +132,8 @@ impl DestinationState {
 
 /// Emptying the queue.
 impl DestinationState {
-    /// Starts a request if fewer than `limit` are in flight. Returns its claim, its time limit and its entries.
-    pub(crate) fn next_request(
-        &mut self,
-        limit: usize,
-        now: Instant,
-    ) -> Option<(ClaimToken, Instant, Vec<Entry>)> {
+    /// Starts a request if fewer than `limit` are in flight.
+    pub(crate) fn next_request(&mut self, limit: usize, now: Instant) -> Option<Request> {
         if !self.breaker.has_free_request(limit) {
             return None;
         }
@@ -127,7 +142,7 @@ impl DestinationState {
             open.find_map(|batch| Some((batch.packer.next_request()?, batch)))?;
         batch.n_calls += 1;
         self.breaker.request_started();
-        Some((batch.token, batch.cutoff.answer, entries))
+        Some(Request { token: batch.token, until: batch.cutoff.answer, entries })
     }
 
     /// Turns the outcomes of a request into marks. A group goes on only if its message was accepted.
@@ -138,7 +153,8 @@ impl DestinationState {
         mut outcomes: Vec<Outcome>,
         policy: &RunPolicy,
     ) -> Vec<(i64, Mark)> {
-        let (batch, now) = (end_call(&mut self.queue, token), Instant::now());
+        let batch = end_call(&mut self.queue, token);
+        let now = Instant::now();
         if self.breaker.answered(&outcomes, batch.is_probe.then_some(token), now) {
             batch.is_probe = false;
         }

@@ -13,6 +13,9 @@ use crate::destination::{Bucket, DestinationState};
 /// Groups that one query visits, over all destinations. That takes about 20 ms.
 const GROUPS_PER_QUERY: u32 = 2_000;
 
+/// Groups that a query visits for each destination, however many destinations there are.
+const SMALLEST_GROUP_PAGE: u32 = 20;
+
 /// With these codes one region rejects credentials that another may accept.
 const REFUSED_BY_A_REGION: [&str; 2] = ["InvalidClientTokenId", "UnrecognizedClient"];
 
@@ -80,8 +83,8 @@ impl DestinationStates {
             group: it.groups.next_page(),
         };
         let from: Vec<_> = self.all.iter_mut().filter(|it| it.wants_groups()).map(page).collect();
-        let limit = even_parts(GROUPS_PER_QUERY, from.len()).next().unwrap_or(0).max(20);
-        (from, limit)
+        let share = even_parts(GROUPS_PER_QUERY, from.len()).next().unwrap_or(0);
+        (from, share.max(SMALLEST_GROUP_PAGE))
     }
 
     pub(crate) fn found_groups(&mut self, from: &[GroupsFrom], limit: u32, visited: Vec<Visited>) {
@@ -101,7 +104,8 @@ impl DestinationStates {
         let n_requests = n_messages.div_ceil(FULL_REQUEST);
         let wanting = self.in_turn().filter(|&index| self.all[index].wants_claim());
         let chosen: Vec<usize> = wanting.take(n_requests as usize).collect();
-        let (mut wanted, mut left) = (Wanted::default(), n_messages);
+        let mut wanted = Wanted::default();
+        let mut left = n_messages;
         for (&index, n_requests) in chosen.iter().zip(even_parts(n_requests, chosen.len())) {
             let share = left.min(n_requests.saturating_mul(FULL_REQUEST));
             left -= share;
@@ -141,7 +145,8 @@ impl DestinationStates {
 
     /// Starts a write of the breakers: returns the destinations that recovered, and the requests that failed.
     pub(crate) fn take_breaker_changes(&mut self) -> Option<(Vec<String>, Vec<FailedRequests>)> {
-        let (mut recovered, mut failed) = (Vec::new(), Vec::new());
+        let mut recovered = Vec::new();
+        let mut failed = Vec::new();
         for (index, it) in self.all.iter_mut().enumerate() {
             if it.breaker.has_changes() {
                 it.breaker.take_changes(&it.settings.name, &mut recovered, &mut failed);

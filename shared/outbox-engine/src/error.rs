@@ -1,4 +1,4 @@
-//! Why a run ended before it was through.
+//! Why a run failed.
 
 use thiserror::Error;
 
@@ -20,7 +20,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The store's error below.
+    /// The store's error that caused it.
     pub fn store(&self) -> &outbox_store::Error {
         match self {
             Self::Claim(source) | Self::Mark { source, .. } => source,

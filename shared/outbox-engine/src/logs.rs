@@ -6,14 +6,19 @@ use std::time::{Duration, Instant};
 use outbox::{Mark, Message};
 
 /// In this time, one retry per destination and error code is logged as a warning. The others are logged at `debug`.
-pub(crate) const NAMED_EVERY: Duration = Duration::from_mins(1);
+pub(crate) const WARN_EVERY: Duration = Duration::from_mins(1);
 
 /// Most warnings in that time, because all destinations may fail at once.
-pub(crate) const MOST_NAMED: usize = 20;
+pub(crate) const MAX_WARNINGS: usize = 20;
 
-/// The recent warnings of this process: destination, code and time.
-type Named = Vec<(String, String, Instant)>;
-static NAMED: Mutex<Named> = Mutex::new(Vec::new());
+/// The warnings of this process in that time.
+static RECENT_WARNINGS: Mutex<Vec<Warning>> = Mutex::new(Vec::new());
+
+pub(crate) struct Warning {
+    destination: String,
+    code: String,
+    at: Instant,
+}
 
 /// Logs a message that is dead or will be retried. Every dead one is logged, because someone must look at it.
 pub(crate) fn failure(message: &Message, mark: &Mark) {
@@ -44,23 +49,26 @@ pub(crate) fn failure(message: &Message, mark: &Mark) {
             )
         };
     }
-    let mut named = NAMED.lock().unwrap_or_else(PoisonError::into_inner);
-    if is_to_be_named(&mut named, &message.destination, code, Instant::now()) {
+    let mut recent = RECENT_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner);
+    if may_warn(&mut recent, &message.destination, code, Instant::now()) {
         log!(warn);
     } else {
         log!(debug);
     }
 }
 
-pub(crate) fn is_to_be_named(
-    named: &mut Named,
+/// Whether a retry is logged as a warning. If so, it is added to the recent ones.
+pub(crate) fn may_warn(
+    recent: &mut Vec<Warning>,
     destination: &str,
     code: &str,
     now: Instant,
 ) -> bool {
-    named.retain(|(.., at)| now.saturating_duration_since(*at) < NAMED_EVERY);
-    let is_repeated = named.iter().any(|(to, of, _)| to == destination && of == code);
-    let is_named = !is_repeated && named.len() < MOST_NAMED;
-    named.extend(is_named.then(|| (destination.to_owned(), code.to_owned(), now)));
-    is_named
+    recent.retain(|it| now.saturating_duration_since(it.at) < WARN_EVERY);
+    let is_repeated = recent.iter().any(|it| it.destination == destination && it.code == code);
+    if is_repeated || recent.len() >= MAX_WARNINGS {
+        return false;
+    }
+    recent.push(Warning { destination: destination.to_owned(), code: code.to_owned(), at: now });
+    true
 }

@@ -51,13 +51,15 @@ impl Pace {
     }
 
     pub(crate) fn scanned(&mut self, took: Duration, now: Instant) {
-        (self.start_at, self.queried_at) = (None, now);
+        self.start_at = None;
+        self.queried_at = now;
         self.rescan_at = now + (took * 4).clamp(RESCAN, SLOWEST_RESCAN);
     }
 
     /// When to poll. A run that only waits for room in a queue is not eager.
     pub(crate) fn poll_at(&self, is_backed_up: bool, marking_since: Option<Instant>) -> Instant {
-        let at = self.queried_at + if is_backed_up { self.poll.min(RESCAN) } else { self.pause };
+        let pause = if is_backed_up { self.poll.min(RESCAN) } else { self.pause };
+        let at = self.queried_at + pause;
         marking_since.map_or(at, |since| at.max(since + MARK_BEFORE_POLL))
     }
 
@@ -72,7 +74,9 @@ impl Pace {
 
     /// The run claimed something, or found that there is nothing. A scan alone proves too little: a standby answers it.
     pub(crate) fn succeeded(&mut self) {
-        (self.has_succeeded, self.n_failed, self.last_error) = (true, 0, None);
+        self.has_succeeded = true;
+        self.n_failed = 0;
+        self.last_error = None;
     }
 
     /// Schedules another try, or returns the error if the run must end.

@@ -4,8 +4,8 @@ use outbox::{Destinations, Failure};
 use outbox_store::{DueDestination, Tally};
 use serde::Serialize;
 
-/// This many of the longest names fit into the run's row.
-const UNKNOWN_NAMED: usize = 10;
+/// Most unknown destinations in a report. Even with the longest names, it then fits into the run's row.
+const MAX_UNKNOWN: usize = 10;
 
 /// What a run did. The counts are of messages; one that was claimed twice in a run counts twice.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -49,13 +49,13 @@ pub struct FullReport {
 }
 
 impl FullReport {
-    /// Takes in what is due at the end.
+    /// Records what is still due at the end of the run.
     pub(crate) fn ages(&mut self, due: Vec<DueDestination>, known: &Destinations) {
         self.counts.oldest_due_seconds =
             Some(due.iter().map(|d| d.oldest_due_seconds).fold(0.0, f64::max));
         let names = due.iter().map(|due| &due.destination);
         let unknown = names.filter(|name| known.get(name).is_none());
-        self.unknown_destinations = unknown.take(UNKNOWN_NAMED).cloned().collect();
+        self.unknown_destinations = unknown.take(MAX_UNKNOWN).cloned().collect();
         self.counts.destinations = due;
     }
 
@@ -67,7 +67,7 @@ impl FullReport {
         self.counts.released += tally.released;
     }
 
-    /// One line under the names of the report, which are public: dashboards read them.
+    /// Logs the report as one line. Keep the field names, because users' dashboards read them.
     pub(crate) fn log(&self) {
         let unknown = &self.unknown_destinations;
         let unknown = (!unknown.is_empty()).then(|| unknown.join(", "));

@@ -47,8 +47,15 @@ enum Step {
 impl<'a, P: Publish> Run<'a, P> {
     pub(crate) fn new(calls: &'a Calls<P>, times: Times, sender: Sender<'a, P>) -> Self {
         let now = Instant::now();
-        let (pace, suspects_at) = (Pace::new(calls.policy.poll, now), now + suspects::CHECK_EVERY);
-        Self { calls, times, sender, pace, suspects_at, may_have_suspects: true, was_empty: false }
+        Self {
+            calls,
+            times,
+            sender,
+            pace: Pace::new(calls.policy.poll, now),
+            suspects_at: now + suspects::CHECK_EVERY,
+            may_have_suspects: true,
+            was_empty: false,
+        }
     }
 
     /// Claims until nothing is left or the run is over, then waits for the last marks.
@@ -114,8 +121,8 @@ impl<'a, P: Publish> Run<'a, P> {
             return Step::Suspects;
         }
         self.pace.succeeded();
-        self.sender.report.counts.drained =
-            is_idle && !self.sender.destinations.any(|it| !it.breaker.allows(false));
+        let is_any_blocked = self.sender.destinations.any(|it| !it.breaker.allows(false));
+        self.sender.report.counts.drained = is_idle && !is_any_blocked;
         let poll_at = self.pace.poll_at(is_backed_up, self.sender.marking_since());
         if is_idle && poll_at >= self.times.linger_until {
             Step::Done
@@ -128,7 +135,8 @@ impl<'a, P: Publish> Run<'a, P> {
     }
 
     async fn scan(&mut self) -> Result<(), Error> {
-        let (store, started) = (&self.calls.store, Instant::now());
+        let store = &self.calls.store;
+        let started = Instant::now();
         let is_poll = !std::mem::take(&mut self.sender.is_scan_stale);
         let is_empty = is_poll && self.was_empty && !self.query(store.has_unfinished()).await?;
         let due = if is_empty { Vec::new() } else { self.query(store.due()).await? };
@@ -155,7 +163,9 @@ impl<'a, P: Publish> Run<'a, P> {
         let wanted = self.sender.destinations.divide(n_messages);
         let claim = self.lease(&wanted, NOT_SUSPECT).await.inspect_err(|_| {
             // The groups that it asked for must be found again.
-            self.sender.destinations.all.iter_mut().for_each(|it| it.groups.freed(Vec::new()));
+            for destination in &mut self.sender.destinations.all {
+                destination.groups.freed(Vec::new());
+            }
         })?;
         self.pace.queried_at = Instant::now();
         self.sender.batch_size.claimed(claim.messages.len(), claim.is_cut);

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::batch_size::BatchSize;
 use crate::calls::Calls;
 use crate::cutoff::Times;
-use crate::destination::{Batch, Upload};
+use crate::destination::{Batch, Request, Upload};
 use crate::destinations::DestinationStates;
 use crate::error::Error;
 use crate::mark;
@@ -219,7 +219,8 @@ impl<'a, P: Publish> Sender<'a, P> {
     }
 
     fn start_uploads(&mut self, now: Instant) {
-        let (calls, stop) = (self.calls, self.stop);
+        let calls = self.calls;
+        let stop = self.stop;
         for &to in &self.turns {
             let state = &mut self.destinations.all[to];
             while let Some(mut upload) = state.next_upload(now) {
@@ -239,7 +240,8 @@ impl<'a, P: Publish> Sender<'a, P> {
 
     /// Gives the free requests to the destinations in turn.
     fn start_requests(&mut self, now: Instant) {
-        let (calls, limit) = (self.calls, self.calls.policy.concurrency);
+        let calls = self.calls;
+        let limit = calls.policy.concurrency;
         // A quarter is kept for the others, in case one destination stops answering.
         let limit_each = if self.destinations.all.len() < 2 { limit } else { limit - limit / 4 };
         let mut n_passed = 0;
@@ -247,7 +249,8 @@ impl<'a, P: Publish> Sender<'a, P> {
             let to = self.turns[0];
             self.turns.rotate_left(1);
             let state = &mut self.destinations.all[to];
-            let Some((token, until, entries)) = state.next_request(limit_each, now) else {
+            let Some(Request { token, until, entries }) = state.next_request(limit_each, now)
+            else {
                 n_passed += 1;
                 continue;
             };
@@ -274,17 +277,20 @@ impl<'a, P: Publish> Sender<'a, P> {
     }
 
     fn start_marks(&mut self) {
-        let (store, now) = (&self.calls.store, Instant::now());
+        let store = &self.calls.store;
+        let now = Instant::now();
         for (&token, claim) in &mut self.claims {
             let Some(marks) = claim.take_due_marks(now) else { continue };
-            let (cutoff, freed) = (claim.cutoff, std::mem::take(&mut claim.freed));
+            let cutoff = claim.cutoff;
+            let freed = std::mem::take(&mut claim.freed);
             let unused_probes = std::mem::take(&mut claim.unused_probes);
             self.running.push(Box::pin(async move {
                 let result = mark::write(store, token, marks, cutoff).await;
                 mark::release_probes(store, token, &unused_probes, Some(cutoff.mark)).await;
                 Event::Marked { token, freed, result }
             }));
-            (self.mark_started_at, self.breakers_are_due) = (now, true);
+            self.mark_started_at = now;
+            self.breakers_are_due = true;
         }
     }
 
@@ -295,7 +301,8 @@ impl<'a, P: Publish> Sender<'a, P> {
             return;
         }
         let Some((recovered, failed)) = self.destinations.take_breaker_changes() else { return };
-        let (store, until) = (&self.calls.store, self.times.query_until);
+        let store = &self.calls.store;
+        let until = self.times.query_until;
         self.running.push(Box::pin(async move {
             mark::write_breakers(store, &recovered, &failed, until).await;
             Event::BreakersWritten

@@ -38,7 +38,7 @@ pub(crate) fn mark(token: ClaimToken, n_messages: usize) -> Span {
     )
 }
 
-/// The bridge to OpenTelemetry makes a text of an unsigned number.
+/// The bridge to OpenTelemetry would export an unsigned number as a string.
 fn signed(n: usize) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
 }

@@ -49,7 +49,8 @@ impl Groups {
     /// This run has marked messages of groups. A round that passed those groups while they were leased is out of date.
     pub(crate) fn freed(&mut self, busy_groups: Vec<String>) {
         self.free.extend(busy_groups);
-        (self.wants_round, self.paused_until) = (true, None);
+        self.wants_round = true;
+        self.paused_until = None;
     }
 
     pub(crate) fn has_free(&self) -> bool {
@@ -62,7 +63,9 @@ impl Groups {
 
     pub(crate) fn next_page(&mut self) -> String {
         if self.position.is_empty() {
-            (self.wants_round, self.n_visited, self.has_found) = (false, 0, false);
+            self.wants_round = false;
+            self.n_visited = 0;
+            self.has_found = false;
         }
         self.position.clone()
     }
@@ -82,7 +85,9 @@ impl Groups {
             }
         }
         let pause = PAUSE_PER_GROUP.saturating_mul(self.n_visited);
-        self.paused_until = (!self.has_found).then(|| now + pause.min(LONG_PAUSE.max(pause / 10)));
+        let round_took = pause / 10;
+        let longest_pause = LONG_PAUSE.max(round_took);
+        self.paused_until = (!self.has_found).then(|| now + pause.min(longest_pause));
     }
 
     /// Spreads the messages over as many groups as possible, because a request takes only one message of each group.

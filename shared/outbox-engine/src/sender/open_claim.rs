@@ -49,18 +49,25 @@ impl OpenClaim {
     }
 
     /// Releases what a batch did not use: its unsent messages and its probe.
-    pub(super) fn close_batch(&mut self, mut batch: Batch, to: usize, name: &str) {
-        self.unused_probes.extend(batch.is_probe.then(|| name.to_owned()));
-        self.freed.extend(batch.busy_groups.take().map(|groups| (to, groups)));
+    pub(super) fn close_batch(&mut self, batch: Batch, to: usize, name: &str) {
+        if batch.is_probe {
+            self.unused_probes.push(name.to_owned());
+        }
+        if let Some(groups) = batch.busy_groups {
+            self.freed.push((to, groups));
+        }
         self.add(batch.packer.into_unsent().map(|entry| (entry.message.id, Mark::Released)));
     }
 
     /// The marks to write now: when every message has one, or the first has waited long enough. One write runs at a time.
     pub(super) fn take_due_marks(&mut self, now: Instant) -> Option<Vec<(i64, Mark)>> {
-        if self.n_writing > 0 || (now < self.write_at? && self.marks.len() < self.n_unmarked) {
+        let has_waited = now >= self.write_at?;
+        let is_complete = self.marks.len() >= self.n_unmarked;
+        if self.n_writing > 0 || !(has_waited || is_complete) {
             return None;
         }
-        (self.n_writing, self.write_at) = (self.marks.len(), None);
+        self.n_writing = self.marks.len();
+        self.write_at = None;
         Some(std::mem::take(&mut self.marks))
     }
 
@@ -74,6 +81,7 @@ impl OpenClaim {
     /// When marks are due, or unsent messages must be released.
     pub(super) fn next_timer(&self, sending_at: Option<Instant>) -> Option<Instant> {
         let release_at = sending_at.filter(|&at| at < self.cutoff.send).map(|_| self.cutoff.send);
-        self.write_at.filter(|_| self.n_writing == 0).into_iter().chain(release_at).min()
+        let write_at = self.write_at.filter(|_| self.n_writing == 0);
+        write_at.into_iter().chain(release_at).min()
     }
 }

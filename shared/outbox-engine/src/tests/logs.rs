@@ -1,22 +1,23 @@
 use std::time::Instant;
 
-use crate::logs::{MOST_NAMED, NAMED_EVERY, is_to_be_named};
+use crate::logs::{MAX_WARNINGS, WARN_EVERY, may_warn};
 
 #[test]
-fn one_message_of_each_destination_and_code_is_named_a_minute() {
-    let mut named = Vec::new();
+fn each_destination_and_code_gets_one_warning_a_minute() {
+    let mut recent = Vec::new();
     let now = Instant::now();
-    let mut is_named = |destination, code, now| is_to_be_named(&mut named, destination, code, now);
-    assert!(is_named("orders", "AccessDenied", now));
-    assert!((0..10_000).all(|_| !is_named("orders", "AccessDenied", now)));
-    assert!(is_named("orders", "timeout", now) && is_named("events", "timeout", now));
-    assert!(is_named("orders", "AccessDenied", now + NAMED_EVERY));
+    let mut warns = |destination, code, now| may_warn(&mut recent, destination, code, now);
+    assert!(warns("orders", "AccessDenied", now));
+    assert!((0..10_000).all(|_| !warns("orders", "AccessDenied", now)));
+    assert!(warns("orders", "timeout", now) && warns("events", "timeout", now));
+    assert!(warns("orders", "AccessDenied", now + WARN_EVERY));
 }
 
 #[test]
 fn many_destinations_that_fail_at_once_do_not_flood_the_log() {
-    let (mut named, now) = (Vec::new(), Instant::now());
-    let n_named =
-        (0..1_000).filter(|n| is_to_be_named(&mut named, &format!("d{n}"), "timeout", now)).count();
-    assert_eq!(n_named, MOST_NAMED);
+    let mut recent = Vec::new();
+    let now = Instant::now();
+    let n_warnings =
+        (0..1_000).filter(|n| may_warn(&mut recent, &format!("d{n}"), "timeout", now)).count();
+    assert_eq!(n_warnings, MAX_WARNINGS);
 }
