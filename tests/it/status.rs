@@ -97,6 +97,27 @@ async fn a_destination_that_no_relay_has_is_a_problem_and_one_that_some_relay_ha
 }
 
 #[tokio::test]
+async fn with_an_hourly_timer_an_unknown_destination_is_named_until_the_next_run_is_overdue() {
+    let db = Database::fresh().await;
+    db.insert(1, "'odrers'", "NULL").await;
+    age_messages(&db, "2 hours").await;
+    let report = json!({
+        "unknown_destinations": ["odrers"], "oldest_due_seconds": 1, "interval_seconds": 3600,
+    });
+    db.run(&format!("SELECT outbox.record_run('relay', 'hourly', 0, NULL, '{report}')")).await;
+    for (minutes_ago, is_named) in [(5, true), (55, true), (65, true), (75, false)] {
+        db.run(&format!(
+            "UPDATE outbox.run SET started_at = now() - ago, ended_at = now() - ago
+             FROM make_interval(mins => {minutes_ago}) AS ago"
+        ))
+        .await;
+        let (_, problems) = status(&db).await;
+        let is_found = problems.iter().any(|code| code == "unknown_destination");
+        assert_eq!(is_found, is_named, "{minutes_ago} minutes ago: {problems:?}");
+    }
+}
+
+#[tokio::test]
 async fn scheduled_messages_are_no_problem_however_long_they_wait() {
     let db = Database::fresh().await;
     ran(&db, "relay", 20, "NULL").await;
