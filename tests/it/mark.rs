@@ -171,3 +171,16 @@ async fn marks_lock_rows_in_order_of_their_ids() {
     let (first, second, ()) = tokio::join!(store.mark(claim.token, &forward), second, release);
     assert_eq!((first.unwrap().dispatched, second.unwrap().dispatched), (5, 5));
 }
+
+/// Otherwise the next claim could make the message dead for an attempt that was never made.
+#[tokio::test]
+async fn a_released_message_does_not_count_as_sent_alone_even_if_the_note_comes_late() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    let id = db.pending(1).await[0];
+    let first = claim(&store).await;
+    store.isolate(first.token, id).await.unwrap();
+    store.mark(first.token, &marks([(id, Mark::Released)])).await.unwrap();
+    store.isolate(first.token, id).await.unwrap();
+    assert!(!claim(&store).await.messages[0].was_alone);
+}

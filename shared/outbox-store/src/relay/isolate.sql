@@ -11,6 +11,7 @@ SET first_failed_at = coalesce(m.first_failed_at, now()),
     last_error = m.lost_claims || ' claims in a row ended without an outcome; sent alone since'
 WHERE m.id = $2::bigint
   AND m.claim_token = $1
+  AND m.locked_until IS NOT NULL -- A late note must not follow the release.
   AND m.dispatched_at IS NULL
   AND m.dead_at IS NULL
 RETURNING m.id

@@ -1,5 +1,6 @@
 -- outbox.release
 -- Hand back claimed messages that were never sent: claimable at once, their attempt given back.
+-- It removes the note of isolate.sql, because a message must not die of an attempt that was never made.
 --   $1 uuid     claim token
 --   $2 bigint[] ids, ascending
 -- Returns the ids that this claim holds no longer by its own will, those of an earlier try included.
@@ -10,7 +11,9 @@ WITH unsent AS MATERIALIZED (
 marked AS (
     UPDATE outbox.message AS m
     SET attempts = m.attempts - 1,
-        locked_until = NULL
+        locked_until = NULL,
+        last_error_code = nullif(m.last_error_code, 'no_outcome'),
+        last_error = CASE WHEN m.last_error_code = 'no_outcome' THEN NULL ELSE m.last_error END
     FROM unsent
     WHERE m.id = unsent.id
       AND CASE WHEN m.claim_token = $1 THEN m.locked_until IS NOT NULL END
