@@ -49,7 +49,7 @@ impl Load {
     /// What is in the database beside the messages.
     fn preparation(self) -> &'static str {
         match self {
-            Self::Suspect => "UPDATE outbox.message SET lost_claims = 4, attempts = 4",
+            Self::Suspect => "UPDATE outbox.message SET lost_claims = 5, attempts = 5",
             Self::Probe => {
                 "INSERT INTO outbox.destination (name, failed_requests, breaker_opened_at, probe_at)
                  VALUES ('orders', 3, now() - interval '1 minute', now())"
@@ -124,6 +124,10 @@ impl Scene {
             ("OUTBOX_BACKOFF_BASE_MS", "3600000".to_owned()),
             ("OUTBOX_BACKOFF_MAX_MS", "3600000".to_owned()),
         ]);
+        if self.load == Load::Suspect {
+            // Only a last attempt is announced. The relay that takes over allows more, and so sends the message.
+            command.env("OUTBOX_MAX_ATTEMPTS", "6");
+        }
         Function::start(command).await
     }
 

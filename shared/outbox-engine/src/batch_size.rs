@@ -1,6 +1,8 @@
 //! How many messages the next claim asks for. It is fewer than the setting near the deadline, and after large messages.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// Messages in a full request.
 pub(crate) const FULL_REQUEST: u32 = 10;

@@ -1,27 +1,27 @@
 //! The run's calls to the database, the broker and S3, each with its time limit. Marks are in `mark.rs`.
 
 use std::ops::RangeInclusive;
-use std::time::Instant;
 
-use futures_util::TryFutureExt;
 use outbox::{Destination, Destinations, Entry, Failure, FailureClass, Outcome, RunPolicy, Scope};
 use outbox_publish::Publish;
-use outbox_store::{Claim, Store, Terms, Wanted};
+use outbox_store::{Claim, Terms, Wanted};
+use tokio::time::Instant;
 
 use crate::cutoff::{Times, within};
 use crate::error::Error;
+use crate::store::RelayStore;
 use crate::{mark, span};
 
 /// The clients and settings of a relay. No run changes them.
-pub(crate) struct Calls<P> {
-    pub(crate) store: Store,
+pub(crate) struct Calls<P, S> {
+    pub(crate) store: S,
     pub(crate) publisher: P,
     pub(crate) destinations: Destinations,
     pub(crate) policy: RunPolicy,
     pub(crate) claimed_by: String,
 }
 
-impl<P: Publish> Calls<P> {
+impl<P: Publish, S: RelayStore> Calls<P, S> {
     /// Leases messages. A breaker probe that got no message is released at once.
     pub(crate) async fn claim(
         &self,
@@ -37,7 +37,7 @@ impl<P: Publish> Calls<P> {
         };
         let claim = within(times.claim_until, self.store.claim(wanted, lost_claims, terms));
         let span = span::claim();
-        let claim = span::traced(span.clone(), claim.map_err(Error::Claim)).await?;
+        let claim = span::traced(span.clone(), claim).await.map_err(Error::Claim)?;
         span::record_claim(&span, &claim);
         drop(span);
         let mut unused = claim.probes.clone();
@@ -57,7 +57,7 @@ impl<P: Publish> Calls<P> {
         until: Instant,
     ) -> Vec<Outcome> {
         let answer = self.publisher.publish(destination, entries);
-        let mut outcomes = tokio::time::timeout_at(until.into(), answer).await.unwrap_or_default();
+        let mut outcomes = tokio::time::timeout_at(until, answer).await.unwrap_or_default();
         outcomes.resize_with(entries.len(), || {
             Outcome::Failed(Failure {
                 class: FailureClass::Unknown,
@@ -79,6 +79,6 @@ impl<P: Publish> Calls<P> {
         let upload = destination.claim_check.as_ref().zip(entry.to_store.take());
         let (claim_check, body) =
             upload.expect("only a claim check gives an entry a body to store");
-        tokio::time::timeout_at(until.into(), self.publisher.store(claim_check, *body)).await.ok()
+        tokio::time::timeout_at(until, self.publisher.store(claim_check, *body)).await.ok()
     }
 }

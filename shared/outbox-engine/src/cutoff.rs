@@ -1,13 +1,16 @@
 //! The time limits of a run, and of each claim in it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::RunPolicy;
+use tokio::time::Instant;
+
+use crate::store::Answer;
 
 /// The margin before a lease's end is a tenth of the lease, up to this.
 const LONGEST_LEASE_MARGIN: Duration = Duration::from_secs(10);
 
-/// The time limits of a run, on the monotonic clock. `None` means that it has no deadline.
+/// The time limits of a run, on tokio's clock. `None` means that it has no deadline.
 #[derive(Clone, Copy)]
 pub(crate) struct Times {
     /// An idle run polls until then.
@@ -79,8 +82,6 @@ pub(crate) fn before(end: Instant, by: Duration) -> Instant {
 pub(crate) fn earlier(time: Instant, limit: Option<Instant>) -> Instant {
     limit.map_or(time, |limit| time.min(limit))
 }
-
-pub(crate) type Answer<T> = Result<T, outbox_store::Error>;
 
 /// Gives a query up at that time. The store's own limit may be longer than the rest of the run.
 pub(crate) async fn within<T>(

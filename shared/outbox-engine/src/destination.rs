@@ -6,10 +6,11 @@ mod bucket;
 mod groups;
 
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 
 use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy};
 use outbox_store::{Breaker, DueDestination, Quota, Wanted};
+use tokio::time::Instant;
 
 use crate::logs;
 

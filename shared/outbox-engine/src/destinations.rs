@@ -2,10 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Instant;
 
 use outbox::{Destinations, Failure};
 use outbox_store::{Claim, DueDestination, FailedRequests, GroupsFrom, Visited, Wanted};
+use tokio::time::Instant;
 
 use crate::batch_size::{FULL_REQUEST, even_parts};
 use crate::destination::{Bucket, DestinationState};

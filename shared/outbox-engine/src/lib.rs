@@ -4,14 +4,18 @@
 //! the sender empties the queues. Only network calls run concurrently, and they share no state.
 //!
 //! ```text
-//! relay.rs             Relay::run: starts a run and reports it
+//! relay.rs             Relay: the public methods
+//!   engine.rs          starts a run and reports it
 //!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
 //!     run/suspects.rs  the phase for messages whose relays died
 //!   sender.rs          starts requests, uploads and marks, and handles their results
 //!   destinations.rs    divides a claim among the destinations
 //!     destination.rs   all that a run knows of one destination
 //!   calls.rs, mark.rs  the network calls, each with its time limit (cutoff.rs)
+//!     store.rs         the queries, as a private trait
 //! ```
+//!
+//! The engine reads tokio's clock, so the unit tests run whole runs in paused time on a store in memory.
 //!
 //! Start at [`Relay::run`]. ARCHITECTURE.md lists the rules that the engine must keep.
 
@@ -22,6 +26,7 @@ mod calls;
 mod cutoff;
 mod destination;
 mod destinations;
+mod engine;
 mod error;
 mod logs;
 mod mark;
@@ -31,9 +36,10 @@ mod report;
 mod run;
 mod sender;
 mod span;
+mod store;
 #[cfg(test)]
 mod tests;
 
 pub use error::Error;
 pub use relay::Relay;
-pub use report::{FullReport, RunReport};
+pub use report::{FinishedRun, FullReport, RunReport};

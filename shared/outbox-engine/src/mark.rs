@@ -2,14 +2,16 @@
 //!
 //! Marks are retried while time is left, because an unmarked message is sent again. Breakers get one try.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::{ClaimToken, Mark};
-use outbox_store::{FailedRequests, Marks, Store, Tally};
+use outbox_store::{FailedRequests, Marks, Tally};
+use tokio::time::Instant;
 
-use crate::cutoff::{Cutoff, before, within};
+use crate::cutoff::{Cutoff, before, earlier, within};
 use crate::error::Error;
 use crate::span;
+use crate::store::{Answer, RelayStore};
 
 /// The pause between tries doubles from the first to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -21,40 +23,74 @@ const LONGEST_TRY: Duration = Duration::from_secs(6);
 /// The first try gets at least this long, if the deadline allows.
 const FIRST_TRY: Duration = Duration::from_millis(500);
 
+/// The result of [`write()`]. The tally counts what was written, even if the rest failed.
+pub(crate) struct Written {
+    pub(crate) tally: Tally,
+    pub(crate) error: Option<Error>,
+}
+
 /// Writes marks of one claim. If that fails, it still tries to release the unsent messages.
 pub(crate) async fn write(
-    store: &Store,
+    store: &impl RelayStore,
     token: ClaimToken,
     marks: Vec<(i64, Mark)>,
     cutoff: Cutoff,
-) -> Result<Tally, Error> {
-    let (mut all, mut released) = (Marks::default(), Marks::default());
-    released.extend(marks.iter().filter(|(_, mark)| *mark == Mark::Released).cloned());
-    all.extend(marks);
-    let span = span::mark(token, all.len());
-    let written = span::traced(span, write_with_retries(store, token, all, cutoff)).await;
-    if written.is_err() && !released.is_empty() {
-        _ = write_with_retries(store, token, released, cutoff).await;
+) -> Written {
+    let span = span::mark(token, marks.len());
+    let mut tally = Tally::default();
+    let mut unwritten = Unwritten::default();
+    unwritten.next.extend(marks);
+    let first = write_with_retries(store, token, cutoff, &mut unwritten, &mut tally);
+    let Err(source) = span::traced(span, first).await else {
+        return Written { tally, error: None };
+    };
+
+    let mut releases = unwritten.releases();
+    let n_given_up = unwritten.len() - releases.len();
+    if !releases.next.is_empty() {
+        // The first error is the one to report.
+        _ = write_with_retries(store, token, cutoff, &mut releases, &mut tally).await;
     }
-    written
+    let n_messages = n_given_up + releases.len();
+    Written { tally, error: (n_messages > 0).then_some(Error::Mark { n_messages, source }) }
 }
 
-/// A row that somebody else has locked delays only its own mark.
+/// Marks that are still to be written.
+#[derive(Default)]
+struct Unwritten {
+    next: Marks,
+    /// Somebody else has locked these rows. They go last, so that they delay only their own marks.
+    locked: Marks,
+}
+
+impl Unwritten {
+    fn len(&self) -> usize {
+        self.next.len() + self.locked.len()
+    }
+
+    fn releases(&self) -> Self {
+        let all = self.next.as_slice().iter().chain(self.locked.as_slice());
+        let mut releases = Self::default();
+        releases.next.extend(all.filter(|(_, mark)| *mark == Mark::Released).cloned());
+        releases
+    }
+}
+
+/// Moves marks from `unwritten` to `tally` as they are written. Both stay true after an error.
 async fn write_with_retries(
-    store: &Store,
+    store: &impl RelayStore,
     token: ClaimToken,
-    mut marks: Marks,
     cutoff: Cutoff,
-) -> Result<Tally, Error> {
+    unwritten: &mut Unwritten,
+    tally: &mut Tally,
+) -> Answer<()> {
     // A frozen process may wake too late. The token guards the mark, so it is still worth a try.
     let until = cutoff.mark.max(Instant::now() + FIRST_TRY);
-    let until = until.min(cutoff.end.unwrap_or(until));
-    let mut tally = Tally::default();
-    let mut locked = Marks::default();
+    let until = earlier(until, cutoff.end);
     let mut pause = FIRST_PAUSE;
     loop {
         let try_until = until.min(Instant::now() + LONGEST_TRY);
-        match within(Some(try_until), store.mark(token, &marks)).await {
+        match within(Some(try_until), store.mark(token, &unwritten.next)).await {
             Ok(written) => {
                 if written.fenced > 0 {
                     tracing::warn!(
@@ -63,11 +99,11 @@ async fn write_with_retries(
                         "lease was lost before the mark"
                     );
                 }
-                tally += written;
-                if locked.is_empty() {
-                    return Ok(tally);
+                *tally += written;
+                unwritten.next = std::mem::take(&mut unwritten.locked);
+                if unwritten.next.is_empty() {
+                    return Ok(());
                 }
-                marks = std::mem::take(&mut locked);
             }
             Err(error) if error.is_transient() && Instant::now() + pause < until => {
                 tracing::warn!(error.r#type = error.code(), "marking failed and is tried again");
@@ -75,22 +111,20 @@ async fn write_with_retries(
                 pause = (pause * 2).min(LONGEST_PAUSE);
                 // Keep half of the time for the mark itself, in case the whole table is locked.
                 let half = before(until, until.saturating_duration_since(Instant::now()) / 2);
-                if error.is_lock_timeout()
-                    && let Ok(free) = within(Some(half), store.unlocked(&marks)).await
+                if store.is_lock_timeout(&error)
+                    && let Ok(free) = within(Some(half), store.unlocked(&unwritten.next)).await
                 {
-                    locked.append(marks.split_off_all_but(&free));
+                    unwritten.locked.append(unwritten.next.split_off_all_but(&free));
                 }
             }
-            Err(source) => {
-                return Err(Error::Mark { n_messages: marks.len() + locked.len(), source });
-            }
+            Err(error) => return Err(error),
         }
     }
 }
 
 /// Updates the breakers that all relays share. Recoveries come first, because later failures start a new count.
 pub(crate) async fn write_breakers(
-    store: &Store,
+    store: &impl RelayStore,
     recovered: &[String],
     failed: &[FailedRequests],
     until: Option<Instant>,
@@ -120,7 +154,7 @@ pub(crate) async fn write_breakers(
 
 /// Releases probes that showed nothing about their destinations. Otherwise the next probe would wait a minute.
 pub(crate) async fn release_probes(
-    store: &Store,
+    store: &impl RelayStore,
     token: ClaimToken,
     unused: &[String],
     until: Option<Instant>,

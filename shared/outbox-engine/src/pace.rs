@@ -1,6 +1,8 @@
 //! When a run scans again: while it is busy, while it is idle, and after a failed query.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::error::Error;
 

@@ -4,6 +4,8 @@ use outbox::{Destinations, Failure};
 use outbox_store::{DueDestination, Tally};
 use serde::Serialize;
 
+use crate::error::Error;
+
 /// Most unknown destinations in a report. Even with the longest names, it then fits into the run's row.
 const MAX_UNKNOWN: usize = 10;
 
@@ -46,6 +48,17 @@ pub struct FullReport {
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
+}
+
+/// What a run did, and the error that ended it, if any.
+#[derive(Debug)]
+#[must_use = "the run may have failed"]
+#[non_exhaustive]
+pub struct FinishedRun {
+    /// After an error, this counts the marks that the database confirmed. The backlog's age is absent then.
+    pub report: FullReport,
+    /// Set if the database failed.
+    pub error: Option<Error>,
 }
 
 impl FullReport {

@@ -4,28 +4,27 @@
 
 pub(crate) mod suspects;
 
-use std::time::Instant;
-
 use futures_util::FutureExt;
 use outbox_publish::Publish;
 use outbox_store::{Claim, Wanted};
+use tokio::time::Instant;
 
 use crate::calls::Calls;
-use crate::cutoff::{Answer, Times, within};
+use crate::cutoff::{Times, within};
 use crate::destination::{DestinationState, Level, NOT_SUSPECT};
 use crate::error::Error;
 use crate::pace::Pace;
 use crate::sender::Sender;
+use crate::store::{Answer, RelayStore};
 
-pub(crate) struct Run<'a, P> {
-    calls: &'a Calls<P>,
+use suspects::Suspects;
+
+pub(crate) struct Run<'a, P, S> {
+    calls: &'a Calls<P, S>,
     times: Times,
-    sender: Sender<'a, P>,
+    sender: Sender<'a, P, S>,
     pace: Pace,
-    /// Even a busy run checks for suspects at this time. Other messages go first, because a suspect may kill the run.
-    suspects_at: Instant,
-    /// An idle run checks at once, until a check finds none.
-    may_have_suspects: bool,
+    suspects: Suspects,
     /// Whether the last scan found nothing. The next poll then starts with a cheaper query.
     was_empty: bool,
 }
@@ -44,16 +43,15 @@ enum Step {
     Done,
 }
 
-impl<'a, P: Publish> Run<'a, P> {
-    pub(crate) fn new(calls: &'a Calls<P>, times: Times, sender: Sender<'a, P>) -> Self {
+impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
+    pub(crate) fn new(calls: &'a Calls<P, S>, times: Times, sender: Sender<'a, P, S>) -> Self {
         let now = Instant::now();
         Self {
             calls,
             times,
             sender,
             pace: Pace::new(calls.policy.poll, now),
-            suspects_at: now + suspects::CHECK_EVERY,
-            may_have_suspects: true,
+            suspects: Suspects::new(now),
             was_empty: false,
         }
     }
@@ -77,7 +75,7 @@ impl<'a, P: Publish> Run<'a, P> {
                 self.sender.fail(error);
             }
         }
-        self.sender.finish(None).await;
+        self.sender.work_until(Sender::is_idle, None).await;
         self.sender.failure.or(self.pace.last_error).map_or(Ok(()), Err)
     }
 
@@ -95,7 +93,7 @@ impl<'a, P: Publish> Run<'a, P> {
         }
         let can_claim = self.sender.destinations.any(DestinationState::wants_claim);
         let can_find = self.sender.destinations.any(DestinationState::wants_groups);
-        if now >= self.suspects_at {
+        if now >= self.suspects.check_at {
             Step::Suspects
         } else if !can_claim && !can_find {
             self.next_step_without_work(now)
@@ -117,7 +115,7 @@ impl<'a, P: Publish> Run<'a, P> {
             return Step::Scan;
         }
         let is_idle = self.sender.is_idle();
-        if is_idle && std::mem::take(&mut self.may_have_suspects) {
+        if is_idle && std::mem::take(&mut self.suspects.may_exist) {
             return Step::Suspects;
         }
         self.pace.succeeded();

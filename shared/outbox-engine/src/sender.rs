@@ -7,14 +7,14 @@ mod open_claim;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use outbox::{ClaimToken, Entry, Failure, Mark, Message, Outcome};
 use outbox_publish::Publish;
-use outbox_store::{Claim, Tally};
+use outbox_store::Claim;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::batch_size::BatchSize;
@@ -23,15 +23,16 @@ use crate::cutoff::Times;
 use crate::destination::{Batch, Request, Upload};
 use crate::destinations::DestinationStates;
 use crate::error::Error;
-use crate::mark;
+use crate::mark::{self, Written};
 use crate::report::FullReport;
+use crate::store::RelayStore;
 
 use open_claim::{FreedGroups, OpenClaim};
 
 /// A run stops claiming when it holds this many times the batch size of unmarked messages.
 const MAX_BATCHES_HELD: usize = 8;
 
-pub(crate) struct Sender<'a, P> {
+pub(crate) struct Sender<'a, P, S> {
     pub(crate) destinations: &'a mut DestinationStates,
     pub(crate) report: &'a mut FullReport,
     pub(crate) batch_size: BatchSize,
@@ -39,7 +40,7 @@ pub(crate) struct Sender<'a, P> {
     pub(crate) is_scan_stale: bool,
     pub(crate) failure: Option<Error>,
     pub(crate) stop: &'a CancellationToken,
-    calls: &'a Calls<P>,
+    calls: &'a Calls<P, S>,
     times: Times,
     running: FuturesUnordered<BoxFuture<'a, Event>>,
     claims: HashMap<ClaimToken, OpenClaim>,
@@ -56,13 +57,13 @@ pub(crate) struct Sender<'a, P> {
 enum Event {
     Answered { to: usize, token: ClaimToken, entries: Vec<Entry>, outcomes: Vec<Outcome> },
     Uploaded { to: usize, upload: Box<Upload>, result: Option<Result<(), Failure>> },
-    Marked { token: ClaimToken, freed: FreedGroups, result: Result<Tally, Error> },
+    Marked { token: ClaimToken, freed: FreedGroups, written: Written },
     BreakersWritten,
 }
 
-impl<'a, P: Publish> Sender<'a, P> {
+impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     pub(crate) fn new(
-        calls: &'a Calls<P>,
+        calls: &'a Calls<P, S>,
         times: Times,
         stop: &'a CancellationToken,
         destinations: &'a mut DestinationStates,
@@ -106,6 +107,16 @@ impl<'a, P: Publish> Sender<'a, P> {
         self.claims.is_empty() && self.running.is_empty()
     }
 
+    /// Whether that claim has messages that are not marked yet.
+    pub(crate) fn holds(&self, token: ClaimToken) -> bool {
+        self.claims.contains_key(&token)
+    }
+
+    /// Whether all other claims are marked.
+    pub(crate) fn holds_only(&self, tokens: &[ClaimToken]) -> bool {
+        self.claims.keys().all(|token| tokens.contains(token))
+    }
+
     /// When the last mark started, if nothing but marks is left.
     pub(crate) fn marking_since(&self) -> Option<Instant> {
         (self.turns.is_empty() && !self.is_idle()).then_some(self.mark_started_at)
@@ -114,8 +125,12 @@ impl<'a, P: Publish> Sender<'a, P> {
     /// Ends the run. A failed mark is reported before any other error, because it means duplicates.
     pub(crate) fn fail(&mut self, error: Error) {
         self.stop.cancel();
-        if !matches!(self.failure, Some(Error::Mark { .. })) {
-            self.failure = Some(error);
+        match (&mut self.failure, error) {
+            (Some(Error::Mark { n_messages, .. }), Error::Mark { n_messages: n_more, .. }) => {
+                *n_messages += n_more;
+            }
+            (Some(Error::Mark { .. }), Error::Claim(_)) => {}
+            (failure, error) => *failure = Some(error),
         }
     }
 
@@ -124,7 +139,7 @@ impl<'a, P: Publish> Sender<'a, P> {
         if claim.messages.is_empty() {
             return;
         }
-        let mut open = OpenClaim::new(&claim, self.times.cutoff(claim.leased_until));
+        let mut open = OpenClaim::new(&claim, self.times.cutoff(claim.leased_until.into()));
         let mut sorted: BTreeMap<usize, Vec<Message>> = BTreeMap::new();
         for message in claim.messages {
             sorted.entry(self.destinations.index(&message.destination)).or_default().push(message);
@@ -146,25 +161,30 @@ impl<'a, P: Publish> Sender<'a, P> {
 
     /// Releases claimed messages without sending them.
     pub(crate) fn release(&mut self, claim: Claim) {
-        let mut open = OpenClaim::new(&claim, self.times.cutoff(claim.leased_until));
+        let mut open = OpenClaim::new(&claim, self.times.cutoff(claim.leased_until.into()));
         open.add(claim.messages.iter().map(|message| (message.id, Mark::Released)));
         open.unused_probes = claim.probes;
         self.claims.insert(claim.token, open);
         self.start_calls();
     }
 
-    /// Works until everything is marked, or until that time.
-    pub(crate) async fn finish(&mut self, until: Option<Instant>) {
-        while !self.is_idle() && until.is_none_or(|until| Instant::now() < until) {
-            self.advance(until).await;
+    /// Works until the goal is reached or time runs out. Returns whether it is reached.
+    pub(crate) async fn work_until(
+        &mut self,
+        goal: impl Fn(&Self) -> bool,
+        limit: Option<Instant>,
+    ) -> bool {
+        while !goal(self) && limit.is_none_or(|limit| Instant::now() < limit) {
+            self.advance(limit).await;
         }
+        goal(self)
     }
 
     /// Waits for one event, a timer or the stop, then starts what has become possible. Dropping it loses nothing.
     pub(crate) async fn advance(&mut self, until: Option<Instant>) {
         let timers = self.claims.values().filter_map(|claim| claim.next_timer(self.sending_at));
         let wake_at = timers.chain(until).min();
-        let timer = tokio::time::sleep_until(wake_at.unwrap_or_else(Instant::now).into());
+        let timer = tokio::time::sleep_until(wake_at.unwrap_or_else(Instant::now));
         tokio::select! {
             biased;
             Some(event) = self.running.next() => self.handle(event),
@@ -188,9 +208,11 @@ impl<'a, P: Publish> Sender<'a, P> {
                 let mark = self.destinations.all[to].uploaded(*upload, result, &policy.backoff);
                 self.collect(to, token, Vec::from_iter(mark));
             }
-            Event::Marked { token, freed, result } => {
-                let tally = result.map_err(|error| self.fail(error)).unwrap_or_default();
+            Event::Marked { token, freed, written: Written { tally, error } } => {
                 self.report.add(tally);
+                if let Some(error) = error {
+                    self.fail(error);
+                }
                 for (to, groups) in freed {
                     self.destinations.all[to].groups.freed(groups);
                 }
@@ -285,9 +307,9 @@ impl<'a, P: Publish> Sender<'a, P> {
             let freed = std::mem::take(&mut claim.freed);
             let unused_probes = std::mem::take(&mut claim.unused_probes);
             self.running.push(Box::pin(async move {
-                let result = mark::write(store, token, marks, cutoff).await;
+                let written = mark::write(store, token, marks, cutoff).await;
                 mark::release_probes(store, token, &unused_probes, Some(cutoff.mark)).await;
-                Event::Marked { token, freed, result }
+                Event::Marked { token, freed, written }
             }));
             self.mark_started_at = now;
             self.breakers_are_due = true;

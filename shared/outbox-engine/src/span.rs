@@ -6,7 +6,7 @@ use outbox_store::Claim;
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span, info_span};
 
-use crate::error::Error;
+use crate::store::Answer;
 
 pub(crate) fn run() -> Span {
     info_span!("outbox run", otel.status_code = Empty, { attribute::ERROR_TYPE } = Empty)
@@ -43,13 +43,11 @@ fn signed(n: usize) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
 }
 
-/// Does the work in the span, and records its error there.
-pub(crate) async fn traced<T>(
-    span: Span,
-    work: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Error> {
-    work.instrument(span.clone()).await.inspect_err(|error| {
-        span.record(attribute::ERROR_TYPE, error.store().code())
-            .record("otel.status_code", "ERROR");
-    })
+/// Runs the query in the span, and records its error there.
+pub(crate) async fn traced<T>(span: Span, query: impl Future<Output = Answer<T>>) -> Answer<T> {
+    query.instrument(span.clone()).await.inspect_err(|error| record_error(&span, error))
+}
+
+pub(crate) fn record_error(span: &Span, error: &outbox_store::Error) {
+    span.record(attribute::ERROR_TYPE, error.code()).record("otel.status_code", "ERROR");
 }

@@ -1,17 +1,23 @@
-//! Tests of the engine's decisions. Whole runs are tested in `tests/it`, against a real Postgres.
+//! Tests of the engine's decisions, and of whole runs in paused time (`rig.rs`). `tests/it` runs it on a real Postgres.
 
 mod breaker;
 mod bucket;
 mod claims;
 mod logs;
+mod marks;
+mod memory_store;
 mod queue;
 mod report;
+mod rig;
+mod runs;
+mod suspects;
 mod timing;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::{ClaimToken, Destination, Failure, FailureClass, Message, Outcome, Scope, Target};
 use outbox_store::{Breaker, DueDestination};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::destinations::DestinationStates;

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use outbox::{ClaimToken, Destination, Mark, Message, Packer, RunPolicy};
+use tokio::time::Instant;
 
 use super::LocalBreaker;
 use crate::cutoff::Cutoff;

@@ -3,10 +3,11 @@
 //! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its probes. The copy
 //! reacts to answers at once, and keeps the changes that are still to be written.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::{ClaimToken, FAILURES_TO_OPEN, Failure, Outcome, blame_request};
 use outbox_store::{DueDestination, FailedRequests};
+use tokio::time::Instant;
 
 /// A destination counts as working for this long after it accepted a message.
 const KNOWN_TO_WORK: Duration = Duration::from_secs(10);

@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox_store::{GroupQuota, Visited};
+use tokio::time::Instant;
 
 use crate::batch_size::even_parts;
 

@@ -1,74 +1,159 @@
 //! The phase for suspects: messages that lost two or more claims in a row, and so may have killed their relays.
 //!
 //! Attempts rise at the claim, so a message that kills the process reaches the cap. So would the hundreds claimed with
-//! it. Suspects are therefore sent while nothing else is in flight, in ever smaller batches, and finally alone. Only a
-//! message that was alone when its relay died can become dead this way ([`outbox::Packer::of_claim`]).
+//! it. Suspects are therefore sent while nothing else is in flight, in ever smaller batches, and finally alone.
+//!
+//! Other messages wait a second for a suspect's answer and then go on, because its destination may hang. A crash after
+//! that second proves nothing about the suspect. So its last attempt is different: the row is noted as sent alone, and
+//! nothing else is sent until the answer comes. Only a crash during that attempt makes a message dead
+//! ([`outbox::Packer::of_claim`]). A destination that hangs never leads there, because a timeout clears the lost claims.
 
-use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use outbox::{ClaimToken, Message};
 use outbox_publish::Publish;
 use outbox_store::{Claim, Wanted};
+use tokio::time::Instant;
 
 use super::Run;
 use crate::batch_size::even_parts;
 use crate::cutoff::within;
+use crate::destination::Level;
 use crate::error::Error;
+use crate::sender::Sender;
+use crate::store::RelayStore;
 
-/// Lost claims in a row, and how many such messages are sent together.
-pub(crate) const LEVELS: [(RangeInclusive<i32>, u32); 3] =
+/// Lost claims in a row, and how many such messages are sent together. The worst come first.
+pub(crate) const LEVELS: [(Level, u32); 3] =
     [(LOST_TO_BE_ALONE..=i32::MAX, 1), (3..=3, 7), (2..=2, 50)];
 
 const LOST_TO_BE_ALONE: i32 = 4;
 
-pub(super) const CHECK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_EVERY: Duration = Duration::from_secs(5);
 
 /// How long suspects wait for other messages to finish. After that they are released, and the run goes on.
-const IDLE_WITHIN: Duration = Duration::from_secs(1);
+const WAIT_FOR_OTHERS: Duration = Duration::from_secs(1);
 
-impl<P: Publish> Run<'_, P> {
-    /// Claims one batch of suspects, and sends it once the sender is idle.
+/// How long other messages wait for suspects, except on a suspect's last attempt.
+const WAIT_FOR_SUSPECTS: Duration = Duration::from_secs(1);
+
+/// What a run knows about suspects.
+pub(super) struct Suspects {
+    /// Even a busy run checks for suspects at this time. Other messages go first, because a suspect may kill the run.
+    pub(super) check_at: Instant,
+    /// An idle run checks at once, until a check finds none.
+    pub(super) may_exist: bool,
+    /// Claims of suspects that are still in flight, and that the run no longer waits for.
+    overdue: Vec<ClaimToken>,
+}
+
+impl Suspects {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { check_at: now + CHECK_EVERY, may_exist: true, overdue: Vec::new() }
+    }
+}
+
+/// How a claim of suspects is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    /// It gets a head start on other messages.
+    Ordinary,
+    /// One message has the relay to itself. If the relay dies now, the message is the cause.
+    Last,
+    /// The relay died during the last attempt. The message is marked dead and not sent.
+    NoneLeft,
+}
+
+impl Attempt {
+    fn of(messages: &[Message], max_attempts: u32) -> Self {
+        let [suspect] = messages else { return Self::Ordinary };
+        let attempts_left = i64::from(max_attempts) - i64::from(suspect.attempts);
+        // Even with a low cap, a message gets one ordinary attempt alone first.
+        let has_crashed_alone = suspect.lost_claims > LOST_TO_BE_ALONE;
+        if suspect.was_alone && attempts_left < 0 {
+            Self::NoneLeft
+        } else if has_crashed_alone && attempts_left <= 0 {
+            Self::Last
+        } else {
+            Self::Ordinary
+        }
+    }
+}
+
+impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+    /// Claims one batch of suspects, and sends it apart from other messages.
     pub(super) async fn send_suspects(&mut self) -> Result<(), Error> {
+        self.suspects.overdue.retain(|&token| self.sender.holds(token));
         let claim = self.claim_suspects().await;
-        let started = Instant::now();
-        self.suspects_at = started + CHECK_EVERY;
-        self.may_have_suspects |= !matches!(claim, Ok(None));
-        let Some(claim) = claim? else { return Ok(()) };
-        self.sender.finish(Some(started + IDLE_WITHIN)).await;
-        if !self.sender.is_idle() || self.is_over() {
-            self.sender.release(claim);
-            return Ok(());
+        self.suspects.check_at = Instant::now() + CHECK_EVERY;
+        self.suspects.may_exist |= !matches!(claim, Ok(None));
+        if let Some(claim) = claim? {
+            self.send_or_release(claim).await;
         }
-        if let [suspect] = &claim.messages[..]
-            && suspect.lost_claims >= LOST_TO_BE_ALONE
-        {
-            // The row says that it was sent alone. If this relay dies, the next one knows the cause.
-            let (id, until) = (suspect.id, self.times.cutoff(claim.leased_until).mark);
-            tracing::warn!(outbox.message.id = id, "sending a message alone after lost claims");
-            let noted = within(Some(until), self.calls.store.isolate(claim.token, id)).await;
-            noted.map_err(|source| Error::Mark { n_messages: 1, source })?;
-        }
-        self.sender.enqueue(claim);
-        self.sender.finish(None).await;
-        // While suspects are left, other messages get most of the time.
-        self.suspects_at = Instant::now() + CHECK_EVERY.min(started.elapsed() * 4);
         Ok(())
+    }
+
+    /// This returns no `Result`, so that no `?` can drop the claim.
+    async fn send_or_release(&mut self, claim: Claim) {
+        let started = Instant::now();
+        let attempt = Attempt::of(&claim.messages, self.calls.policy.max_attempts);
+        if !self.make_way(&claim, attempt).await {
+            self.sender.release(claim);
+            return;
+        }
+        let token = claim.token;
+        self.sender.enqueue(claim);
+        let limit = (attempt != Attempt::Last).then(|| Instant::now() + WAIT_FOR_SUSPECTS);
+        if !self.sender.work_until(|sender| !sender.holds(token), limit).await {
+            self.suspects.overdue.push(token);
+        }
+        // While suspects are left, other messages get most of the time.
+        self.suspects.check_at = Instant::now() + CHECK_EVERY.min(started.elapsed() * 4);
+    }
+
+    /// Waits for other messages to finish, and notes a last attempt in its row. Returns whether the claim may be sent.
+    async fn make_way(&mut self, claim: &Claim, attempt: Attempt) -> bool {
+        let limit = Some(Instant::now() + WAIT_FOR_OTHERS);
+        let overdue = &self.suspects.overdue;
+        let is_clear = match attempt {
+            Attempt::Ordinary => self.sender.work_until(|it| it.holds_only(overdue), limit).await,
+            Attempt::Last => self.sender.work_until(Sender::is_idle, limit).await,
+            Attempt::NoneLeft => return true,
+        };
+        if !is_clear || self.is_over() {
+            return false;
+        }
+        let suspect = &claim.messages[0];
+        if suspect.lost_claims >= LOST_TO_BE_ALONE {
+            tracing::warn!(
+                outbox.message.id = suspect.id,
+                "sending a message alone after lost claims"
+            );
+        }
+        if attempt == Attempt::Last {
+            let until = self.times.cutoff(claim.leased_until.into()).send;
+            let note = self.calls.store.isolate(claim.token, suspect.id);
+            if let Err(error) = within(Some(until), note).await {
+                // The note may have been written all the same. The release removes it.
+                self.sender.fail(Error::Claim(error));
+                return false;
+            }
+        }
+        true
     }
 
     /// Claims suspects of the worst level that has any: first those with a group, then those without.
     async fn claim_suspects(&mut self) -> Result<Option<Claim>, Error> {
-        let all = &self.sender.destinations.all;
-        let indexes: Vec<usize> = (0..all.len()).filter(|&it| all[it].has_suspects()).collect();
-        let tries = LEVELS.map(|level| [(level.clone(), true), (level, false)]).concat();
-        for ((lost, most), in_groups) in tries {
+        let indexes = self.destinations_with_suspects();
+        for (level, most) in LEVELS {
             let most = self.calls.policy.batch_size.clamp(1, most);
-            for some in indexes.chunks(most as usize) {
-                let (all, mut wanted) = (&mut self.sender.destinations.all, Wanted::default());
-                for (&index, share) in some.iter().zip(even_parts(most, some.len())) {
-                    all[index].ask_suspects(in_groups.then_some(&lost), share, &mut wanted);
-                }
-                if !wanted.is_empty() && !self.is_over() {
-                    let claim = self.lease(&wanted, lost.clone()).await?;
+            for groups in [Some(&level), None] {
+                for some in indexes.chunks(most as usize) {
+                    let wanted = self.ask_suspects(some, groups, most);
+                    if wanted.is_empty() || self.is_over() {
+                        continue;
+                    }
+                    let claim = self.lease(&wanted, level.clone()).await?;
                     if !claim.messages.is_empty() {
                         return Ok(Some(claim));
                     }
@@ -76,5 +161,32 @@ impl<P: Publish> Run<'_, P> {
             }
         }
         Ok(None)
+    }
+
+    /// Leaves out destinations that have not answered earlier suspects yet. The run would only wait for them again.
+    fn destinations_with_suspects(&self) -> Vec<usize> {
+        let mut indexes = Vec::new();
+        for (index, destination) in self.sender.destinations.all.iter().enumerate() {
+            let is_overdue =
+                destination.queue.iter().any(|it| self.suspects.overdue.contains(&it.token));
+            if destination.has_suspects() && !is_overdue {
+                indexes.push(index);
+            }
+        }
+        indexes
+    }
+
+    /// Divides a claim of `n_messages` suspects among these destinations.
+    fn ask_suspects(
+        &mut self,
+        indexes: &[usize],
+        groups: Option<&Level>,
+        n_messages: u32,
+    ) -> Wanted {
+        let mut wanted = Wanted::default();
+        for (&index, share) in indexes.iter().zip(even_parts(n_messages, indexes.len())) {
+            self.sender.destinations.all[index].ask_suspects(groups, share, &mut wanted);
+        }
+        wanted
     }
 }

@@ -1,9 +1,10 @@
 //! A claim whose messages are not all marked yet. It collects marks, so that one transaction writes many.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::Mark;
 use outbox_store::{Claim, Tally};
+use tokio::time::Instant;
 
 use crate::cutoff::Cutoff;
 use crate::destination::Batch;

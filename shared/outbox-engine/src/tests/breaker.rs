@@ -16,7 +16,8 @@ fn failed_times(n: usize) -> LocalBreaker {
 
 /// Whether a recovery is written, and how many failures.
 fn changes(breaker: &mut LocalBreaker) -> (bool, u32) {
-    let (mut recovered, mut failed) = (Vec::new(), Vec::new());
+    let mut recovered = Vec::new();
+    let mut failed = Vec::new();
     breaker.take_changes("a", &mut recovered, &mut failed);
     assert!(!breaker.has_changes());
     (!recovered.is_empty(), failed.iter().map(|it| it.n_requests).sum())
@@ -56,7 +57,8 @@ fn an_earlier_success_does_not_close_what_another_relay_opened() {
 
 #[test]
 fn only_a_scan_that_starts_after_the_write_closes_it() {
-    let (mut breaker, later) = (failed_times(3), Instant::now() + SECOND);
+    let mut breaker = failed_times(3);
+    let later = Instant::now() + SECOND;
     breaker.scanned(&due("a"), later);
     changes(&mut breaker);
     breaker.scanned(&due("a"), later);

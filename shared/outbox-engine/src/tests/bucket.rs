@@ -12,7 +12,8 @@ fn denied() -> Failure {
 
 /// A bucket after uploads that succeeded or not, and the time of the last.
 fn after(uploads: &[bool]) -> (Bucket, SystemTime) {
-    let (mut bucket, now) = (Bucket::default(), SystemTime::now());
+    let mut bucket = Bucket::default();
+    let now = SystemTime::now();
     for succeeds in uploads {
         assert_eq!(bucket.start(now), Granted);
         bucket.finish("a", &Granted, Some(&succeeds.then_some(()).ok_or_else(denied)), now);

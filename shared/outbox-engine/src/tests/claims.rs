@@ -11,7 +11,7 @@ fn claim_of(n: i64) -> Claim {
         probes: Vec::new(),
         ends: [("a".to_owned(), n)].into(),
         is_cut: false,
-        leased_until: Instant::now(),
+        leased_until: Instant::now().into_std(),
     }
 }
 
@@ -83,7 +83,8 @@ fn an_open_breaker_allows_one_message_when_a_probe_is_due() {
 
 #[test]
 fn a_round_goes_page_by_page_and_pauses_if_it_found_nothing() {
-    let (mut groups, now) = (Groups::at(String::new()), Instant::now());
+    let mut groups = Groups::at(String::new());
+    let now = Instant::now();
     assert_eq!(groups.next_page(), "");
     groups.found(page(&["h", "g"], None), 2, now);
     assert_eq!(groups.next_page(), "h\u{1}");

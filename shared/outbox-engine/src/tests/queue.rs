@@ -14,7 +14,8 @@ fn push(
     state: &mut DestinationState,
     messages: impl IntoIterator<Item = Message>,
 ) -> Vec<(i64, Mark)> {
-    let (policy, now) = (RunPolicy::default(), Instant::now());
+    let policy = RunPolicy::default();
+    let now = Instant::now();
     let cutoff = Times::new(now, None, &policy).cutoff(now + policy.lease);
     let (batch, marks) =
         Batch::new(Vec::from_iter(messages), &state.settings, &policy, token(), cutoff);

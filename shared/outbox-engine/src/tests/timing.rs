@@ -70,7 +70,8 @@ fn a_run_that_has_worked_retries_five_times_with_growing_pauses() {
 
 #[test]
 fn a_claim_is_no_larger_than_what_can_be_sent_in_time() {
-    let (mut size, soon) = (BatchSize::new(500), Some(Instant::now() + 300 * SECOND));
+    let mut size = BatchSize::new(500);
+    let soon = Some(Instant::now() + 300 * SECOND);
     assert_eq!(size.next(soon), 500, "nothing is known yet");
     size.dispatched(500, 1_000 * SECOND);
     size.dispatched(0, Duration::ZERO);

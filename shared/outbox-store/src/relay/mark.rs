@@ -56,6 +56,12 @@ impl Marks {
         self.marks.len()
     }
 
+    /// The marks, each with its message's id.
+    #[doc(hidden)]
+    pub fn as_slice(&self) -> &[(i64, Mark)] {
+        &self.marks
+    }
+
     /// Adds all marks of another.
     pub fn append(&mut self, mut other: Self) {
         self.marks.append(&mut other.marks);

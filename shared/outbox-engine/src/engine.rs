@@ -1,0 +1,121 @@
+//! One run from start to end: the version check, the loop (`run.rs`), and the report.
+//!
+//! [`Engine::run`] can't fail. It returns an error beside the report, so no early return can lose the counts.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use outbox_publish::Publish;
+use outbox_store::{EndedRun, Function};
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
+
+use crate::calls::Calls;
+use crate::cutoff::{Times, within};
+use crate::destinations::{DestinationStates, Memory};
+use crate::error::Error;
+use crate::report::{FinishedRun, FullReport};
+use crate::run::Run;
+use crate::sender::Sender;
+use crate::span;
+use crate::store::RelayStore;
+
+/// A [`Relay`](crate::Relay) for any store.
+pub(crate) struct Engine<P, S> {
+    pub(crate) calls: Calls<P, S>,
+    version_checked: OnceCell<()>,
+    memory: Mutex<Memory>,
+}
+
+impl<P: Publish, S: RelayStore> Engine<P, S> {
+    pub(crate) fn new(calls: Calls<P, S>) -> Self {
+        Self { calls, version_checked: OnceCell::new(), memory: Mutex::default() }
+    }
+
+    pub(crate) async fn run(
+        &self,
+        linger: Duration,
+        deadline: Option<Instant>,
+        stop: &CancellationToken,
+    ) -> FinishedRun {
+        let started = Instant::now();
+        let times = Times::new(started + linger, deadline, &self.calls.policy);
+        let mut report = FullReport::default();
+        let work = async {
+            self.drain(times, stop, &mut report).await?;
+            self.report_ages(&mut report, times).await;
+            Ok::<(), Error>(())
+        };
+        let span = span::run();
+        let error = Box::pin(work).instrument(span.clone()).await.err();
+        if let Some(error) = &error {
+            span::record_error(&span, error.store());
+        }
+        drop(span);
+        report.counts.duration_ms =
+            u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        report.log();
+        self.record(&report, error.as_ref(), times).await;
+        FinishedRun { report, error }
+    }
+
+    async fn drain(
+        &self,
+        times: Times,
+        stop: &CancellationToken,
+        report: &mut FullReport,
+    ) -> Result<(), Error> {
+        if times.is_too_late_to_claim() {
+            let margin_ms = self.calls.policy.deadline_margin.as_millis();
+            tracing::warn!(%margin_ms, "no time to send before the margin of the deadline");
+            return Ok(());
+        }
+        let check = self.version_checked.get_or_try_init(|| self.calls.store.check_version());
+        within(times.claim_until, check).await.map_err(Error::Claim)?;
+
+        let mut destinations = DestinationStates::new(std::mem::take(&mut *self.memory()));
+        // The run cancels this token when it fails, which must not stop the caller.
+        let stop = stop.child_token();
+        let sender = Sender::new(&self.calls, times, &stop, &mut destinations, report);
+        let ended = Run::new(&self.calls, times, sender).drain().await;
+        *self.memory() = destinations.into_memory();
+        ended
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds the backlog's age. If the query fails the age stays absent, because a zero would look healthy.
+    async fn report_ages(&self, report: &mut FullReport, times: Times) {
+        match within(times.query_until, self.calls.store.due()).await {
+            Ok(due) => report.ages(due, &self.calls.destinations),
+            Err(error) => {
+                tracing::warn!(error.r#type = error.code(), "age of the oldest message is unknown");
+            }
+        }
+    }
+
+    /// Writes the run's row for `outbox status`. This never fails the run or keeps it past its deadline.
+    async fn record(&self, report: &FullReport, error: Option<&Error>, times: Times) {
+        let error = error.map(Error::store);
+        let is_database_away = error.is_some_and(outbox_store::Error::leaves_nothing_to_write_to);
+        // If the run has counts, it is worth one more try: the database may be back.
+        if is_database_away && report.counts.claimed == 0 {
+            return;
+        }
+        let own_fault = report.own_fault.as_ref().map(|fault| fault.code.as_str());
+        let run = EndedRun {
+            function: Function::Relay,
+            run_by: &self.calls.claimed_by,
+            duration: Duration::from_millis(report.counts.duration_ms),
+            error_code: error.map(outbox_store::Error::code).or(own_fault),
+            report,
+        };
+        if let Err(error) = within(times.query_until, self.calls.store.record_run(&run)).await {
+            tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The queries that the engine needs. [`Store`] answers them from Postgres, and the unit tests from memory.
+
+use std::collections::HashSet;
+use std::ops::RangeInclusive;
+
+use outbox::ClaimToken;
+use outbox_store::{
+    Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Store, Tally, Terms,
+    Visited, Wanted,
+};
+
+use crate::report::FullReport;
+
+pub(crate) type Answer<T> = Result<T, Error>;
+
+/// Each method is documented at the method of [`Store`] with the same name.
+pub(crate) trait RelayStore: Send + Sync {
+    fn check_version(&self) -> impl Future<Output = Answer<()>> + Send;
+
+    fn has_unfinished(&self) -> impl Future<Output = Answer<bool>> + Send;
+
+    fn due(&self) -> impl Future<Output = Answer<Vec<DueDestination>>> + Send;
+
+    fn groups(
+        &self,
+        from: &[GroupsFrom],
+        n_groups: u32,
+    ) -> impl Future<Output = Answer<Vec<Visited>>> + Send;
+
+    fn claim(
+        &self,
+        wanted: &Wanted,
+        lost_claims: RangeInclusive<i32>,
+        terms: Terms<'_>,
+    ) -> impl Future<Output = Answer<Claim>> + Send;
+
+    fn isolate(&self, token: ClaimToken, id: i64) -> impl Future<Output = Answer<()>> + Send;
+
+    fn mark(&self, token: ClaimToken, marks: &Marks) -> impl Future<Output = Answer<Tally>> + Send;
+
+    fn unlocked(&self, marks: &Marks) -> impl Future<Output = Answer<HashSet<i64>>> + Send;
+
+    fn recovered(
+        &self,
+        destinations: &[String],
+    ) -> impl Future<Output = Answer<Vec<String>>> + Send;
+
+    fn requests_failed(
+        &self,
+        failed: &[FailedRequests],
+    ) -> impl Future<Output = Answer<Vec<String>>> + Send;
+
+    fn probe_unused(
+        &self,
+        token: ClaimToken,
+        destinations: &[String],
+    ) -> impl Future<Output = Answer<()>> + Send;
+
+    fn record_run(
+        &self,
+        run: &EndedRun<'_, FullReport>,
+    ) -> impl Future<Output = Answer<bool>> + Send;
+
+    /// See [`Error::is_lock_timeout`]. It is part of this trait because only a real server can produce that error.
+    fn is_lock_timeout(&self, error: &Error) -> bool;
+}
+
+impl RelayStore for Store {
+    async fn check_version(&self) -> Answer<()> {
+        Store::check_version(self).await
+    }
+
+    async fn has_unfinished(&self) -> Answer<bool> {
+        Store::has_unfinished(self).await
+    }
+
+    async fn due(&self) -> Answer<Vec<DueDestination>> {
+        Store::due(self).await
+    }
+
+    async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> Answer<Vec<Visited>> {
+        Store::groups(self, from, n_groups).await
+    }
+
+    async fn claim(
+        &self,
+        wanted: &Wanted,
+        lost_claims: RangeInclusive<i32>,
+        terms: Terms<'_>,
+    ) -> Answer<Claim> {
+        Store::claim(self, wanted, lost_claims, terms).await
+    }
+
+    async fn isolate(&self, token: ClaimToken, id: i64) -> Answer<()> {
+        Store::isolate(self, token, id).await
+    }
+
+    async fn mark(&self, token: ClaimToken, marks: &Marks) -> Answer<Tally> {
+        Store::mark(self, token, marks).await
+    }
+
+    async fn unlocked(&self, marks: &Marks) -> Answer<HashSet<i64>> {
+        Store::unlocked(self, marks).await
+    }
+
+    async fn recovered(&self, destinations: &[String]) -> Answer<Vec<String>> {
+        Store::recovered(self, destinations).await
+    }
+
+    async fn requests_failed(&self, failed: &[FailedRequests]) -> Answer<Vec<String>> {
+        Store::requests_failed(self, failed).await
+    }
+
+    async fn probe_unused(&self, token: ClaimToken, destinations: &[String]) -> Answer<()> {
+        Store::probe_unused(self, token, destinations).await
+    }
+
+    async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> Answer<bool> {
+        Store::record_run(self, run).await
+    }
+
+    fn is_lock_timeout(&self, error: &Error) -> bool {
+        error.is_lock_timeout()
+    }
+}

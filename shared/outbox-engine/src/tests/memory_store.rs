@@ -1,0 +1,314 @@
+//! A store in memory whose queries can be made to fail. It has no groups, pauses or breakers: `tests/it` covers those.
+
+use std::collections::{BTreeMap, HashSet};
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use outbox::Mark;
+use outbox_store::{
+    Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Tally, Terms, Visited, Wanted,
+};
+
+use super::*;
+use crate::FullReport;
+use crate::store::{Answer, RelayStore};
+
+const ROUND_TRIP: Duration = Duration::from_millis(1);
+
+/// A timeout of exactly this length stands for Postgres's lock timeout.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(1_999);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Query {
+    CheckVersion,
+    Scan,
+    Claim,
+    Isolate,
+    /// A mark with at least one result.
+    Mark,
+    /// A mark that only releases.
+    Release,
+    Unlocked,
+    Breakers,
+    RecordRun,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// A permanent error.
+    Refused,
+    /// A transient error. Nothing is written.
+    Unreachable,
+    /// A transient error after the write.
+    AnswerLost,
+    Hangs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    Pending,
+    Claimed,
+    Dispatched,
+    Dead,
+}
+
+pub(super) struct Row {
+    pub(super) message: Message,
+    pub(super) status: Status,
+    /// Whether somebody else holds the row's lock.
+    pub(super) is_locked: bool,
+    token: Option<ClaimToken>,
+    /// The end of a lease, or of the wait for a retry.
+    claimable_at: Instant,
+}
+
+type Script = Box<dyn FnMut(Query) -> Option<Fault> + Send>;
+
+#[derive(Default)]
+pub(super) struct Tables {
+    pub(super) rows: BTreeMap<i64, Row>,
+    /// The rows of `outbox.run`: the report and the error code.
+    pub(super) runs: Vec<(FullReport, Option<String>)>,
+    pub(super) queries: Vec<Query>,
+    script: Option<Script>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct MemoryStore(Arc<Mutex<Tables>>);
+
+impl MemoryStore {
+    pub(super) fn tables(&self) -> MutexGuard<'_, Tables> {
+        self.0.lock().unwrap()
+    }
+
+    pub(super) fn insert(&self, message: Message) {
+        let row = Row {
+            message,
+            status: Status::Pending,
+            is_locked: false,
+            token: None,
+            claimable_at: Instant::now(),
+        };
+        self.tables().rows.insert(row.message.id, row);
+    }
+
+    /// The script decides for each query whether it fails.
+    pub(super) fn script(&self, script: impl FnMut(Query) -> Option<Fault> + Send + 'static) {
+        self.tables().script = Some(Box::new(script));
+    }
+
+    pub(super) fn fail_always(&self, failing: Query, fault: Fault) {
+        self.script(move |query| (query == failing).then_some(fault));
+    }
+
+    pub(super) fn fail_once(&self, failing: Query, fault: Fault) {
+        let mut fault = Some(fault);
+        self.script(move |query| fault.take_if(|_| query == failing));
+    }
+
+    pub(super) fn status(&self, id: i64) -> Status {
+        self.tables().rows[&id].status
+    }
+
+    pub(super) fn count(&self, status: Status) -> u64 {
+        self.tables().rows.values().filter(|row| row.status == status).count() as u64
+    }
+
+    async fn answer<T>(&self, query: Query, run: impl FnOnce(&mut Tables) -> T) -> Answer<T> {
+        tokio::time::sleep(ROUND_TRIP).await;
+        let fault = {
+            let mut tables = self.tables();
+            tables.queries.push(query);
+            tables.script.as_mut().and_then(|script| script(query))
+        };
+        match fault {
+            None => Ok(run(&mut self.tables())),
+            Some(Fault::Refused) => Err(Error::ReadOnly),
+            Some(Fault::Unreachable) => Err(Error::Timeout(ROUND_TRIP)),
+            Some(Fault::AnswerLost) => {
+                run(&mut self.tables());
+                Err(Error::Timeout(ROUND_TRIP))
+            }
+            Some(Fault::Hangs) => std::future::pending().await,
+        }
+    }
+}
+
+impl Row {
+    fn is_unfinished(&self) -> bool {
+        matches!(self.status, Status::Pending | Status::Claimed)
+    }
+
+    /// An expired lease counts as one more.
+    fn lost_claims(&self) -> i32 {
+        self.message.lost_claims + i32::from(self.status == Status::Claimed)
+    }
+
+    fn is_claimable(&self, lost_claims: &RangeInclusive<i32>) -> bool {
+        self.is_unfinished()
+            && self.claimable_at <= Instant::now()
+            && lost_claims.contains(&self.lost_claims())
+    }
+
+    fn lease(&mut self, token: ClaimToken, until: Instant) -> Message {
+        self.message.lost_claims = self.lost_claims();
+        self.message.attempts += 1;
+        self.status = Status::Claimed;
+        self.token = Some(token);
+        self.claimable_at = until;
+        self.message.clone()
+    }
+
+    fn mark(&mut self, mark: &Mark) {
+        self.message.was_alone = false;
+        match mark {
+            Mark::Dispatched { .. } => self.status = Status::Dispatched,
+            Mark::Dead { .. } => self.status = Status::Dead,
+            Mark::Retry { delay, gives_attempt_back, .. } => {
+                self.status = Status::Pending;
+                self.claimable_at = Instant::now() + *delay;
+                self.message.attempts -= i32::from(*gives_attempt_back);
+                self.message.lost_claims = 0;
+            }
+            Mark::Released => {
+                self.status = Status::Pending;
+                self.claimable_at = Instant::now();
+                self.message.attempts -= 1;
+            }
+        }
+    }
+}
+
+impl Tables {
+    fn due(&self) -> Vec<DueDestination> {
+        let mut found: BTreeMap<&str, DueDestination> = BTreeMap::new();
+        for row in self.rows.values().filter(|row| row.is_unfinished()) {
+            let name = &row.message.destination;
+            let destination = found.entry(name).or_insert_with(|| due(name));
+            destination.has_suspects |= row.message.lost_claims > 0;
+        }
+        found.into_values().collect()
+    }
+
+    fn claim(
+        &mut self,
+        wanted: &Wanted,
+        lost_claims: &RangeInclusive<i32>,
+        lease: Duration,
+    ) -> Claim {
+        let token = ClaimToken::new(Uuid::from_u128(self.queries.len() as u128));
+        let until = Instant::now() + lease;
+        let mut messages = Vec::new();
+        for quota in &wanted.ungrouped {
+            let rows = self.rows.values_mut().filter(|row| {
+                row.message.destination == quota.destination && row.is_claimable(lost_claims)
+            });
+            let rows = rows.take(quota.n_messages as usize);
+            messages.extend(rows.map(|row| row.lease(token, until)));
+        }
+        messages.sort_by_key(|message| message.id);
+        Claim {
+            token,
+            messages,
+            probes: Vec::new(),
+            ends: BTreeMap::new(),
+            is_cut: false,
+            leased_until: until.into_std(),
+        }
+    }
+
+    /// Like the SQL, it counts a repeated mark without applying it again.
+    fn mark(&mut self, token: ClaimToken, marks: &Marks) -> Tally {
+        let mut tally = Tally::default();
+        for (id, mark) in marks.as_slice() {
+            let row = self.rows.get_mut(id).unwrap();
+            if row.token != Some(token) {
+                tally.fenced += 1;
+                continue;
+            }
+            if row.status == Status::Claimed {
+                row.mark(mark);
+            }
+            match mark {
+                Mark::Dispatched { .. } => tally.dispatched += 1,
+                Mark::Retry { .. } => tally.retried += 1,
+                Mark::Dead { .. } => tally.dead += 1,
+                Mark::Released => tally.released += 1,
+            }
+        }
+        tally
+    }
+
+    fn unlocked(&self, marks: &Marks) -> HashSet<i64> {
+        let ids = marks.as_slice().iter().map(|(id, _)| *id);
+        ids.filter(|id| !self.rows[id].is_locked).collect()
+    }
+}
+
+impl RelayStore for MemoryStore {
+    async fn check_version(&self) -> Answer<()> {
+        self.answer(Query::CheckVersion, |_| ()).await
+    }
+
+    async fn has_unfinished(&self) -> Answer<bool> {
+        self.answer(Query::Scan, |tables| tables.rows.values().any(Row::is_unfinished)).await
+    }
+
+    async fn due(&self) -> Answer<Vec<DueDestination>> {
+        self.answer(Query::Scan, |tables| tables.due()).await
+    }
+
+    async fn groups(&self, _: &[GroupsFrom], _: u32) -> Answer<Vec<Visited>> {
+        self.answer(Query::Scan, |_| Vec::new()).await
+    }
+
+    async fn claim(
+        &self,
+        wanted: &Wanted,
+        lost_claims: RangeInclusive<i32>,
+        terms: Terms<'_>,
+    ) -> Answer<Claim> {
+        self.answer(Query::Claim, |tables| tables.claim(wanted, &lost_claims, terms.lease)).await
+    }
+
+    async fn isolate(&self, _: ClaimToken, id: i64) -> Answer<()> {
+        let note = |tables: &mut Tables| tables.rows.get_mut(&id).unwrap().message.was_alone = true;
+        self.answer(Query::Isolate, note).await
+    }
+
+    async fn mark(&self, token: ClaimToken, marks: &Marks) -> Answer<Tally> {
+        if self.tables().unlocked(marks).len() < marks.len() {
+            tokio::time::sleep(LOCK_TIMEOUT).await;
+            return Err(Error::Timeout(LOCK_TIMEOUT));
+        }
+        let only_releases = marks.as_slice().iter().all(|(_, mark)| *mark == Mark::Released);
+        let query = if only_releases { Query::Release } else { Query::Mark };
+        self.answer(query, |tables| tables.mark(token, marks)).await
+    }
+
+    async fn unlocked(&self, marks: &Marks) -> Answer<HashSet<i64>> {
+        self.answer(Query::Unlocked, |tables| tables.unlocked(marks)).await
+    }
+
+    async fn recovered(&self, _: &[String]) -> Answer<Vec<String>> {
+        self.answer(Query::Breakers, |_| Vec::new()).await
+    }
+
+    async fn requests_failed(&self, _: &[FailedRequests]) -> Answer<Vec<String>> {
+        self.answer(Query::Breakers, |_| Vec::new()).await
+    }
+
+    async fn probe_unused(&self, _: ClaimToken, _: &[String]) -> Answer<()> {
+        self.answer(Query::Breakers, |_| ()).await
+    }
+
+    async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> Answer<bool> {
+        let row = (run.report.clone(), run.error_code.map(str::to_owned));
+        self.answer(Query::RecordRun, |tables| tables.runs.push(row)).await?;
+        Ok(true)
+    }
+
+    fn is_lock_timeout(&self, error: &Error) -> bool {
+        matches!(error, Error::Timeout(after) if *after == LOCK_TIMEOUT)
+    }
+}

@@ -1,0 +1,138 @@
+//! An engine on a store in memory, with a broker whose answer depends on the message.
+
+use std::sync::{Arc, Mutex};
+
+use outbox::{ClaimCheck, Entry, RunPolicy, StoredBody};
+use outbox_publish::Publish;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::memory_store::MemoryStore;
+use super::*;
+use crate::FinishedRun;
+use crate::calls::Calls;
+use crate::engine::Engine;
+
+/// The broker accepts it at once.
+pub(super) const GOOD: &str = "good";
+/// The broker accepts it after two seconds.
+pub(super) const SLOW: &str = "slow";
+/// The broker refuses it for good.
+pub(super) const INVALID: &str = "invalid";
+/// Its request times out after [`CALL_LIMIT`].
+pub(super) const HANGS: &str = "hangs";
+/// The relay dies when it sends it.
+pub(super) const DEADLY: &str = "deadly";
+/// The relay dies three seconds after it has sent it.
+pub(super) const SLOWLY_DEADLY: &str = "slowly deadly";
+
+pub(super) const CALL_LIMIT: Duration = Duration::from_secs(25);
+
+#[derive(Default)]
+pub(super) struct Rig {
+    pub(super) store: MemoryStore,
+    pub(super) policy: RunPolicy,
+    pub(super) stop: CancellationToken,
+    sent: Arc<Mutex<Vec<(i64, Instant)>>>,
+}
+
+impl Rig {
+    /// Enqueues a message for the destination `a` or `b`, and returns its id.
+    pub(super) fn enqueue(&self, destination: &str, payload: &str) -> i64 {
+        self.enqueue_after_crashes(destination, payload, 0)
+    }
+
+    /// The same for a message that has lost that many claims.
+    pub(super) fn enqueue_after_crashes(
+        &self,
+        destination: &str,
+        payload: &str,
+        n_lost: i32,
+    ) -> i64 {
+        let id = i64::try_from(self.store.tables().rows.len()).unwrap() + 1;
+        self.store.insert(Message {
+            destination: destination.into(),
+            payload: payload.into(),
+            attempts: n_lost,
+            lost_claims: n_lost,
+            ..message(id, None)
+        });
+        id
+    }
+
+    pub(super) fn enqueue_many(&self, n: usize, payload: &str) {
+        for _ in 0..n {
+            self.enqueue("a", payload);
+        }
+    }
+
+    /// When the requests with that message started.
+    pub(super) fn sent_at(&self, id: i64) -> Vec<Instant> {
+        let sent = self.sent.lock().unwrap();
+        sent.iter().filter(|(sent_id, _)| *sent_id == id).map(|(_, at)| *at).collect()
+    }
+
+    /// A run that has no deadline, and must not crash.
+    pub(super) async fn run(&self) -> FinishedRun {
+        self.run_until(None).await.expect("the relay crashed")
+    }
+
+    /// A run of a new relay. Returns `None` if a deadly message killed it.
+    pub(super) async fn run_until(&self, deadline: Option<Instant>) -> Option<FinishedRun> {
+        let crash = CancellationToken::new();
+        let engine = Engine::new(Calls {
+            store: self.store.clone(),
+            publisher: Broker { sent: Arc::clone(&self.sent), crash: crash.clone() },
+            destinations: [destination("a"), destination("b")].into_iter().collect(),
+            policy: self.policy.clone(),
+            claimed_by: "test".into(),
+        });
+        let run = Box::pin(engine.run(self.policy.linger, deadline, &self.stop));
+        let in_time = tokio::time::timeout(Duration::from_hours(1), crash.run_until_cancelled(run));
+        in_time.await.expect("the run never ends")
+    }
+}
+
+struct Broker {
+    sent: Arc<Mutex<Vec<(i64, Instant)>>>,
+    crash: CancellationToken,
+}
+
+impl Broker {
+    async fn answer(&self, payload: &str) -> Outcome {
+        match payload {
+            SLOW => {
+                sleep(2 * SECOND).await;
+                accepted()
+            }
+            INVALID => failed(FailureClass::Permanent),
+            HANGS => {
+                sleep(CALL_LIMIT).await;
+                Outcome::Failed(Failure { scope: Scope::Request, ..failure(FailureClass::Unknown) })
+            }
+            DEADLY => self.crash_after(Duration::ZERO).await,
+            SLOWLY_DEADLY => self.crash_after(3 * SECOND).await,
+            _ => accepted(),
+        }
+    }
+
+    async fn crash_after(&self, time: Duration) -> Outcome {
+        sleep(time).await;
+        self.crash.cancel();
+        std::future::pending().await
+    }
+}
+
+impl Publish for Broker {
+    async fn publish(&self, _: &Destination, request: &[Entry]) -> Vec<Outcome> {
+        let sent = request.iter().map(|entry| (entry.message.id, Instant::now()));
+        self.sent.lock().unwrap().extend(sent);
+        sleep(Duration::from_millis(5)).await;
+        let answers = request.iter().map(|entry| self.answer(&entry.message.payload));
+        futures_util::future::join_all(answers).await
+    }
+
+    async fn store(&self, _: &ClaimCheck, _: StoredBody) -> Result<(), Failure> {
+        unreachable!("no destination has a bucket")
+    }
+}

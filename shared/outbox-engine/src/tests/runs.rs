@@ -1,0 +1,185 @@
+//! Whole runs: how they end, and what they report.
+
+use tokio::time::sleep;
+
+use super::memory_store::{Fault, Query, Status};
+use super::rig::{GOOD, HANGS, INVALID, Rig, SLOW};
+use super::*;
+use crate::{Error, FinishedRun};
+
+#[tokio::test(start_paused = true)]
+async fn a_run_sends_what_is_due_and_records_its_report() {
+    let rig = Rig::default();
+    rig.enqueue_many(1_200, GOOD);
+    rig.enqueue("b", INVALID);
+    rig.enqueue("misspelt", GOOD);
+    let FinishedRun { report, error } = rig.run().await;
+    assert!(error.is_none(), "{error:?}");
+    assert_eq!(report.counts.claimed, 1_201);
+    assert_eq!(report.counts.dispatched, 1_200);
+    assert_eq!(report.counts.dead, 1);
+    assert!(report.counts.drained);
+    assert_eq!(report.counts.oldest_due_seconds, Some(1.0));
+    assert_eq!(report.unknown_destinations, ["misspelt"]);
+    assert_eq!(rig.store.tables().runs, [(report, None)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lingering_run_sends_a_new_message_within_one_poll() {
+    let mut rig = Rig::default();
+    rig.policy.linger = 60 * SECOND;
+    let started = Instant::now();
+    let producer = async {
+        sleep(30 * SECOND).await;
+        rig.enqueue("a", GOOD)
+    };
+    let (run, id) = tokio::join!(rig.run(), producer);
+    assert!(rig.sent_at(id)[0] < started + 30 * SECOND + rig.policy.poll + SECOND / 100);
+    assert!((59_000..=60_010).contains(&run.report.counts.duration_ms), "{run:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_run_marks_what_is_in_flight_and_releases_the_rest() {
+    let mut rig = Rig::default();
+    rig.policy.concurrency = 1;
+    rig.enqueue_many(30, SLOW);
+    let stop = async {
+        sleep(SECOND).await;
+        rig.stop.cancel();
+    };
+    let (run, ()) = tokio::join!(rig.run(), stop);
+    assert_eq!(run.report.counts.dispatched, 10);
+    assert_eq!(run.report.counts.released, 20);
+    assert_eq!(rig.store.count(Status::Claimed), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_hangs_is_given_up_and_marked_before_the_deadline() {
+    let rig = Rig::default();
+    rig.enqueue("a", HANGS);
+    let deadline = Instant::now() + 10 * SECOND;
+    let run = rig.run_until(Some(deadline)).await.unwrap();
+    assert!(Instant::now() < deadline);
+    assert!(run.error.is_none(), "{run:?}");
+    assert_eq!(run.report.counts.retried, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_query_that_hangs_keeps_a_run_past_its_deadline() {
+    for query in [
+        Query::CheckVersion,
+        Query::Scan,
+        Query::Claim,
+        Query::Isolate,
+        Query::Mark,
+        Query::RecordRun,
+    ] {
+        let rig = Rig::default();
+        rig.enqueue("a", GOOD);
+        rig.enqueue_after_crashes("a", GOOD, 9);
+        rig.store.fail_always(query, Fault::Hangs);
+        let deadline = Instant::now() + 30 * SECOND;
+        let run = rig.run_until(Some(deadline)).await.unwrap();
+        assert!(Instant::now() < deadline, "{query:?}");
+        assert_eq!(run.error.is_some(), query != Query::RecordRun, "{query:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_starts_within_the_margin_claims_nothing() {
+    let rig = Rig::default();
+    rig.enqueue("a", GOOD);
+    let run = rig.run_until(Some(Instant::now() + rig.policy.deadline_margin)).await.unwrap();
+    assert!(run.error.is_none(), "{run:?}");
+    assert_eq!(run.report.counts.claimed, 0);
+}
+
+/// Makes `n_queries` queries fail after the first mark.
+fn fail_after_first_mark(rig: &Rig, mut n_queries: u32) {
+    let mut has_marked = false;
+    rig.store.script(move |query| {
+        if has_marked && n_queries > 0 {
+            n_queries -= 1;
+            return Some(Fault::Unreachable);
+        }
+        has_marked |= query == Query::Mark;
+        None
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_has_worked_outlasts_a_failover() {
+    let rig = Rig::default();
+    rig.enqueue("a", GOOD);
+    fail_after_first_mark(&rig, 5);
+    let run = rig.run().await;
+    assert!(run.error.is_none() && run.report.counts.drained, "{run:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_loses_the_database_still_reports_and_records_its_dead_messages() {
+    let rig = Rig::default();
+    rig.enqueue("a", GOOD);
+    rig.enqueue("a", INVALID);
+    fail_after_first_mark(&rig, 6);
+    let FinishedRun { report, error } = rig.run().await;
+    assert!(matches!(error, Some(Error::Claim(_))), "{error:?}");
+    assert_eq!(report.counts.dispatched, 1);
+    assert_eq!(report.counts.dead, 1);
+    assert_eq!(report.counts.oldest_due_seconds, None);
+    assert_eq!(rig.store.tables().runs, [(report, Some("timeout".to_owned()))]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_never_reached_the_database_does_not_wait_for_it_again() {
+    let rig = Rig::default();
+    rig.store.script(|_| Some(Fault::Unreachable));
+    assert!(rig.run().await.error.is_some());
+    assert_eq!(rig.store.tables().queries, [Query::CheckVersion]);
+}
+
+/// Several claims of good and invalid messages, and a suspect of each level.
+fn mixed_load() -> Rig {
+    let mut rig = Rig::default();
+    rig.policy.batch_size = 20;
+    rig.policy.concurrency = 1;
+    for _ in 0..3 {
+        rig.enqueue_many(25, GOOD);
+        rig.enqueue("b", INVALID);
+    }
+    for n_lost in [2, 3, 4, 9] {
+        rig.enqueue_after_crashes("b", GOOD, n_lost);
+    }
+    rig
+}
+
+#[tokio::test(start_paused = true)]
+async fn wherever_the_database_fails_the_report_accounts_for_every_claimed_message() {
+    let without_fault = mixed_load();
+    assert_eq!(without_fault.run().await.report.counts.dispatched, 79);
+    let n_queries = without_fault.store.tables().queries.len();
+    for fault in [Fault::Refused, Fault::Unreachable] {
+        for first in 0..n_queries {
+            fail_and_check(fault, first..first + 1).await;
+            fail_and_check(fault, first..usize::MAX).await;
+        }
+    }
+}
+
+async fn fail_and_check(fault: Fault, failing: std::ops::Range<usize>) {
+    let case = format!("{fault:?} at queries {failing:?}");
+    let rig = mixed_load();
+    let mut places = 0..usize::MAX;
+    rig.store.script(move |_| failing.contains(&places.next().unwrap()).then_some(fault));
+    let FinishedRun { report, error } = rig.run().await;
+    let counts = report.counts;
+    let n_unmarked = match error {
+        Some(Error::Mark { n_messages, .. }) => n_messages as u64,
+        _ => 0,
+    };
+    assert_eq!(counts.dispatched, rig.store.count(Status::Dispatched), "{case}");
+    assert_eq!(counts.dead, rig.store.count(Status::Dead), "{case}");
+    assert_eq!(n_unmarked, rig.store.count(Status::Claimed), "{case}");
+    let n_marked = counts.dispatched + counts.retried + counts.dead + counts.released;
+    assert_eq!(counts.claimed, n_marked + n_unmarked, "{case}");
+}
