@@ -39,7 +39,7 @@ impl Sqs {
         sqs
     }
 
-    async fn received(&self, n: usize) {
+    pub(crate) async fn received(&self, n: usize) {
         eventually("a wake", async || (self.n_requests.load(Ordering::Relaxed) == n).then_some(()))
             .await;
     }

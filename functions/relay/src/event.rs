@@ -1,6 +1,6 @@
-//! The event that starts a run, which may be any at all.
+//! Reads an invocation's event. Any JSON is accepted.
 //!
-//! A file without a name of this crate in it: the fuzz target in `tests/fuzz` compiles it too.
+//! Don't import from this crate here, because the fuzz target in `tests/fuzz` compiles this file too.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -16,7 +16,7 @@ pub(crate) struct Event {
 }
 
 /// A message of the wake queue. Times are in milliseconds since 1970.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wake {
     /// From a producer, with any body. An unknown time counts as the latest.
     Commit {
@@ -26,13 +26,20 @@ pub(crate) enum Wake {
 }
 
 /// The body of a wake that the relay sends to itself.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum OwnWake {
     /// Only tests the queue.
     Probe {},
-    /// Asks for a run at a time. `Store::next_wake` explains the other fields.
-    Delayed { due_ms: u64, key: i64, n_futile: u8 },
+    Delayed(DelayedWake),
+}
+
+/// Asks for a run at `due_ms`. `Store::next_wake` explains the other fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DelayedWake {
+    pub(crate) due_ms: u64,
+    pub(crate) key: i64,
+    pub(crate) n_futile: u8,
 }
 
 impl Wake {
@@ -46,7 +53,7 @@ impl Wake {
 impl<'de> Deserialize<'de> for Event {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
-        // Whatever is said of a helper, to invoke nobody is the safe side.
+        // Any value but `false` means a helper. That is the safe reading, because a helper invokes no others.
         let helper = event.get("outbox").and_then(|outbox| outbox.get("helper"));
         let is_helper = helper.is_some_and(|helper| *helper != Value::Bool(false));
         let records = event["Records"].as_array().into_iter().flatten();
@@ -61,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_event_starts_a_run_and_what_names_a_helper_a_helpers() {
+    fn any_event_is_accepted_and_only_outbox_helper_marks_a_helper() {
         let is_helper =
             |text: &str| serde_json::from_str::<Event>(text).expect("any event").is_helper;
         for ordinary in [

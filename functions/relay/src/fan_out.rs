@@ -1,8 +1,7 @@
-//! Fan-out: a run that finds much to do has further copies of this function help it.
+//! Fan-out: a run with a large backlog invokes more copies of this function, its helpers.
 //!
-//! Helpers are invoked once, at the start of a run and beside it, asynchronously: nothing waits for what they do. What keeps
-//! it from running away: a helper's event says that it is one, and a helper invokes nobody; a run invokes no more than the
-//! settings allow; and the event is not retried. A helper too many does no harm, for it finds nothing to claim.
+//! Helpers are invoked asynchronously, once, at the start of a run. Their number stays bounded: a helper invokes no others,
+//! a run invokes no more than the settings allow, and Lambda does not retry the event. A spare helper finds nothing to claim.
 
 use std::time::{Duration, Instant};
 
@@ -17,16 +16,16 @@ use outbox_store::Store;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-/// A run does without helpers sooner than it waits for them.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The longest that counting the backlog, or invoking the helpers, may take.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
-/// And for a part of its time, at most.
-const SHARE: u32 = 4;
+/// Neither takes more than one part in this many of the run's time.
+const TIME_SHARE: u32 = 4;
 
-/// Whom to ask for help, and when.
+/// Invokes helpers.
 pub(crate) struct FanOut {
     client: Client,
-    /// This very function, in this version.
+    /// The name and version of this function.
     function: String,
     settings: settings::FanOut,
     /// The destinations whose messages count.
@@ -34,7 +33,7 @@ pub(crate) struct FanOut {
 }
 
 impl FanOut {
-    /// `None` outside Lambda, where there is nobody to invoke.
+    /// `None` outside Lambda, where there is no function to invoke.
     pub(crate) fn new(
         aws: &SdkConfig,
         settings: settings::FanOut,
@@ -46,19 +45,19 @@ impl FanOut {
             "" | "$LATEST" => function,
             version => format!("{function}:{version}"),
         };
-        // The next run asks again.
+        // No retries: the next run tries again.
         let config =
             aws_sdk_lambda::config::Builder::from(aws).retry_config(RetryConfig::disabled());
         let client = Client::from_conf(config.build());
         Some(Self { client, function, settings, destinations })
     }
 
-    /// How many helpers there is work for, before the run takes its part of it; 0 where that can't be told in time.
+    /// How many helpers the backlog needs. Returns 0 if it can't be counted in time.
     pub(crate) async fn wanted(&self, store: &Store, deadline: Instant) -> u32 {
         let settings::FanOut { threshold, max_helpers } = self.settings;
         let most = i64::from(threshold) * (i64::from(max_helpers) + 1);
         let counted = store.claimable(&self.destinations, most, i64::from(threshold));
-        let code = match tokio::time::timeout(patience(deadline), counted).await {
+        let code = match tokio::time::timeout(time_limit(deadline), counted).await {
             Ok(Ok(n_due)) => return helpers_for(n_due, self.settings),
             Ok(Err(error)) => error.code().to_owned(),
             Err(_) => "timeout".to_owned(),
@@ -70,7 +69,7 @@ impl FanOut {
         0
     }
 
-    /// Invokes so many, or fewer if the run is to stop. A failure is logged, and the run does the work alone.
+    /// Invokes that many helpers, unless the run is stopped first. A failure is logged, and the run does the work alone.
     pub(crate) async fn invoke_helpers(
         &self,
         helpers: u32,
@@ -86,7 +85,8 @@ impl FanOut {
             }
             Ok(())
         };
-        let invoked = stop.run_until_cancelled(tokio::time::timeout(patience(deadline), all)).await;
+        let invoked =
+            stop.run_until_cancelled(tokio::time::timeout(time_limit(deadline), all)).await;
         match invoked.map(|in_time| in_time.unwrap_or_else(|_| Err("timeout".to_owned()))) {
             None => {}
             Some(Ok(())) => tracing::info!(helpers, "helpers invoked"),
@@ -111,12 +111,12 @@ impl FanOut {
     }
 }
 
-/// How long to count, or to invoke: a run with little time needs it for its messages.
-fn patience(deadline: Instant) -> Duration {
-    PATIENCE.min(deadline.saturating_duration_since(Instant::now()) / SHARE)
+/// The time for counting, or for invoking. A short run needs most of its time for messages.
+fn time_limit(deadline: Instant) -> Duration {
+    LONGEST_WAIT.min(deadline.saturating_duration_since(Instant::now()) / TIME_SHARE)
 }
 
-/// One for each further threshold of messages, also if that is not full.
+/// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it, gets a helper.
 fn helpers_for(n_due: u64, settings: settings::FanOut) -> u32 {
     let further = n_due.saturating_sub(1) / u64::from(settings.threshold.max(1));
     u32::try_from(further).unwrap_or(u32::MAX).min(settings.max_helpers)

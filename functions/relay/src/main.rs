@@ -1,8 +1,8 @@
 //! The relay function: a timer or the wake queue invokes it, and an invocation is one run of the engine.
 //!
-//! Settings are read, and pool, publisher and engine built, once at cold start and without a connection
-//! to anything: a database that is down fails the invocation, never the start. A panic fails its own
-//! invocation only, for the runtime catches it; what that run had claimed waits for its lease.
+//! The cold start reads the settings and builds the clients, but connects to nothing. So a database that is down fails
+//! invocations, never the start. The runtime catches a panic, which fails only its own invocation. The messages of that
+//! run then wait for their lease to end.
 
 mod doctor;
 mod event;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_engine::{Error, FullReport, Relay};
+use outbox_engine::{FinishedRun, FullReport, Relay};
 use outbox_ops::Diagnosis;
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{run_interval, wake_queue};
@@ -27,10 +27,9 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::event::Event;
-use crate::failure::{failure, own_fault};
 use crate::fan_out::FanOut;
 use crate::metrics::measured;
-use crate::wake_ups::{WakeUps, now_ms};
+use crate::wake_ups::{WakeUps, Wakes, now_ms};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
@@ -54,13 +53,14 @@ struct Function {
     fan_out: Option<FanOut>,
     wake_ups: Option<WakeUps>,
     enabled: bool,
-    /// The names of those that the settings know.
+    /// The names of the configured destinations.
     destinations: Vec<String>,
     settings: Settings,
     aws: SdkConfig,
     metrics: Metrics,
     traces: Traces,
     stop: CancellationToken,
+    /// Locked during a run, so that a shutdown can wait for it.
     running: Mutex<()>,
 }
 
@@ -90,8 +90,6 @@ impl Function {
         let linger = policy.linger;
         let relay =
             Relay::new(store.clone(), publisher, destinations, policy, claimed_by(Program::Relay));
-        let (stop, running) = (CancellationToken::new(), Mutex::new(()));
-        let destinations = names;
         Ok(Self {
             relay,
             linger,
@@ -99,13 +97,13 @@ impl Function {
             fan_out,
             wake_ups,
             enabled,
-            destinations,
+            destinations: names,
             settings,
             aws,
             metrics,
             traces,
-            stop,
-            running,
+            stop: CancellationToken::new(),
+            running: Mutex::new(()),
         })
     }
 
@@ -116,49 +114,76 @@ impl Function {
             let diagnosis = doctor::examine(&self.store, &self.settings, &self.aws, deadline);
             Ok(Answer::Doctor(diagnosis.await))
         } else {
-            Box::pin(self.run(event, deadline)).await.map(Box::new).map(Answer::Run)
+            Box::pin(self.run(&event, deadline)).await.map(Box::new).map(Answer::Run)
         };
         self.traces.flush(deadline).await;
         answer
     }
 
-    async fn run(&self, mut event: Event, deadline: Instant) -> Result<FullReport, Diagnostic> {
-        if let (Some(wake_ups), false) = (&self.wake_ups, event.wakes.is_empty()) {
-            event.wakes = wake_ups.sort_out(&event.wakes).await;
-            if event.wakes.is_empty() {
-                return Ok(FullReport::default());
-            }
+    async fn run(&self, event: &Event, deadline: Instant) -> Result<FullReport, Diagnostic> {
+        let wakes = match &self.wake_ups {
+            Some(wake_ups) if !event.wakes.is_empty() => Some(wake_ups.sort(&event.wakes)),
+            _ => None,
+        };
+        let wakes = wakes.as_ref();
+        if wakes.is_some_and(|wakes| !wakes.needs_run) {
+            self.pass_on(wakes, deadline).await?;
+            return Ok(FullReport::default());
         }
-        let (run, started_ms) = (self.metrics.start(), now_ms());
-        let report = if self.enabled {
-            let _running = self.running.lock().await;
-            let ended = self.relay_messages(&event, deadline).await;
-            ended.map_err(|error| failure(&self.settings.database, &error))?
+
+        // A failed run writes its counts too. Otherwise messages could die without an alarm.
+        let metrics = self.metrics.start();
+        let mut report = FullReport::default();
+        let result = if self.enabled {
+            self.relay_and_plan(event, wakes, deadline, &mut report).await
         } else {
             tracing::info!("run skipped, because OUTBOX_ENABLED is false");
-            FullReport::default()
+            self.pass_on(wakes, deadline).await
         };
         let measured = measured(&report.counts, &self.destinations);
+        match result {
+            Ok(()) => metrics.relayed(&measured),
+            Err(_) => metrics.relay_failed(&measured),
+        }
+        result.map(|()| report)
+    }
+
+    /// Runs the engine, and arranges the next wake. `wakes` is `None` unless the wake queue invoked the function.
+    async fn relay_and_plan(
+        &self,
+        event: &Event,
+        wakes: Option<&Wakes>,
+        deadline: Instant,
+        report: &mut FullReport,
+    ) -> Result<(), Diagnostic> {
+        let database = &self.settings.database;
+        let started_ms = now_ms();
+        let is_timer = !event.is_helper && wakes.is_none();
+        let finished = self.relay_messages(is_timer, deadline).await;
+        *report = finished.report;
+        if let Some(error) = &finished.error {
+            return Err(failure::of_run(database, error));
+        }
         if let Some(fault) = &report.own_fault {
-            run.relay_failed(&measured);
-            return Err(own_fault(&fault.code, &fault.detail));
+            return Err(failure::of_own_fault(fault));
         }
-        if let (Some(wake_ups), true) = (&self.wake_ups, self.enabled)
-            && let Err(error) =
-                wake_ups.after_run(&report.counts, started_ms, &event.wakes, deadline).await
-        {
-            // The wake comes back, and its run plans again.
-            run.relay_failed(&measured);
-            return Err(failure(&self.settings.database, &Error::Claim(error)));
-        }
-        run.relayed(&measured);
-        Ok(report)
+        let Some(wake_ups) = &self.wake_ups else { return Ok(()) };
+        let planned = wake_ups.after_run(&report.counts, started_ms, wakes, deadline).await;
+        planned.map_err(|error| failure::of_plan(database, &error))
+    }
+
+    /// Sends early wakes on in an invocation without a run.
+    async fn pass_on(&self, wakes: Option<&Wakes>, deadline: Instant) -> Result<(), Diagnostic> {
+        let (Some(wake_ups), Some(wakes)) = (&self.wake_ups, wakes) else { return Ok(()) };
+        let passed_on = wake_ups.without_run(wakes, deadline).await;
+        passed_on.map_err(|error| failure::of_plan(&self.settings.database, &error))
     }
 
     /// Only a timer's run lingers and starts helpers.
-    async fn relay_messages(&self, event: &Event, deadline: Instant) -> Result<FullReport, Error> {
-        if event.is_helper || (self.wake_ups.is_some() && !event.wakes.is_empty()) {
-            return self.relay.run_for(Duration::ZERO, Some(deadline), &self.stop).await;
+    async fn relay_messages(&self, is_timer: bool, deadline: Instant) -> FinishedRun {
+        let _running = self.running.lock().await;
+        if !is_timer {
+            return self.relay.run_and_report(Duration::ZERO, Some(deadline), &self.stop).await;
         }
         let helpers = match &self.fan_out {
             Some(fan_out) => fan_out.wanted(&self.store, deadline).await,
@@ -173,10 +198,12 @@ impl Function {
                 wake_ups.beside_timer(deadline).await;
             }
         });
-        tokio::join!(self.relay.run_for(self.linger, Some(deadline), &self.stop), beside).0
+        let run = self.relay.run_and_report(self.linger, Some(deadline), &self.stop);
+        let (finished, ()) = tokio::join!(run, beside);
+        finished
     }
 
-    /// Lets a run in flight mark what it has sent and hand back the rest.
+    /// Lets a run in flight mark what it has sent and release the rest.
     async fn stop(&self) {
         self.stop.cancel();
         drop(self.running.lock().await);

@@ -1,13 +1,13 @@
 //! The report of a run in the form of metrics.
 //!
-//! The age of the whole backlog includes destinations that the settings don't have. Only those that they have get a metric of
-//! their own: each name is one that `CloudWatch` charges for.
+//! The age of the whole backlog includes destinations that the settings don't have. Only configured destinations get a
+//! metric of their own, because `CloudWatch` charges for each.
 
 use outbox_engine::RunReport;
 use outbox_runtime::{DestinationMetrics, RunMetrics};
 
-/// What a run measured, with the destinations that the settings know. One of them that has nothing due has the age 0, unless
-/// nobody knows.
+/// The metrics of a run. A configured destination with nothing due has the age 0. If the run could not query the backlog,
+/// all figures about it are left out.
 pub(crate) fn measured(report: &RunReport, destinations: &[String]) -> RunMetrics {
     let is_known = report.oldest_due_seconds.is_some();
     let due = || report.destinations.iter();
@@ -15,7 +15,6 @@ pub(crate) fn measured(report: &RunReport, destinations: &[String]) -> RunMetric
         let due = due().find(|due| due.destination == *name);
         (name.clone(), due.map_or(0.0, |due| due.oldest_due_seconds))
     });
-    let count = |n: usize| is_known.then_some(n as u64);
     RunMetrics {
         claimed: report.claimed,
         published: report.dispatched,
@@ -25,7 +24,7 @@ pub(crate) fn measured(report: &RunReport, destinations: &[String]) -> RunMetric
         released: report.released,
         oldest_due_seconds: report.oldest_due_seconds,
         held_groups: is_known.then(|| due().map(|due| due.held_groups.unsigned_abs()).sum()),
-        open_breakers: count(due().filter(|due| due.breaker.is_open()).count()),
+        open_breakers: is_known.then(|| due().filter(|due| due.breaker.is_open()).count() as u64),
         destinations: ages
             .filter(|_| is_known)
             .map(|(name, age)| DestinationMetrics { name, oldest_due_seconds: Some(age) })

@@ -1,26 +1,30 @@
-//! Wake-ups: which wakes need a run, and the delayed wakes that the relay sends to itself.
+//! Wake-ups: the delayed wakes that the relay sends to itself. `wake_ups/rules.rs` makes the decisions.
+//!
+//! Each woken invocation sends the next wake, and Lambda then deletes the one that started it. If the next wake can't be
+//! sent, the invocation fails, so that SQS delivers the old one again.
+
+mod rules;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use outbox_engine::RunReport;
 use outbox_runtime::Metrics;
-use outbox_store::{Error, Store};
-use outbox_wake::WakeQueue;
+use outbox_store::Store;
+use outbox_wake::{WakeError, WakeQueue};
 
-use crate::event::{OwnWake, Wake};
+use crate::event::{DelayedWake, OwnWake, Wake};
 
-/// How far the clocks of SQS and of two containers may differ.
-const CLOCK_ERROR_MS: u64 = 1_000;
-
-/// The relay plans at most a day ahead, so a later time is not its own.
-const LONGEST_WAIT_MS: u64 = 24 * 3_600_000;
+pub(crate) use rules::Wakes;
 
 /// Newer wakes may be queued behind old ones, so only this many invocations in a row go without a run.
 const MAX_SKIPPED: u64 = 3;
 
 /// Time left to answer the invocation.
 const MARGIN: Duration = Duration::from_millis(200);
+
+/// If a timer's run can't reach the database, a wake tries again after this time.
+const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 pub(crate) struct WakeUps {
     queue: WakeQueue,
@@ -30,6 +34,12 @@ pub(crate) struct WakeUps {
     /// Every message committed before this time has been sent, or has a delayed wake.
     served_until_ms: AtomicU64,
     n_skipped: AtomicU64,
+}
+
+/// Why the next wake is not on its way.
+pub(crate) enum PlanError {
+    Database(outbox_store::Error),
+    Queue(WakeError),
 }
 
 impl WakeUps {
@@ -49,96 +59,116 @@ impl WakeUps {
         }
     }
 
-    /// Returns the wakes that need a run. It does not use the database, which may be paused.
-    pub(crate) async fn sort_out(&self, wakes: &[Wake]) -> Vec<Wake> {
+    /// Decides what an invocation's wakes need. It does not use the database, which may be paused.
+    pub(crate) fn sort(&self, wakes: &[Wake]) -> Wakes {
         let may_skip = self.n_skipped.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED;
-        let mut due = Vec::new();
-        for &wake in wakes {
-            let is_done = match wake {
-                Wake::Commit { sent_ms } => {
-                    may_skip
-                        && sent_ms.saturating_add(CLOCK_ERROR_MS)
-                            < self.served_until_ms.load(Ordering::Relaxed)
-                }
-                Wake::Own(OwnWake::Probe {}) => true,
-                // SQS delays for 15 minutes at most, so a longer wait takes several messages.
-                Wake::Own(own @ OwnWake::Delayed { due_ms, .. }) => {
-                    let wait_ms = due_ms.saturating_sub(now_ms());
-                    (CLOCK_ERROR_MS..=LONGEST_WAIT_MS).contains(&wait_ms)
-                        && self.send(own, Duration::from_millis(wait_ms)).await
-                }
-            };
-            due.extend((!is_done).then_some(wake));
-        }
-        due
+        let served_until_ms =
+            if may_skip { self.served_until_ms.load(Ordering::Relaxed) } else { 0 };
+        Wakes::sort(wakes, now_ms(), served_until_ms)
     }
 
     /// Runs beside a timer's run. It tests the queue, and arranges a wake in case that run dies, since no message would come back.
     pub(crate) async fn beside_timer(&self, deadline: Instant) {
-        let both = async {
-            if self.send(OwnWake::Probe {}, Duration::ZERO).await
-                && self.plan(None, 0).await.is_err()
+        let work = async {
+            if self.send(OwnWake::Probe {}, Duration::ZERO).await.is_ok()
+                && let Err(PlanError::Database(_)) = self.plan(None, 0).await
             {
                 // The run reports the failing database. This wake tries again before the next timer.
-                self.send(
-                    OwnWake::Delayed { due_ms: 0, key: 0, n_futile: 0 },
-                    Duration::from_mins(1),
-                )
-                .await;
+                _ = self.send(OwnWake::Delayed(DelayedWake::default()), RETRY_AFTER).await;
             }
         };
-        _ = tokio::time::timeout(time_left(deadline), both).await;
+        _ = tokio::time::timeout(time_left(deadline), work).await;
     }
 
-    /// Arranges a wake for whatever a run has left.
+    /// Arranges a wake for whatever a run has left. `wakes` is `None` after a timer's or a helper's run.
+    ///
+    /// Early wakes are passed on last. If the invocation failed after that, each redelivery would add a copy of them.
     pub(crate) async fn after_run(
         &self,
         report: &RunReport,
         started_ms: u64,
-        wakes: &[Wake],
+        wakes: Option<&Wakes>,
         deadline: Instant,
-    ) -> Result<(), Error> {
-        let delayed = wakes.iter().filter_map(|wake| match wake {
-            Wake::Own(OwnWake::Delayed { key, n_futile, .. }) => {
-                Some((*key, n_futile.saturating_add(1)))
+    ) -> Result<(), PlanError> {
+        let arrived = wakes.and_then(|wakes| wakes.arrived);
+        let work = async {
+            let planned =
+                self.plan(arrived.map(|wake| wake.key), rules::n_futile(arrived, report)).await;
+            let mut is_served = excuse(planned, wakes.is_some())?;
+            if let Some(wakes) = wakes {
+                is_served &= self.pass_on(&wakes.early).await?;
             }
-            _ => None,
-        });
-        let (arrived, n_futile) = delayed.max().unzip();
-        let n_futile =
-            n_futile.filter(|_| report.dispatched + report.retried + report.dead == 0).unwrap_or(0);
-        let time = time_left(deadline);
-        let planned = tokio::time::timeout(time, self.plan(arrived, n_futile)).await;
-        if planned.unwrap_or(Err(Error::Timeout(time)))? {
+            Ok(is_served)
+        };
+        if within(deadline, work).await? {
             self.served_until_ms.store(started_ms, Ordering::Relaxed);
             self.n_skipped.store(0, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    /// Sends the next delayed wake if one is needed. Returns false if the queue did not take it.
-    async fn plan(&self, arrived: Option<i64>, n_futile: u8) -> Result<bool, Error> {
-        let Some(next) = self.store.next_wake(&self.destinations, arrived, n_futile).await? else {
-            return Ok(true);
-        };
-        let due_ms = now_ms() + next.delay.as_secs() * 1_000;
-        let is_sent =
-            self.send(OwnWake::Delayed { due_ms, key: next.key, n_futile }, next.delay).await;
-        if is_sent {
-            self.store.wake_sent(next).await?;
-        }
-        Ok(is_sent)
+    /// Passes the early wakes on. It uses the database only if a send fails.
+    pub(crate) async fn without_run(
+        &self,
+        wakes: &Wakes,
+        deadline: Instant,
+    ) -> Result<(), PlanError> {
+        within(deadline, self.pass_on(&wakes.early)).await.map(drop)
     }
 
-    /// Returns whether the queue took it. A failure raises the alarm, and leaves the work to the timer.
-    async fn send(&self, wake: OwnWake, delay: Duration) -> bool {
+    /// Sends wakes again for the rest of their wait. Returns whether all are on their way.
+    async fn pass_on(&self, early: &[DelayedWake]) -> Result<bool, PlanError> {
+        let mut are_all_sent = true;
+        for &wake in early {
+            let wait = Duration::from_millis(wake.due_ms.saturating_sub(now_ms()));
+            if self.send(OwnWake::Delayed(wake), wait).await.is_err() {
+                // The database must forget this wake. Otherwise later runs would rely on it.
+                are_all_sent &= excuse(self.plan(Some(wake.key), 0).await, true)?;
+            }
+        }
+        Ok(are_all_sent)
+    }
+
+    /// Sends the next delayed wake if one is needed. `arrived` is the key of a wake that is no longer on its way.
+    async fn plan(&self, arrived: Option<i64>, n_futile: u8) -> Result<(), PlanError> {
+        let next = self.store.next_wake(&self.destinations, arrived, n_futile).await;
+        let Some(next) = next.map_err(PlanError::Database)? else { return Ok(()) };
+        let due_ms = now_ms() + next.delay.as_secs() * 1_000;
+        let wake = OwnWake::Delayed(DelayedWake { due_ms, key: next.key, n_futile });
+        self.send(wake, next.delay).await.map_err(PlanError::Queue)?;
+        self.store.wake_sent(next).await.map_err(PlanError::Database)
+    }
+
+    /// Every failure is logged and raises the alarm.
+    async fn send(&self, wake: OwnWake, delay: Duration) -> Result<(), WakeError> {
         let sent = self.queue.send(&serde_json::json!(wake).to_string(), delay).await;
         if let Err(error) = &sent {
             tracing::warn!(error.r#type = error.code(), "could not send to the wake queue");
             self.metrics.wake_failed();
         }
-        sent.is_ok()
+        sent
     }
+}
+
+/// Returns whether a plan worked. A failed send is no error if failing the invocation would not help: the timer takes over.
+fn excuse(planned: Result<(), PlanError>, is_woken: bool) -> Result<bool, PlanError> {
+    match planned {
+        Ok(()) => Ok(true),
+        Err(PlanError::Queue(error)) if !rules::redelivery_helps(error.code(), is_woken) => {
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn within<T>(
+    deadline: Instant,
+    work: impl Future<Output = Result<T, PlanError>>,
+) -> Result<T, PlanError> {
+    let time = time_left(deadline);
+    // A request of the SDK is large, and most invocations make none.
+    let in_time = tokio::time::timeout(time, Box::pin(work)).await;
+    in_time.unwrap_or(Err(PlanError::Database(outbox_store::Error::Timeout(time))))
 }
 
 /// Milliseconds since 1970, by this machine's clock.

@@ -312,6 +312,11 @@ pub const RUN_FAILURES: &[Row] = &[
         advice: "repeat the command, or use the command line",
     },
     Row {
+        codes: "wake_failed",
+        meaning: "a woken relay could not send its next wake",
+        advice: "wait, because SQS delivers the old wake again. If it lasts, check that the relay can reach SQS",
+    },
+    Row {
         codes: "42501",
         meaning: "the login lacks a role or privilege",
         advice: "run outbox doctor, which prints the GRANT",

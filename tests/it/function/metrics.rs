@@ -127,6 +127,22 @@ async fn a_run_whose_credentials_are_refused_counts_as_failed_and_tells_the_rest
     assert!(is_something_due(&lines)[0], "{lines:?}");
 }
 
+/// The alarm for dead messages reads only this metric.
+#[tokio::test]
+async fn a_run_that_the_database_fails_still_reports_its_dead_messages() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    db.insert_raw([NewMessage::new("orders", "t", "")]).await;
+    db.pending(1).await;
+    db.refuse("NEW.dispatched_at IS NOT NULL", "P0001").await;
+    let relay = relay(&db.url(), &endpoint, &[("OUTBOX_BATCH_SIZE", "1")]).await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap_err();
+    let lines = metric_lines(&relay).await;
+    assert_eq!(json!(values(&lines[0], COUNTS)), json!([1, 2, 0, 0, 1]));
+    let recorded = "SELECT format('%s|%s', error_code, report -> 'dead') FROM outbox.run";
+    assert_eq!(db.value::<String>(recorded).await, "P0001|1");
+}
+
 /// Case L16: a zero would say that all is well.
 #[tokio::test]
 async fn a_run_that_could_not_ask_for_the_age_says_nothing_of_it() {
@@ -140,7 +156,7 @@ async fn a_run_that_could_not_ask_for_the_age_says_nothing_of_it() {
     switched_off.invoke(&json!({}), MINUTE).await.unwrap();
 
     let names = ["outbox.run.count", "outbox.run.failed", "outbox.claimed.messages"];
-    for (function, expected) in [(&lost, json!([1, 1, null])), (&switched_off, json!([1, 0, 0]))] {
+    for (function, expected) in [(&lost, json!([1, 1, 0])), (&switched_off, json!([1, 0, 0]))] {
         let lines = metric_lines(function).await;
         assert_eq!(lines.len(), 1, "{lines:?}");
         assert_eq!(Value::from(values(&lines[0], names).to_vec()), expected);

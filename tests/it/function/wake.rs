@@ -7,6 +7,7 @@ use outbox_tests::{Database, Function, Queue, eventually};
 use serde_json::{Value, json};
 
 use super::{MINUTE, SESSIONS, relay};
+use crate::wake::Sqs;
 
 /// A relay whose wake queue is on `LocalStack`, and whose destination is a scripted topic.
 async fn woken_relay(
@@ -115,7 +116,7 @@ async fn a_failed_run_fails_its_invocation_and_its_wake_counts_again() {
 async fn the_timer_sends_and_names_the_cause_if_the_queue_is_deleted_forbidden_or_full() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     for code in ["QueueDoesNotExist", "AccessDenied", "OverLimit"] {
-        let sqs = crate::wake::Sqs::answering(Some(code)).await;
+        let sqs = Sqs::answering(Some(code)).await;
         let destinations = json!({ "orders": endpoint.topic_arn("orders") }).to_string();
         let settings = [
             ("OUTBOX_WAKE_QUEUE_URL", &*format!("{}/000000000000/wake", sqs.url)),
@@ -132,4 +133,64 @@ async fn the_timer_sends_and_names_the_cause_if_the_queue_is_deleted_forbidden_o
             code
         );
     }
+}
+
+/// A relay whose wake queue answers every send with that error, or else accepts it.
+async fn relay_with_scripted_queue(
+    db: &Database,
+    endpoint: &Endpoint,
+    error_code: Option<&str>,
+) -> (Function, Sqs) {
+    let sqs = Sqs::answering(error_code).await;
+    let destinations = json!({ "orders": endpoint.topic_arn("orders") }).to_string();
+    let settings = [
+        ("OUTBOX_WAKE_QUEUE_URL", &*format!("{}/000000000000/wake", sqs.url)),
+        ("OUTBOX_DESTINATIONS", &destinations),
+        ("AWS_ENDPOINT_URL_SQS", &sqs.url),
+    ];
+    (relay(&db.url(), endpoint, &settings).await, sqs)
+}
+
+/// A delayed wake that is due in an hour.
+fn early_wake(key: u64) -> Value {
+    let body = json!({ "delayed": { "due_ms": now_ms() + 3_600_000, "key": key, "n_futile": 0 } });
+    wake(&body.to_string(), 0)
+}
+
+#[tokio::test]
+async fn a_wake_comes_back_if_the_next_one_could_not_be_sent_for_now() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    db.pending(1).await;
+    db.run("UPDATE outbox.message SET available_at = now() + interval '2 hours'").await;
+    for (code, comes_back) in [("ServiceUnavailable", true), ("AccessDenied", false)] {
+        let (relay, _sqs) = relay_with_scripted_queue(&db, &endpoint, Some(code)).await;
+        let woken = relay.invoke(&wake("wake", now_ms()), MINUTE).await;
+        assert_eq!(woken.is_err(), comes_back, "{code}: {woken:?}");
+        relay.invoke(&json!({}), MINUTE).await.expect("nothing comes back after a timer's run");
+
+        db.run("INSERT INTO outbox.wake (due_at) VALUES (to_timestamp(4e9))").await;
+        let passed_on = relay.invoke(&early_wake(4_000_000_000_000), MINUTE).await;
+        assert_eq!(passed_on.is_err(), comes_back, "{code}: {passed_on:?}");
+        let n_expected: i64 = db.value("SELECT count(*) FROM outbox.wake").await;
+        assert_eq!(n_expected, 0, "{code}: no run may rely on a wake that was not sent");
+    }
+}
+
+#[tokio::test]
+async fn an_early_wake_is_passed_on_once_however_often_its_batch_fails() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let (relay, sqs) = relay_with_scripted_queue(&db, &endpoint, None).await;
+    let early = early_wake(7);
+    let commit = wake("wake", now_ms());
+    let batch = json!({ "Records": [early["Records"][0], commit["Records"][0]] });
+    db.pending(1).await;
+    db.refuse("true", "P0001").await;
+    for _ in 0..2 {
+        relay.invoke(&batch, MINUTE).await.unwrap_err();
+    }
+    db.refuse_nothing().await;
+    assert_eq!(relay.invoke(&batch, MINUTE).await.unwrap()["dispatched"], 1);
+    sqs.received(1).await;
 }

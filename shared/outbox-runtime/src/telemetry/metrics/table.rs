@@ -55,7 +55,7 @@ pub(super) const RUNS: Metric =
 pub(super) const FAILED_RUNS: Metric = count(
     "outbox.run.failed",
     EVERY_FUNCTION,
-    "1 if the run failed or panicked, else 0. A failed run reports no message counts.",
+    "1 if the run failed or panicked, else 0. A failed relay run still reports its message counts, unless it panicked.",
 );
 
 pub(super) const DURATION: Metric = Metric {
