@@ -280,3 +280,25 @@ async fn deleting_a_queue_under_a_running_relay_kills_no_message() {
     assert_eq!(relay.ended().await.code, Some(0));
     assert_eq!((db.count("pending").await, db.count("dead").await), (60, 0));
 }
+
+#[tokio::test]
+async fn a_failed_run_still_shows_how_many_messages_died() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let run_until_it_fails = async |args: &[&str]| {
+        db.pending(2).await;
+        db.run("UPDATE outbox.message SET payload = '' WHERE id % 2 = 1").await;
+        db.refuse("NEW.dispatched_at IS NOT NULL", "42501").await;
+        let mut command = relay(&db.url(), &endpoint, args);
+        command.env("OUTBOX_BATCH_SIZE", "1");
+        let process = Process::start(command);
+        let ended = process.ended().await;
+        assert_ne!(ended.code, Some(0), "{}", ended.output);
+        db.refuse_nothing().await;
+        process
+    };
+    let drain = run_until_it_fails(&["--until-drained"]).await;
+    assert!(drain.output().contains("before that: 0 dispatched, 1 dead"), "{}", drain.output());
+    let service = run_until_it_fails(&[]).await;
+    assert_eq!(service.logged("run finished").unwrap()["dead"], 1);
+}

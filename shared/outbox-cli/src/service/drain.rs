@@ -14,7 +14,7 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_engine::FullReport;
+use outbox_engine::{FinishedRun, FullReport, RunReport};
 use outbox_ops::Failure;
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
 use serde::Serialize;
@@ -66,18 +66,21 @@ pub(crate) async fn drain(
     let mut told = BTreeSet::new();
     let mut claimed = BTreeSet::new();
     let left = 'runs: loop {
-        let report = engine.run_for(Duration::ZERO, None, stop).await;
-        let report = report.map_err(|error| run_failure(context, &error))?;
+        let FinishedRun { report, error, .. } =
+            engine.run_and_report(Duration::ZERO, None, stop).await;
+        add(&mut sum, &report);
+        if let Some(error) = &error {
+            return Err(with_totals(run_failure(context, error), &sum));
+        }
         if let Some(fault) = &report.own_fault {
-            return Err(own_fault(fault).await);
+            return Err(with_totals(own_fault(fault).await, &sum));
         }
         if report.counts.dispatched + report.counts.dead > 0 {
             got_further_at = Instant::now();
         }
-        add(&mut sum, &report);
         loop {
             let left = store.not_sent(&destinations, started.elapsed()).await;
-            let left = left.map_err(|error| context.failure(error))?;
+            let left = left.map_err(|error| with_totals(context.failure(error), &sum))?;
             // Another relay that fails again and again with the same message is no progress.
             for of in left.iter().filter(|of| of.reason == Reason::Claimed) {
                 let lease = Duration::try_from_secs_f64(of.last_seconds.unwrap_or_default());
@@ -97,7 +100,8 @@ pub(crate) async fn drain(
         }
     };
     progress.finish_and_clear();
-    let hidden = store.hidden_rows().await.map_err(|error| context.failure(error))?;
+    let hidden = store.hidden_rows().await;
+    let hidden = hidden.map_err(|error| with_totals(context.failure(error), &sum))?;
     let hidden = hidden.into_iter().find(|of| of.is_login && of.table == "message");
     let rows_hidden = hidden.map(|of| of.statement);
     sum.counts.drained = rows_hidden.is_none() && left.iter().all(|of| is_meant_to_wait(of.reason));
@@ -171,6 +175,15 @@ fn add(sum: &mut FullReport, report: &FullReport) {
     sum.counts.released += report.counts.released;
     sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
+}
+
+/// Adds what was done before a failure, because no summary is printed then.
+fn with_totals(failure: Failure, sum: &FullReport) -> Failure {
+    let RunReport { dispatched, dead, .. } = sum.counts;
+    if dispatched + dead == 0 {
+        return failure;
+    }
+    failure.and(&format!("before that: {dispatched} dispatched, {dead} dead"))
 }
 
 fn text(Drained { sum, left, rows_hidden, .. }: &Drained) -> String {
