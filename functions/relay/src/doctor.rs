@@ -48,7 +48,8 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
         }
         Err(error) => findings.push(Finding::problem("database", error.to_string())),
     }
-    let (publisher, allowed) = (AwsPublisher::new(aws), allowed_bytes.as_ref());
+    let publisher = AwsPublisher::new(aws);
+    let allowed = allowed_bytes.as_ref();
     let schema = &settings.schema;
     findings.extend(Doctor::examine_destinations(&publisher, destinations, allowed, schema).await);
     if let Some(url) = wake_queue() {
