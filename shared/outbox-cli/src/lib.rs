@@ -17,6 +17,7 @@ mod exit;
 mod output;
 mod prompt;
 mod service;
+mod signals;
 mod verbs;
 mod via;
 mod wake;
@@ -29,7 +30,7 @@ use outbox_ops::Failure;
 use crate::args::{Args, Verb};
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::service::{engine, health, relay};
+use crate::service::{health, relay};
 use crate::verbs::{
     bench, doctor, enqueue, list, manual, migrate, operation, pause, purge, settings, show, status,
     tail,
@@ -58,7 +59,7 @@ async fn carry_out(verb: Verb, via: Option<String>, output: Output) -> Result<Ex
     let via = via.as_deref();
     // These stop gracefully, with their own handlers.
     if !matches!(verb, Verb::Relay(_) | Verb::Bench(_) | Verb::Tail(_)) && std::process::id() == 1 {
-        engine::exit_at_signal()?;
+        signals::exit_at_signal()?;
     }
     match verb {
         Verb::Migrate(args) => migrate::run(&args, via, output).await,

@@ -74,6 +74,7 @@ pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
 pub use relay::run::{EndedRun, Function, LastRun, LastRuns};
 pub use relay::wake::NextWake;
+#[allow(deprecated, reason = "it is released")]
 pub use released::local_breaker::LocalBreaker;
 pub use schema::catalog::{Cure, Difference};
 pub use schema::hidden::HiddenRows;

@@ -1,21 +1,19 @@
-//! Builds the relay engine, stops it on a signal and explains its errors. Used by `relay.rs`,
-//! `drain.rs` and `bench.rs`.
+//! Builds the relay engine, and explains its errors.
 
-use std::process;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use outbox::{ClaimCheck, Destination, Entry, Failure as Refusal, Outcome, RunPolicy, StoredBody};
+use outbox::{
+    ClaimCheck, Destination, Entry, Failure as SendFailure, Outcome, RunPolicy, StoredBody,
+};
 use outbox_engine::Error;
 use outbox_ops::Failure;
 use outbox_publish::{AwsPublisher, Publish};
 use outbox_store::Store;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::aws::sign_in_for;
 use crate::context::{Context, process_name};
-use crate::exit::{self, Exit};
 
 pub(crate) type Engine = outbox_engine::Relay<Counted<AwsPublisher>>;
 
@@ -47,7 +45,7 @@ impl<P: Publish> Publish for Counted<P> {
         outcomes
     }
 
-    async fn store(&self, claim_check: &ClaimCheck, body: StoredBody) -> Result<(), Refusal> {
+    async fn store(&self, claim_check: &ClaimCheck, body: StoredBody) -> Result<(), SendFailure> {
         self.publisher.store(claim_check, body).await
     }
 }
@@ -66,33 +64,4 @@ pub(crate) fn run_failure(context: &Context, error: &Error) -> Failure {
             failure.and(&format!("{n_messages} messages could not be marked and may be sent again"))
         }
     }
-}
-
-/// Cancelled by the first SIGTERM or SIGINT; the second ends the process at once.
-pub(crate) fn stop_at_signal() -> Result<CancellationToken, Failure> {
-    let cannot_listen = |error| Failure::problem(format!("cannot listen to signals: {error}"));
-    let mut sigterm = signal(SignalKind::terminate()).map_err(cannot_listen)?;
-    let mut sigint = signal(SignalKind::interrupt()).map_err(cannot_listen)?;
-    let stop = CancellationToken::new();
-    let stopping = stop.clone();
-    tokio::spawn(async move {
-        tokio::select! { _ = sigterm.recv() => {} _ = sigint.recv() => {} }
-        tracing::info!("stopping after the requests in flight finish");
-        stopping.cancel();
-        tokio::select! { _ = sigterm.recv() => {} _ = sigint.recv() => {} }
-        process::exit(Exit::Problem as i32);
-    });
-    Ok(stop)
-}
-
-/// Ends the process at SIGTERM or SIGINT. Linux drops signals that a container's first process doesn't
-/// handle.
-pub(crate) fn exit_at_signal() -> Result<(), Failure> {
-    let stop = stop_at_signal()?;
-    tokio::spawn(async move {
-        stop.cancelled().await;
-        exit::report(&Failure::problem("stopped by a signal"));
-        process::exit(Exit::Problem as i32);
-    });
-    Ok(())
 }

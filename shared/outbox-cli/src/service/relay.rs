@@ -15,8 +15,9 @@ use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::service::drain::drain;
-use crate::service::engine::{Engine, engine, run_failure, stop_at_signal, wait};
+use crate::service::engine::{Engine, engine, run_failure, wait};
 use crate::service::health::{self, Heartbeat};
+use crate::signals::stop_at_signal;
 
 /// A run is stopped after this, so that there is a report a minute.
 const RUN: Duration = Duration::from_mins(1);

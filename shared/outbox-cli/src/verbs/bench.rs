@@ -29,7 +29,8 @@ use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::prompt::{ask, can_ask};
-use crate::service::engine::{run_failure, stop_at_signal};
+use crate::service::engine::run_failure;
+use crate::signals::stop_at_signal;
 
 use load::{Load, size};
 use progress::Progress;

@@ -13,7 +13,7 @@ use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::{self, Exit};
 use crate::output::{Output, plain};
-use crate::service::engine::stop_at_signal;
+use crate::signals::stop_at_signal;
 
 use follow::{Event, Following};
 

@@ -1,7 +1,6 @@
-//! A run's copy of a destination's circuit breaker.
-//!
-//! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its probes. The copy
-//! reacts to answers at once, and keeps the changes that are still to be written.
+//! The released `LocalBreaker`. The engine has its own, in `destination/breaker.rs`.
+
+#![allow(deprecated, reason = "this file defines the deprecated type")]
 
 use std::time::{Duration, Instant};
 
@@ -14,6 +13,7 @@ use crate::relay::due::DueDestination;
 const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
 
 /// A run's copy of one destination's breaker. It does no I/O.
+#[deprecated(note = "the engine no longer uses it")]
 #[derive(Debug, Default)]
 pub struct LocalBreaker {
     /// Requests in flight.
