@@ -13,6 +13,8 @@ pub(crate) struct Event {
     pub(crate) is_doctor: bool,
     /// The messages of an event from SQS. Any other event has none.
     pub(crate) wakes: Vec<Wake>,
+    /// How often SQS has delivered the most delivered of them, counting this time.
+    pub(crate) n_deliveries: u32,
 }
 
 /// A message of the wake queue. Times are in milliseconds since 1970.
@@ -50,6 +52,10 @@ impl Wake {
     }
 }
 
+fn n_deliveries(record: &Value) -> Option<u32> {
+    record["attributes"]["ApproximateReceiveCount"].as_str()?.parse().ok()
+}
+
 impl<'de> Deserialize<'de> for Event {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
@@ -57,9 +63,10 @@ impl<'de> Deserialize<'de> for Event {
         let helper = event.get("outbox").and_then(|outbox| outbox.get("helper"));
         let is_helper = helper.is_some_and(|helper| *helper != Value::Bool(false));
         let records = event["Records"].as_array().into_iter().flatten();
-        let wakes = records.filter(|record| record["eventSource"] == "aws:sqs").map(Wake::of);
+        let records = records.filter(|record| record["eventSource"] == "aws:sqs");
+        let n_deliveries = records.clone().filter_map(n_deliveries).max().unwrap_or(1);
         let is_doctor = event["command"] == "doctor";
-        Ok(Self { is_helper, is_doctor, wakes: wakes.collect() })
+        Ok(Self { is_helper, is_doctor, wakes: records.map(Wake::of).collect(), n_deliveries })
     }
 }
 

@@ -122,7 +122,7 @@ impl Function {
 
     async fn run(&self, event: &Event, deadline: Instant) -> Result<FullReport, Diagnostic> {
         let wakes = match &self.wake_ups {
-            Some(wake_ups) if !event.wakes.is_empty() => Some(wake_ups.sort(&event.wakes)),
+            Some(wake_ups) if !event.wakes.is_empty() => Some(wake_ups.sort(event)),
             _ => None,
         };
         let wakes = wakes.as_ref();
@@ -140,6 +140,10 @@ impl Function {
             tracing::info!("run skipped, because OUTBOX_ENABLED is false");
             self.pass_on(wakes, deadline).await
         };
+        if result.is_err() && wakes.is_some_and(Wakes::are_nearly_given_up) {
+            // Early wakes must outlive the others, because later runs rely on them. A failed send is logged there.
+            _ = self.pass_on(wakes, deadline).await;
+        }
         let measured = measured(&report.counts, &self.destinations);
         match result {
             Ok(()) => metrics.relayed(&measured),

@@ -13,7 +13,7 @@ use outbox_runtime::Metrics;
 use outbox_store::Store;
 use outbox_wake::{WakeError, WakeQueue};
 
-use crate::event::{DelayedWake, OwnWake, Wake};
+use crate::event::{DelayedWake, Event, OwnWake};
 
 pub(crate) use rules::Wakes;
 
@@ -60,11 +60,12 @@ impl WakeUps {
     }
 
     /// Decides what an invocation's wakes need. It does not use the database, which may be paused.
-    pub(crate) fn sort(&self, wakes: &[Wake]) -> Wakes {
+    pub(crate) fn sort(&self, event: &Event) -> Wakes {
         let may_skip = self.n_skipped.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED;
         let served_until_ms =
             if may_skip { self.served_until_ms.load(Ordering::Relaxed) } else { 0 };
-        Wakes::sort(wakes, now_ms(), served_until_ms)
+        let sorted = Wakes::sort(&event.wakes, now_ms(), served_until_ms);
+        Wakes { n_deliveries: event.n_deliveries, ..sorted }
     }
 
     /// Runs beside a timer's run. It tests the queue, and arranges a wake in case that run dies, since no message would come back.
@@ -82,7 +83,7 @@ impl WakeUps {
 
     /// Arranges a wake for whatever a run has left. `wakes` is `None` after a timer's or a helper's run.
     ///
-    /// Early wakes are passed on last. If the invocation failed after that, each redelivery would add a copy of them.
+    /// Early wakes are passed on last, because each redelivery after that adds a copy of them.
     pub(crate) async fn after_run(
         &self,
         report: &RunReport,
@@ -94,9 +95,9 @@ impl WakeUps {
         let work = async {
             let planned =
                 self.plan(arrived.map(|wake| wake.key), rules::n_futile(arrived, report)).await;
-            let mut is_served = excuse(planned, wakes.is_some())?;
+            let mut is_served = excuse(planned, wakes)?;
             if let Some(wakes) = wakes {
-                is_served &= self.pass_on(&wakes.early).await?;
+                is_served &= self.pass_on(wakes).await?;
             }
             Ok(is_served)
         };
@@ -113,17 +114,17 @@ impl WakeUps {
         wakes: &Wakes,
         deadline: Instant,
     ) -> Result<(), PlanError> {
-        within(deadline, self.pass_on(&wakes.early)).await.map(drop)
+        within(deadline, self.pass_on(wakes)).await.map(drop)
     }
 
-    /// Sends wakes again for the rest of their wait. Returns whether all are on their way.
-    async fn pass_on(&self, early: &[DelayedWake]) -> Result<bool, PlanError> {
+    /// Sends the early wakes again for the rest of their wait. Returns whether all are on their way.
+    async fn pass_on(&self, wakes: &Wakes) -> Result<bool, PlanError> {
         let mut are_all_sent = true;
-        for &wake in early {
+        for &wake in &wakes.early {
             let wait = Duration::from_millis(wake.due_ms.saturating_sub(now_ms()));
             if self.send(OwnWake::Delayed(wake), wait).await.is_err() {
                 // The database must forget this wake. Otherwise later runs would rely on it.
-                are_all_sent &= excuse(self.plan(Some(wake.key), 0).await, true)?;
+                are_all_sent &= excuse(self.plan(Some(wake.key), 0).await, Some(wakes))?;
             }
         }
         Ok(are_all_sent)
@@ -151,12 +152,10 @@ impl WakeUps {
 }
 
 /// Returns whether a plan worked. A failed send is no error if failing the invocation would not help: the timer takes over.
-fn excuse(planned: Result<(), PlanError>, is_woken: bool) -> Result<bool, PlanError> {
+fn excuse(planned: Result<(), PlanError>, wakes: Option<&Wakes>) -> Result<bool, PlanError> {
     match planned {
         Ok(()) => Ok(true),
-        Err(PlanError::Queue(error)) if !rules::redelivery_helps(error.code(), is_woken) => {
-            Ok(false)
-        }
+        Err(PlanError::Queue(error)) if !rules::redelivery_helps(error.code(), wakes) => Ok(false),
         Err(error) => Err(error),
     }
 }

@@ -194,3 +194,34 @@ async fn an_early_wake_is_passed_on_once_however_often_its_batch_fails() {
     assert_eq!(relay.invoke(&batch, MINUTE).await.unwrap()["dispatched"], 1);
     sqs.received(1).await;
 }
+
+fn delivered(mut batch: Value, n_deliveries: u32) -> Value {
+    batch["Records"][0]["attributes"]["ApproximateReceiveCount"] = n_deliveries.to_string().into();
+    batch
+}
+
+#[tokio::test]
+async fn an_early_wake_is_passed_on_before_its_failing_batch_goes_to_the_failure_queue() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let (relay, sqs) = relay_with_scripted_queue(&db, &endpoint, None).await;
+    let commit = wake("wake", now_ms());
+    let batch = json!({ "Records": [early_wake(7)["Records"][0], commit["Records"][0]] });
+    db.pending(1).await;
+    db.refuse("true", "P0001").await;
+    relay.invoke(&delivered(batch, 15), MINUTE).await.unwrap_err();
+    sqs.received(1).await;
+}
+
+#[tokio::test]
+async fn a_wake_stops_coming_back_if_sends_keep_failing() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    db.pending(1).await;
+    db.run("UPDATE outbox.message SET available_at = now() + interval '2 hours'").await;
+    let (relay, _sqs) = relay_with_scripted_queue(&db, &endpoint, Some("ServiceUnavailable")).await;
+    relay
+        .invoke(&delivered(wake("wake", now_ms()), 3), MINUTE)
+        .await
+        .expect("the timer takes over");
+}

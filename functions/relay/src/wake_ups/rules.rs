@@ -12,6 +12,13 @@ const CLOCK_ERROR_MS: u64 = 1_000;
 /// The relay plans at most a day ahead, so a later time is not its own.
 const LONGEST_WAIT_MS: u64 = 24 * 3_600_000;
 
+/// A failed send asks for this many deliveries at most. An error that lasts longer, such as a missing route to SQS, would
+/// make every wake fail 15 times, and hold up the producers' wakes.
+const MAX_DELIVERIES_FOR_A_SEND: u32 = 3;
+
+/// The template moves a wake to the failure queue after 15 deliveries.
+const NEAR_FAILURE_QUEUE: u32 = 12;
+
 /// What the wakes of one invocation need.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Wakes {
@@ -20,6 +27,8 @@ pub(crate) struct Wakes {
     pub(super) arrived: Option<DelayedWake>,
     /// Delayed wakes that must be sent again. SQS delays for 15 minutes at most, so a longer wait takes several messages.
     pub(super) early: Vec<DelayedWake>,
+    /// As [`Event::n_deliveries`](crate::event::Event::n_deliveries).
+    pub(super) n_deliveries: u32,
 }
 
 impl Wakes {
@@ -33,7 +42,7 @@ impl Wakes {
                 }
                 Wake::Own(OwnWake::Probe {}) => {}
                 Wake::Own(OwnWake::Delayed(wake)) if is_early(wake, now_ms) => {
-                    sorted.early.push(wake)
+                    sorted.early.push(wake);
                 }
                 Wake::Own(OwnWake::Delayed(wake)) => {
                     sorted.needs_run = true;
@@ -46,6 +55,11 @@ impl Wakes {
             }
         }
         sorted
+    }
+
+    /// Whether these wakes will soon go to the failure queue if their invocations keep failing.
+    pub(crate) fn are_nearly_given_up(&self) -> bool {
+        self.n_deliveries >= NEAR_FAILURE_QUEUE
     }
 }
 
@@ -64,10 +78,9 @@ pub(super) fn n_futile(arrived: Option<DelayedWake>, report: &RunReport) -> u8 {
 
 /// Whether a send that failed with this code should fail the invocation, so that SQS delivers its wakes again.
 ///
-/// Nothing comes back after a timer's run. After a permanent error, such as a missing permission, every wake would only
-/// fail 15 times, and Lambda would slow down the producers' wakes too.
-pub(super) fn redelivery_helps(code: &str, is_woken: bool) -> bool {
-    is_woken && !is_permanent(code)
+/// A timer's run has no wakes that could come back, and trying again doesn't mend a permanent error.
+pub(super) fn redelivery_helps(code: &str, wakes: Option<&Wakes>) -> bool {
+    wakes.is_some_and(|wakes| wakes.n_deliveries < MAX_DELIVERIES_FOR_A_SEND) && !is_permanent(code)
 }
 
 /// The table has its codes without a namespace and without `Exception`. An unknown code counts as transient.
@@ -116,12 +129,12 @@ mod tests {
     fn a_delayed_wake_is_early_from_a_second_to_a_day_before_its_time() {
         for wait_ms in [CLOCK_ERROR_MS, LONGEST_WAIT_MS] {
             let wake = delayed(NOW_MS + wait_ms, 7);
-            let early = Wakes { needs_run: false, arrived: None, early: vec![wake] };
+            let early = Wakes { early: vec![wake], ..Wakes::default() };
             assert_eq!(Wakes::sort(&[own(wake)], NOW_MS, NOW_MS), early);
         }
         for due_ms in [0, NOW_MS + CLOCK_ERROR_MS - 1, NOW_MS + LONGEST_WAIT_MS + 1] {
             let wake = delayed(due_ms, 7);
-            let due = Wakes { needs_run: true, arrived: Some(wake), early: Vec::new() };
+            let due = Wakes { needs_run: true, arrived: Some(wake), ..Wakes::default() };
             assert_eq!(Wakes::sort(&[own(wake)], NOW_MS, NOW_MS), due);
         }
     }
@@ -151,6 +164,7 @@ mod tests {
 
     #[test]
     fn only_a_transient_error_in_a_woken_invocation_asks_for_redelivery() {
+        let delivered = |n_deliveries| Wakes { n_deliveries, ..Wakes::default() };
         for code in [
             "timeout",
             "connection",
@@ -159,8 +173,9 @@ mod tests {
             "KmsThrottled",
             "InternalError",
         ] {
-            assert!(redelivery_helps(code, true), "{code}");
-            assert!(!redelivery_helps(code, false), "{code}");
+            assert!(redelivery_helps(code, Some(&delivered(2))), "{code}");
+            assert!(!redelivery_helps(code, Some(&delivered(3))), "{code}: it lasts");
+            assert!(!redelivery_helps(code, None), "{code}");
         }
         for code in [
             "AccessDeniedException",
@@ -168,7 +183,7 @@ mod tests {
             "QueueDoesNotExist",
             "InvalidParameterValue",
         ] {
-            assert!(!redelivery_helps(code, true), "{code}");
+            assert!(!redelivery_helps(code, Some(&delivered(1))), "{code}");
         }
     }
 

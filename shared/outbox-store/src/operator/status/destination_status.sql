@@ -65,12 +65,11 @@ share AS MATERIALIZED (
 ),
 recent_run AS MATERIALIZED (
     SELECT split_part(r.run_by, '/', 1) AS relay, r.ended_at, r.report -> 'unknown_destinations' AS unknown_destinations
-    FROM (SELECT * FROM outbox.run WHERE function = 'relay' ORDER BY ended_at DESC LIMIT 100) AS r
+    FROM (SELECT * FROM outbox.run WHERE function = 'relay' AND error_code IS NULL ORDER BY ended_at DESC LIMIT 100) AS r
     -- A run counts until ten minutes after the next one is expected.
     WHERE (r.ended_at > now() - interval '10 minutes'
            OR r.report -> 'interval_seconds' > to_jsonb(extract(epoch FROM now() - interval '10 minutes' - r.ended_at)))
-      -- A run that failed, or one of an earlier version, says nothing.
-      AND r.error_code IS NULL
+      -- A run of an earlier version says nothing.
       AND r.report -> 'unknown_destinations' IS NOT NULL
       AND r.report ->> 'oldest_due_seconds' IS NOT NULL
 )
