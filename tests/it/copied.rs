@@ -160,6 +160,22 @@ async fn ids_behind_the_rows_are_found_and_migrate_puts_them_ahead() {
     }
 }
 
+/// Every `status` makes this check, and JIT would cost it a quarter of a second.
+#[tokio::test]
+async fn the_check_of_the_ids_runs_without_jit() {
+    let db = Database::fresh().await;
+    db.run(
+        "DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET jit = on', current_database()); END $$;
+         CREATE OR REPLACE FUNCTION outbox.next_ids(
+             OUT table_name text, OUT sequence_name text, OUT next_id bigint, OUT last_id bigint
+         ) RETURNS SETOF record LANGUAGE plpgsql STABLE
+         AS $$ BEGIN RETURN QUERY SELECT 'jit ' || current_setting('jit'), 's', 1::bigint, 1::bigint; END $$",
+    )
+    .await;
+    let repairs = db.store().repairs().await.unwrap();
+    assert_eq!(repairs.ids[0].of, "jit off");
+}
+
 /// All messages were sent and purged, and what is left of the old database is what its operators did.
 #[tokio::test]
 async fn the_ids_of_an_audit_that_are_behind_put_those_of_the_messages_ahead_too() {
