@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use deadpool_postgres::{Manager, ManagerConfig, Pool, RecyclingMethod};
 use outbox::NewMessage;
@@ -27,29 +27,27 @@ pub struct Database {
 impl Database {
     /// A database with the outbox in the schema `outbox`.
     pub async fn fresh() -> Self {
-        let server: Config = local::var("DATABASE_URL").parse().unwrap();
-        let template = template(&server).await;
-        Self::create(server, &format!("TEMPLATE {template}")).await
+        let admin = connect(&server()).await;
+        let template = template(&admin).await;
+        Self::create(&admin, &format!("TEMPLATE {template}")).await
     }
 
     /// A database without anything.
     pub async fn empty() -> Self {
-        let server: Config = local::var("DATABASE_URL").parse().unwrap();
-        Self::create(server, "").await
+        Self::with("").await
     }
 
     /// A database made with these options of CREATE DATABASE.
     pub async fn with(options: &str) -> Self {
-        Self::create(local::var("DATABASE_URL").parse().unwrap(), options).await
+        Self::create(&connect(&server()).await, options).await
     }
 
-    async fn create(server: Config, how: &str) -> Self {
+    async fn create(admin: &Client, options: &str) -> Self {
         let name = format!("test_{}", uuid::Uuid::new_v4().simple());
-        connect(&server)
-            .await
-            .batch_execute(&format!("CREATE DATABASE {name} {how}"))
-            .await
-            .unwrap();
+        let strategy = copy_files(admin).await;
+        let create = format!("CREATE DATABASE {name} {options} {strategy}");
+        admin.batch_execute(&create).await.unwrap();
+        let server = server();
         let client = connect(server.clone().dbname(&name)).await;
         Self { name, server, logins: Mutex::default(), client }
     }
@@ -291,30 +289,44 @@ impl Drop for Database {
     }
 }
 
-/// The template's name, after making it if no test has yet. It is named by the SQL, so that a changed schema
-/// gets a new one.
-async fn template(server: &Config) -> String {
+fn server() -> Config {
+    local::var("DATABASE_URL").parse().unwrap()
+}
+
+/// The option that makes CREATE DATABASE copy files. Since Postgres 15 it copies through the WAL by default, which
+/// takes more CPU time.
+async fn copy_files(admin: &Client) -> &'static str {
+    let has_option = "SELECT current_setting('server_version_num')::integer >= 150000";
+    let has_option: bool = admin.query_one(has_option, &[]).await.unwrap().get(0);
+    if has_option { "STRATEGY FILE_COPY" } else { "" }
+}
+
+/// Named by the SQL, so that a changed schema gets a new template.
+static TEMPLATE: LazyLock<String> = LazyLock::new(|| {
     let mut hasher = DefaultHasher::new();
     for migration in outbox_store::migrations(&Schema::default()) {
         migration.sql.hash(&mut hasher);
     }
     outbox_store::install_sql(&Schema::default()).hash(&mut hasher);
-    let name = format!("template_{:016x}", hasher.finish());
-    let client = connect(server).await;
+    format!("template_{:016x}", hasher.finish())
+});
+
+/// The template's name, after making it if no test has yet.
+async fn template(admin: &Client) -> &'static str {
+    let name = TEMPLATE.as_str();
     // Tests are processes of their own: one makes it, the others wait here.
-    client.execute("SELECT pg_advisory_lock(7)", &[]).await.unwrap();
+    admin.batch_execute("SELECT pg_advisory_lock(7)").await.unwrap();
     let exists = "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1 AND datistemplate)";
-    if !client.query_one(exists, &[&name]).await.unwrap().get::<_, bool>(0) {
-        let make = format!("DROP DATABASE IF EXISTS {name}");
-        client.batch_execute(&make).await.unwrap();
-        client.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
-        let mut inside = connect(server.clone().dbname(&name)).await;
+    if !admin.query_one(exists, &[&name]).await.unwrap().get::<_, bool>(0) {
+        admin.batch_execute(&format!("DROP DATABASE IF EXISTS {name}")).await.unwrap();
+        admin.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
+        let mut inside = connect(server().dbname(name)).await;
         outbox_store::migrate(&mut inside, &Schema::default()).await.unwrap();
         drop(inside);
         // A database is ready when it is marked as a template; one that is not was left behind half made.
-        client.batch_execute(&format!("ALTER DATABASE {name} IS_TEMPLATE true")).await.unwrap();
+        admin.batch_execute(&format!("ALTER DATABASE {name} IS_TEMPLATE true")).await.unwrap();
     }
-    client.execute("SELECT pg_advisory_unlock(7)", &[]).await.unwrap();
+    admin.batch_execute("SELECT pg_advisory_unlock(7)").await.unwrap();
     name
 }
 
