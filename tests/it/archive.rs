@@ -197,8 +197,12 @@ async fn an_s3_that_is_overloaded_or_answers_nonsense_keeps_its_messages() {
 
 #[tokio::test]
 async fn an_s3_that_gives_no_answer_keeps_its_messages_whether_it_stored_them_or_not() {
-    fails_then_succeeds(&[Answer::Hang], "timeout", false).await;
-    fails_then_succeeds(&[Answer::Accept.behind(&Gate::closed())], "timeout", true).await;
+    let stored_in_silence = [Answer::Accept.behind(&Gate::closed())];
+    // Side by side, as each waits for its time limit.
+    tokio::join!(
+        fails_then_succeeds(&[Answer::Hang], "timeout", false),
+        fails_then_succeeds(&stored_in_silence, "timeout", true),
+    );
     fails_then_succeeds(&[Answer::Drop, Answer::Drop, Answer::Drop], "request_failed", true).await;
 }
 

@@ -145,39 +145,46 @@ impl Scene {
     }
 }
 
-/// What S3 does: refuses, is overloaded, does not answer.
+/// The cases run side by side, because a relay pauses its uploads for ten seconds after three failures.
 #[tokio::test]
 async fn a_bucket_that_takes_nothing_keeps_only_large_messages_waiting_and_kills_none() {
-    for (status, code) in [(403, "AccessDenied"), (503, "SlowDown"), (404, "NoSuchBucket")] {
-        let scene = Scene::set(Database::fresh().await);
-        let ids = scene
-            .db
-            .enqueue([
-                message(payload(5_000)).in_group("a"),
-                message("small".to_owned()).in_group("b"),
-                NewMessage::new("mail", "order.placed.v1", "neighbour"),
-            ])
-            .await;
-        // The SDK tries three times.
-        scene.s3.answer_next((0..3).map(|_| Answer::error(status, code, "for now")));
-        let report = scene.run().await;
-        assert_eq!((report.dispatched, report.retried, report.dead), (2, 1, 0), "{code}");
-        let sql = format!("SELECT attempts FROM outbox.message WHERE id = {}", ids[0]);
-        assert_eq!(scene.db.value::<i32>(&sql).await, 0, "{code} is not the message's fault");
-        let sql = format!("SELECT last_error_code FROM outbox.message WHERE id = {}", ids[0]);
-        assert_eq!(scene.db.value::<String>(&sql).await, format!("S3.{code}"));
+    tokio::join!(
+        only_the_large_message_waits(403, "AccessDenied"),
+        only_the_large_message_waits(503, "SlowDown"),
+        only_the_large_message_waits(404, "NoSuchBucket"),
+    );
+}
 
-        let sent = async || {
-            scene.db.everything_is_due().await;
-            scene.db.run("UPDATE outbox.destination SET probe_at = now()").await;
-            (scene.run().await.dispatched == 1).then_some(())
-        };
-        eventually("the large one to be sent", sent).await;
-        assert_eq!(scene.s3.contents().len(), 1, "each attempt writes the same object");
-        let pointer = scene.endpoint.bodies().pop().unwrap();
-        assert!(pointer.starts_with("[\"software.amazon.payloadoffloading.PayloadS3Pointer\""));
-        assert_eq!(scene.db.count("dispatched").await, 3);
-    }
+async fn only_the_large_message_waits(status: u16, code: &str) {
+    let scene = Scene::set(Database::fresh().await);
+    let ids = scene
+        .db
+        .enqueue([
+            message(payload(5_000)).in_group("a"),
+            message("small".to_owned()).in_group("b"),
+            NewMessage::new("mail", "order.placed.v1", "neighbour"),
+        ])
+        .await;
+    // The SDK tries three times.
+    scene.s3.answer_next((0..3).map(|_| Answer::error(status, code, "for now")));
+    let report = scene.run().await;
+    assert_eq!((report.dispatched, report.retried, report.dead), (2, 1, 0), "{code}");
+    let sql = format!("SELECT attempts FROM outbox.message WHERE id = {}", ids[0]);
+    assert_eq!(scene.db.value::<i32>(&sql).await, 0, "{code} is not the message's fault");
+    let sql = format!("SELECT last_error_code FROM outbox.message WHERE id = {}", ids[0]);
+    assert_eq!(scene.db.value::<String>(&sql).await, format!("S3.{code}"));
+
+    let sent = async || {
+        tokio::time::sleep(Duration::from_millis(250)).await; // Each try is a whole run.
+        scene.db.everything_is_due().await;
+        scene.db.run("UPDATE outbox.destination SET probe_at = now()").await;
+        (scene.run().await.dispatched == 1).then_some(())
+    };
+    eventually("the large one to be sent", sent).await;
+    assert_eq!(scene.s3.contents().len(), 1, "each attempt writes the same object");
+    let pointer = scene.endpoint.bodies().pop().unwrap();
+    assert!(pointer.starts_with("[\"software.amazon.payloadoffloading.PayloadS3Pointer\""));
+    assert_eq!(scene.db.count("dispatched").await, 3);
 }
 
 /// Else each run would begin with bodies that wait for a bucket that takes none, and hold up others meanwhile.

@@ -3,18 +3,18 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use aws_config::SdkConfig;
 use outbox::RunPolicy;
+use outbox_tests::endpoint::{Endpoint, Received};
 use outbox_tests::{
     Database, Function, Queue, Topic, destinations, eventually, program, queue_at, relay,
 };
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
 
-const SCHEMA: &str = include_str!("../../examples/consumer/schema.sql");
+use crate::function::MINUTE;
 
-/// Messages of the acceptance: so many, of which the first so many are sent twice.
-const MESSAGES: usize = 10_000;
-const SENT_TWICE: usize = 3_000;
+const SCHEMA: &str = include_str!("../../examples/consumer/schema.sql");
 
 /// A database with the table of the effect, and its URL for a consumer with no rights but those that it needs.
 async fn database() -> (Database, String) {
@@ -44,64 +44,126 @@ async fn enqueue(db: &Database, n: usize, customer: &str, group: &str) {
     db.run(&sql).await;
 }
 
-/// Publishes all that is due there and says how much that was.
-async fn publish(db: &Database, target: &str) -> u64 {
-    let to = destinations([queue_at("orders", target)]);
-    let relay = relay(db, &Queue::sdk_config(), to, RunPolicy::default());
-    relay.run(None, &CancellationToken::new()).await.unwrap().dispatched
+/// Publishes all that is due to a target on the local stack, and returns how many messages that was.
+async fn publish(db: &Database, target: &str) -> usize {
+    publish_by(db, &Queue::sdk_config(), target).await
 }
 
-/// The sums of a field over all batches that a consumer has told of.
-fn told(consumer: &Function, field: &str) -> u64 {
+async fn publish_by(db: &Database, config: &SdkConfig, target: &str) -> usize {
+    let to = destinations([queue_at("orders", target)]);
+    let relay = relay(db, config, to, RunPolicy::default());
+    let report = relay.run(None, &CancellationToken::new()).await.unwrap();
+    report.dispatched.try_into().unwrap()
+}
+
+/// Makes the first `n` messages due again, as after a crash between SQS accepting them and their mark.
+async fn forget_marks(db: &Database, n: usize) {
+    db.run(&format!("UPDATE outbox.message SET dispatched_at = NULL WHERE id <= {n}")).await;
+    db.expire_leases().await;
+}
+
+/// The sum of a field over all batches that a consumer has logged.
+fn logged(consumer: &Function, field: &str) -> usize {
     let output = consumer.process.output();
     let lines = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let batches = lines.filter(|line| line["message"] == "batch consumed");
-    batches.map(|line| line[field].as_u64().unwrap()).sum()
+    batches.map(|line| line[field].as_u64().unwrap()).sum::<u64>().try_into().unwrap()
 }
 
-/// The copies are made as a crash makes them, that comes after SQS has accepted a message and before it is marked.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_thousand_messages_of_which_three_thousand_come_twice_have_ten_thousand_effects() {
+/// Each order had one effect, each copy was recognised, and both consumers took part.
+async fn assert_one_effect_each(
+    db: &Database,
+    consumers: [&Function; 2],
+    n_messages: usize,
+    n_copies: usize,
+) {
+    let n_orders = i64::try_from(n_messages).unwrap();
+    let effects: i64 = db.value("SELECT coalesce(sum(n_orders), 0)::bigint FROM revenue").await;
+    assert_eq!(effects, n_orders);
+    let cents: i64 = db.value("SELECT sum(cents)::bigint FROM revenue").await;
+    assert_eq!(cents, (1..=n_orders).sum::<i64>());
+    let taken: i64 = db.value("SELECT count(*) FROM outbox.inbox").await;
+    assert_eq!(taken, n_orders);
+    let sum = |field| consumers.iter().map(|consumer| logged(consumer, field)).sum::<usize>();
+    let all_logged =
+        async || (sum("handled") == n_messages && sum("copies") == n_copies).then_some(());
+    eventually("both consumers to log all batches", all_logged).await;
+    assert!(consumers.iter().all(|consumer| logged(consumer, "handled") > 0));
+}
+
+#[tokio::test]
+async fn messages_that_come_twice_through_sqs_have_one_effect_each() {
+    const MESSAGES: usize = 300;
+    const COPIES: usize = 90;
     let (db, url) = database().await;
     let dead = Queue::standard().await;
     let queue = Queue::with_dead_letters(&dead, 3, 300).await;
-    let (a, b) = (consumer(&url).await, consumer(&url).await);
+    let a = consumer(&url).await;
+    let b = consumer(&url).await;
     enqueue(&db, MESSAGES, "'customer-' || i % 97", "NULL").await;
 
     let n_done = AtomicUsize::new(0);
     let consume = async |function: &Function| {
-        while n_done.load(Ordering::SeqCst) < MESSAGES + SENT_TWICE {
+        while n_done.load(Ordering::SeqCst) < MESSAGES + COPIES {
             let Some(polled) = queue.poll(function).await else { continue };
             assert_eq!(polled.reported, [""; 0]);
             n_done.fetch_add(polled.done.len(), Ordering::SeqCst);
         }
     };
     let publish_twice = async {
-        assert_eq!(publish(&db, queue.url()).await, MESSAGES as u64);
-        let unmark =
-            format!("UPDATE outbox.message SET dispatched_at = NULL WHERE id <= {SENT_TWICE}");
-        db.run(&unmark).await;
-        db.expire_leases().await;
-        assert_eq!(publish(&db, queue.url()).await, SENT_TWICE as u64);
+        assert_eq!(publish(&db, queue.url()).await, MESSAGES);
+        forget_marks(&db, COPIES).await;
+        assert_eq!(publish(&db, queue.url()).await, COPIES);
     };
     // Two containers; while one invocation of each is at work, the next batch is received.
     tokio::join!(publish_twice, consume(&a), consume(&a), consume(&b), consume(&b));
 
-    let n_messages = i64::try_from(MESSAGES).unwrap();
-    let effects: i64 = db.value("SELECT coalesce(sum(n_orders), 0)::bigint FROM revenue").await;
-    assert_eq!(effects, n_messages);
-    let cents: i64 = db.value("SELECT sum(cents)::bigint FROM revenue").await;
-    assert_eq!(cents, (1..=n_messages).sum::<i64>());
-    let taken: i64 = db.value("SELECT count(*) FROM outbox.inbox").await;
-    assert_eq!(taken, n_messages);
-    let all_told = || async {
-        let sum = |field| told(&a, field) + told(&b, field);
-        let all = (sum("handled"), sum("copies")) == (MESSAGES as u64, SENT_TWICE as u64);
-        all.then_some(())
-    };
-    eventually("both consumers have told of all batches", all_told).await;
-    assert!(told(&a, "handled") > 0 && told(&b, "handled") > 0);
+    assert_one_effect_each(&db, [&a, &b], MESSAGES, COPIES).await;
     assert!(queue.is_drained().await && dead.is_drained().await);
+}
+
+/// The same at volume. The scripted endpoint stands in for SQS, as the local stack takes only a hundred requests a second.
+#[tokio::test]
+async fn ten_thousand_messages_of_which_three_thousand_come_twice_have_ten_thousand_effects() {
+    const MESSAGES: usize = 10_000;
+    const COPIES: usize = 3_000;
+    let (db, url) = database().await;
+    let endpoint = Endpoint::start();
+    let target = endpoint.queue_url("orders");
+    enqueue(&db, MESSAGES, "'customer-' || i % 97", "NULL").await;
+    assert_eq!(publish_by(&db, &endpoint.sdk_config(), &target).await, MESSAGES);
+    forget_marks(&db, COPIES).await;
+    assert_eq!(publish_by(&db, &endpoint.sdk_config(), &target).await, COPIES);
+
+    // A standard queue keeps no order, so a copy may come before its original, or at the same time.
+    let mut accepted = endpoint.accepted();
+    fastrand::Rng::with_seed(7).shuffle(&mut accepted);
+    let (for_a, for_b) = accepted.split_at(accepted.len() / 2);
+    let consume = async |function: &Function, messages: &[Received]| {
+        for batch in messages.chunks(10) {
+            let records: Vec<Value> = batch.iter().map(record).collect();
+            let answer = function.invoke(&json!({ "Records": records }), MINUTE).await.unwrap();
+            assert_eq!(answer["batchItemFailures"], json!([]));
+        }
+    };
+    let a = consumer(&url).await;
+    let b = consumer(&url).await;
+    tokio::join!(consume(&a, for_a), consume(&b, for_b));
+
+    assert_one_effect_each(&db, [&a, &b], MESSAGES, COPIES).await;
+}
+
+/// A message that the endpoint accepted, as Lambda hands it to a function.
+fn record(message: &Received) -> Value {
+    let attributes = message.attributes.iter().map(|(name, (data_type, value))| {
+        (name.clone(), json!({ "dataType": data_type, "stringValue": value }))
+    });
+    json!({
+        "messageId": message.broker_message_id,
+        "body": message.body,
+        "messageAttributes": attributes.collect::<Map<_, _>>(),
+        "eventSourceARN": "arn:aws:sqs:us-east-1:000000000000:orders",
+    })
 }
 
 /// By way of a topic whose subscription wraps each message.
