@@ -85,18 +85,27 @@ check-console: setup ## The pages of outbox ui: lints, and tests in Chromium (UP
 	@cargo build --workspace --all-targets
 	@set -a; source .local/env; tests/browser/check
 
-.PHONY: test
-test: ## All tests, against a real Postgres and LocalStack (PG_VERSION=14..18)
+# Many tests mostly wait, so two more run at once than there are cores.
+NEXTEST := set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
+	POSTGRES_BIN=$$(infra/local/postgres-bin); NEXTEST_TEST_THREADS=$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 2))}; \
+	cargo nextest run
+
+.PHONY: quick
+quick: ## The unit tests and the fast integration tests, in about a minute once built
 	@infra/local/up
 	@cargo build --workspace --all-targets
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		POSTGRES_BIN=$$(infra/local/postgres-bin); \
-		cargo nextest run --workspace --no-fail-fast
+	@$(NEXTEST) --workspace --profile quick
+
+.PHONY: test
+test: ## All tests, against a real Postgres and LocalStack, and their timings (PG_VERSION=14..18)
+	@infra/local/up
+	@cargo build --workspace --all-targets
+	@$(NEXTEST) --workspace --no-fail-fast
 	@cargo build $(OTEL) --bin relay --test otel
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		cargo nextest run $(OTEL) --test otel --no-fail-fast
+	@$(NEXTEST) $(OTEL) --test otel --profile otel --no-fail-fast
 	@cargo build --workspace --bin relay --test it # Without spans again, as the other tests run it; compiles nothing.
 	@cargo test --workspace --doc
+	@python3 tests/timings.py target/nextest/{default,otel}/junit.xml
 
 .PHONY: examples
 examples: ## Run the producers of examples/producers, one for each language and library, and see what they left in the database
