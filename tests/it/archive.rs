@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use outbox_admin::{Purge, PurgeError, PurgeReport, TimeLimits};
 use outbox_archive::Archive;
-use outbox_store::Store;
+use outbox_ops::{Purge, PurgeError, PurgeReport};
+use outbox_store::{Store, TimeLimits};
 use outbox_tests::endpoint::{Answer, Gate};
 use outbox_tests::{Bucket, Database, ScriptedS3};
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use outbox_lambda::{Error, Program, Settings, connect, explain, pool};
+use outbox_runtime::{Error, Program, Settings, connect, explain, pool};
 use outbox_tests::{Database, eventually};
 use tokio::net::TcpListener;
 use tokio_postgres::NoTls;
@@ -27,7 +27,7 @@ const SESSIONS: &str = "FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-purge'";
 
 /// The database of a URL and further settings.
-fn database(url: &str, more: &[(&str, &str)]) -> outbox_lambda::Database {
+fn database(url: &str, more: &[(&str, &str)]) -> outbox_runtime::Database {
     let vars = [("OUTBOX_DATABASE_URL", url)].into_iter().chain(more.iter().copied());
     Settings::from_vars(Program::Purge, vars).unwrap().database
 }

@@ -9,8 +9,8 @@ use outbox_consumer::{
     BatchResponse, Counts, DEADLINE_MARGIN, HandlerError, Inbox, Message, Reason, SqsEvent,
     Transaction,
 };
-use outbox_lambda::settings::{LogFormat, Logs};
-use outbox_lambda::{Program, Settings, logs};
+use outbox_runtime::settings::{LogFormat, Logs};
+use outbox_runtime::{Program, Settings, logs};
 use outbox_tests::Database;
 use serde_json::{Value, json};
 use tracing_subscriber::filter::LevelFilter;
@@ -29,7 +29,7 @@ async fn set_up() -> (Database, Inbox) {
 
 fn inbox(url: &str) -> Inbox {
     let settings = Settings::from_vars(Program::Consumer, [("OUTBOX_DATABASE_URL", url)]).unwrap();
-    Inbox::new(outbox_lambda::pool(&settings.database).unwrap(), "test")
+    Inbox::new(outbox_runtime::pool(&settings.database).unwrap(), "test")
 }
 
 /// A batch of these bodies, each with an identity of its own.
@@ -371,7 +371,7 @@ async fn each_consumer_takes_a_message_once() {
     let url = db.url_as("outbox_consumer").await;
     let settings =
         Settings::from_vars(Program::Consumer, [("OUTBOX_DATABASE_URL", &*url)]).unwrap();
-    let other = Inbox::new(outbox_lambda::pool(&settings.database).unwrap(), "other");
+    let other = Inbox::new(outbox_runtime::pool(&settings.database).unwrap(), "other");
     let response = other.consume(event(&records), in_a_minute(), handler).await;
     assert_eq!(response.counts, counts(1, 0, 0, 0));
     assert_eq!(effects(&db).await, ["a", "a"]);

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use outbox::{Mark, NewMessage};
-use outbox_admin::{Purge, PurgeError, PurgeFailure, PurgeReport, TimeLimits};
-use outbox_store::{BEFORE_FIRST_ID, Marks, Store};
+use outbox_ops::{Purge, PurgeError, PurgeFailure, PurgeReport};
+use outbox_store::{BEFORE_FIRST_ID, Marks, Store, TimeLimits};
 use outbox_tests::Database;
 
 use crate::claim::{claim, claim_of, quota};

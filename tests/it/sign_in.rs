@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use outbox_lambda::{
+use outbox_runtime::{
     Asked, Credentials, CredentialsError, Login, Program, Settings, explain, pool_with,
 };
 use outbox_tests::endpoint::Endpoint;
@@ -91,7 +91,7 @@ fn token(minute: u32) -> String {
 }
 
 /// The database of a URL whose user and password are to come from elsewhere.
-fn database(url: &str) -> outbox_lambda::Database {
+fn database(url: &str) -> outbox_runtime::Database {
     let mut url = Url::parse(url).unwrap();
     url.set_password(None).unwrap();
     let vars = [("OUTBOX_DATABASE_URL", url.as_str())];

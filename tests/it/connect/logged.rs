@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::sync::{Mutex, Once};
 
-use outbox_lambda::logs;
-use outbox_lambda::settings::{LogFormat, Logs};
+use outbox_runtime::logs;
+use outbox_runtime::settings::{LogFormat, Logs};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 

@@ -1,7 +1,7 @@
 //! TLS to a real server whose authority is a test's own: what is trusted, what is refused and in which words, and the
 //! binding of the sign-in to the connection (SCRAM-SHA-256-PLUS).
 
-use outbox_lambda::{connect, pool};
+use outbox_runtime::{connect, pool};
 use outbox_tests::eventually;
 use rcgen::{
     PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_RSA_SHA256,

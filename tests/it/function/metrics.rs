@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use outbox::NewMessage;
-use outbox_lambda::METRICS;
+use outbox_runtime::METRICS;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, Function, Queue, program};
 use serde_json::{Map, Value, json};

@@ -1,6 +1,6 @@
 //! A database that pauses: no function keeps it awake, and the first run after a pause waits for it.
 
-use outbox_lambda::{Program, Settings, connect, pool};
+use outbox_runtime::{Program, Settings, connect, pool};
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, eventually};
 use serde_json::json;
@@ -16,7 +16,7 @@ const IDLE: (&str, &str) = ("OUTBOX_DATABASE_IDLE_SECONDS", "2");
 const DEBUG: (&str, &str) = ("OUTBOX_LOG_LEVEL", "debug");
 const WAITING: &str = "waiting for the database to resume";
 
-fn pausing(url: &str) -> outbox_lambda::Database {
+fn pausing(url: &str) -> outbox_runtime::Database {
     let vars = [("OUTBOX_DATABASE_URL", url), (IDLE.0, "600")];
     Settings::from_vars(Program::Admin, vars).unwrap().database
 }

@@ -1,6 +1,6 @@
 //! What somebody is told of.
 
-use outbox_lambda::METRICS;
+use outbox_runtime::METRICS;
 use serde_json::{Value, json};
 
 use super::{named, otherwise, resources, template};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use outbox_lambda::METRICS;
+use outbox_runtime::METRICS;
 use serde_json::Value;
 
 use super::{resources, template};

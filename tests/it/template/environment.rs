@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use outbox_lambda::settings::{Allowed, Setting, WhenUnset, all};
+use outbox_runtime::settings::{Allowed, Setting, WhenUnset, all};
 use serde_json::{Value, json};
 
 use super::{functions, otherwise, root, template};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use outbox_admin::Login;
+use outbox_store::Login;
 use outbox_store::SCHEMA_VERSION;
 use outbox_tests::{Database, Process, ScriptedS3};
 use serde_json::{Value, json};
