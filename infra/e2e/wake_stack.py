@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Iterator
+from collections.abc import Generator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -129,7 +129,7 @@ class WakeStack:
 
 
 @contextmanager
-def deployed(emulator: Emulator, build: Build, name: str, **overrides: str) -> Iterator[WakeStack]:
+def deployed(emulator: Emulator, build: Build, name: str, **overrides: str) -> Generator[WakeStack, None, None]:
     folder = emulator.home.parent / name
     folder.mkdir()
     with Postgres(folder).running("fsync=on", "log_connections=on") as database, closing(database.connect()) as connection:

@@ -44,7 +44,7 @@ export function apply(sets: Attributes[]): Applied {
       complete: { source: './module/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'new' },
       minimal: { source: './module/examples/minimal', count: 0 }, // Only validated.
     },
-    output: { cases: { value: '${module.case}' } },
+    output: { cases: { value: `\${module.case}` } },
   };
 
   const workspace = new Workspace();

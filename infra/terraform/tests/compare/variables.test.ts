@@ -54,7 +54,8 @@ test("each variable has its parameter's limits", () => {
   const trials: Trial[] = [];
   for (const [parameter, limits] of parameters) {
     for (const [index, [value, isValid]] of samples(parameter, limits).entries()) {
-      const trial = (trials[index] ??= [{ relay_secret_arn: SECRET, admin_secret_arn: SECRET }]);
+      trials[index] ??= [{ relay_secret_arn: SECRET, admin_secret_arn: SECRET }];
+      const trial = trials[index];
       trial[0][snakeCase(parameter)] = value;
       if (!isValid) trial.push(snakeCase(parameter));
     }
