@@ -2,6 +2,10 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
+# Python keeps its bytecode, outside the sources. Otherwise checkov, SAM and cfn-lint compile themselves at every start.
+unexport PYTHONDONTWRITEBYTECODE
+export PYTHONPYCACHEPREFIX := $(CURDIR)/.local/pycache
+
 .PHONY: help
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -60,13 +64,16 @@ check-terraform: ## The module of infra/terraform: lints, tests, and that it mak
 	@infra/terraform/check
 
 .PHONY: check-scripts
-check-scripts: ## shellcheck on the release, browser and schema scripts
-	@source infra/terraform/tests/tools.sh; ensure_tools; shellcheck --external-sources infra/release/{release,try} infra/check/semver tests/browser/check \
-		tools/schema/write
+check-scripts: ## Lints and types of every shell, Python, JavaScript and TypeScript file that is newer than version 0.1.0
+	@infra/check/scripts
 
 .PHONY: check-semver
 check-semver: ## That the crates still offer everything that the last release offered
 	@infra/check/semver
+
+.PHONY: check-released
+check-released: ## That the tests, examples and programs of each release compile against today's crates
+	@infra/check/released
 
 .PHONY: check-consumers
 check-consumers: ## The consumers in Python and TypeScript on a real Postgres, and the example's template

@@ -20,9 +20,10 @@ ensure_venv() {
 }
 
 # LocalStack 4.13 was made for 3.11; its packages as pinned here were also tried on 3.12 and 3.13.
+# The distribution's build comes first: it is optimised, and a fifth faster than pyenv's.
 find_python() {
     local candidate
-    for candidate in python3.11 "${HOME:-/}"/.pyenv/versions/3.11.*/bin/python python3.12 python3.13 python3; do
+    for candidate in /usr/bin/python3.11 python3.11 "${HOME:-/}"/.pyenv/versions/3.11.*/bin/python python3.12 python3.13 python3; do
         if candidate=$(command -v "$candidate") && "$candidate" -c '
 import ensurepip, sys, venv
 sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))' 2>/dev/null; then
@@ -33,12 +34,17 @@ sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))' 2>/dev/null; then
     return 1
 }
 
-# uv takes seconds where pip takes minutes; where it can't be had, pip does it.
+# make_venv PYTHON FOLDER REQUIREMENTS: uv takes seconds where pip takes minutes; where it can't be had, pip does it.
 # --no-deps: the file names every package, and nothing else may come in.
 make_venv() {
     local python=$2/bin/python
-    rm -rf "$2" && "$1" -m venv "$2" || return 1
-    "$python" -m pip install --disable-pip-version-check uv &&
-        "$python" -m uv pip install --python "$python" --no-deps --requirements "$3" ||
-        "$python" -m pip install --disable-pip-version-check --no-deps --requirement "$3"
+    rm -rf "$2" && "$1" -m venv --without-pip "$2" || return 1
+    ensure_uv "$1" && "$state/uv/bin/uv" pip install --python "$python" --no-deps --requirements "$3" && return
+    "$python" -m ensurepip && "$python" -m pip install --disable-pip-version-check --no-deps --requirement "$3"
+}
+
+# All environments share one uv, because installing pip and uv takes longer than most of their own packages.
+ensure_uv() {
+    "$state/uv/bin/uv" --version 2>/dev/null && return
+    "$1" -m venv --clear "$state/uv" && "$state/uv/bin/python" -m pip install --disable-pip-version-check uv
 }
