@@ -12,6 +12,9 @@ CARGO_TARGET_DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$checkou
 export CARGO_TARGET_DIR
 
 require_commit() {
+    if [[ $(git -C "$checkout" rev-parse --is-shallow-repository) == true ]]; then
+        git -C "$checkout" fetch --quiet --unshallow || true # The next line reports what is still missing.
+    fi
     git -C "$checkout" cat-file -e "$1^{commit}" 2>/dev/null ||
         fail "this clone lacks the released commit $1." "If the clone is shallow, run: git fetch --unshallow"
 }
