@@ -141,7 +141,8 @@ impl Function {
             self.pass_on(wakes, deadline).await
         };
         if result.is_err() && wakes.is_some_and(Wakes::are_nearly_given_up) {
-            // Early wakes must outlive the others, because later runs rely on them. A failed send is logged there.
+            // Later runs rely on the early wakes, so pass them on before this batch goes to the failure queue.
+            // If a send fails, `WakeUps::send` logs it.
             _ = self.pass_on(wakes, deadline).await;
         }
         let measured = measured(&report.counts, &self.destinations);

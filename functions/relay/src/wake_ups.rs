@@ -1,7 +1,7 @@
 //! Wake-ups: the delayed wakes that the relay sends to itself. `wake_ups/rules.rs` makes the decisions.
 //!
 //! Each woken invocation sends the next wake, and Lambda then deletes the one that started it. If the next wake can't be
-//! sent, the invocation fails, so that SQS delivers the old one again.
+//! sent because of a temporary error, the invocation fails, so that SQS delivers the old one again (`redelivery_helps`).
 
 mod rules;
 

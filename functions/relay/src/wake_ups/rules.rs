@@ -12,7 +12,7 @@ const CLOCK_ERROR_MS: u64 = 1_000;
 /// The relay plans at most a day ahead, so a later time is not its own.
 const LONGEST_WAIT_MS: u64 = 24 * 3_600_000;
 
-/// A failed send asks for this many deliveries at most. An error that lasts longer, such as a missing route to SQS, would
+/// From this delivery on, a failed send no longer fails the invocation. Otherwise a missing route to SQS would
 /// make every wake fail 15 times, and hold up the producers' wakes.
 const MAX_DELIVERIES_FOR_A_SEND: u32 = 3;
 
