@@ -1,5 +1,8 @@
 //! Every statement: its file prepares against the migrated schema, and its table entry is true.
 
+use std::fs;
+use std::path::Path;
+
 use outbox_store::{Schema, queries};
 use outbox_tests::Database;
 
@@ -15,6 +18,26 @@ async fn every_statement_has_the_parameters_and_columns_that_the_table_says() {
             statement.columns().iter().map(tokio_postgres::Column::name).collect();
         assert_eq!(columns, query.columns, "{}", query.name);
     }
+}
+
+#[test]
+fn every_statement_file_is_in_the_table() {
+    let mut folders =
+        vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/outbox-store/src")];
+    let mut n_statements = 0;
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                folders.push(path);
+            } else if fs::read_to_string(&path).unwrap().starts_with("-- outbox.") {
+                let name = path.file_stem().unwrap();
+                assert!(queries::ALL.iter().any(|query| query.name == name), "{}", path.display());
+                n_statements += 1;
+            }
+        }
+    }
+    assert!(n_statements > 50, "found only {n_statements} files");
 }
 
 #[tokio::test]

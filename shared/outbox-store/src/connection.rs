@@ -11,6 +11,7 @@ use tokio_postgres::types::{ToSql, Type};
 
 use crate::error::Error;
 use crate::queries::BEGIN_GUARDED;
+use crate::store::Store;
 
 /// A parameter and its type: with types given, a statement needs no name and no preparing, so that it goes
 /// through a transaction pooler.
@@ -24,48 +25,57 @@ pub(crate) fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Takes a connection and runs one statement outside a transaction of ours.
-pub(crate) async fn query(pool: &Pool, sql: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-    let connection = Lent::of(pool).await?;
-    let answer = within_time(async { Ok(connection.query_typed(sql, params).await?) }).await;
-    connection.give_back(pool, answer)
-}
+/// Each method takes the text of a `.sql` file, and renders it for the store's schema.
+impl Store {
+    /// Takes a connection and runs one statement outside a transaction of ours.
+    pub(crate) async fn query(&self, file: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
+        let sql = self.schema.statement(file);
+        let connection = Lent::of(&self.pool).await?;
+        let answer = within_time(async { Ok(connection.query_typed(&sql, params).await?) }).await;
+        connection.give_back(&self.pool, answer)
+    }
 
-/// Takes a connection and runs statements in one guarded transaction: all of them or none.
-///
-/// Everything is sent at once and answered in order, so that the transaction costs one round trip. The server
-/// turns the COMMIT into a rollback if a statement failed.
-pub(crate) async fn guarded<const N: usize>(
-    pool: &Pool,
-    statements: [(&str, &[Param<'_>]); N],
-) -> Result<[Vec<Row>; N], Error> {
-    let rows = guarded_all(pool, &statements).await?;
-    Ok(rows.try_into().unwrap_or_else(|_| unreachable!("as many answers as statements")))
-}
+    /// Takes a connection and runs statements in one guarded transaction: all of them or none.
+    ///
+    /// Everything is sent at once and answered in order, so that the transaction costs one round trip. The server
+    /// turns the COMMIT into a rollback if a statement failed.
+    pub(crate) async fn guarded<const N: usize>(
+        &self,
+        statements: [(&str, &[Param<'_>]); N],
+    ) -> Result<[Vec<Row>; N], Error> {
+        let rows = self.guarded_all(&statements).await?;
+        Ok(rows.try_into().unwrap_or_else(|_| unreachable!("as many answers as statements")))
+    }
 
-/// As [`guarded`], for a number of statements that is known at run time only.
-pub(crate) async fn guarded_all(
-    pool: &Pool,
-    statements: &[(&str, &[Param<'_>])],
-) -> Result<Vec<Vec<Row>>, Error> {
-    let connection = Lent::of(pool).await?;
-    let answer = within_time(async {
-        let statements = statements.iter().map(|(sql, params)| connection.query_typed(sql, params));
-        // Joined futures are first polled in order, and a statement is on its way once it was polled.
-        let (begun, rows, committed) = future::join3(
-            connection.batch_execute(BEGIN_GUARDED),
-            future::join_all(statements),
-            connection.batch_execute("COMMIT"),
-        )
+    /// As [`Store::guarded`], for a number of statements that is known at run time only.
+    pub(crate) async fn guarded_all(
+        &self,
+        statements: &[(&str, &[Param<'_>])],
+    ) -> Result<Vec<Vec<Row>>, Error> {
+        let statements: Vec<_> = statements
+            .iter()
+            .map(|&(file, params)| (self.schema.statement(file), params))
+            .collect();
+        let connection = Lent::of(&self.pool).await?;
+        let answer = within_time(async {
+            let queries =
+                statements.iter().map(|(sql, params)| connection.query_typed(sql, params));
+            // Joined futures are first polled in order, and a statement is on its way once it was polled.
+            let (begun, rows, committed) = future::join3(
+                connection.batch_execute(BEGIN_GUARDED),
+                future::join_all(queries),
+                connection.batch_execute("COMMIT"),
+            )
+            .await;
+            // A failed statement fails those behind it with 25P02, so the first error is the cause.
+            begun?;
+            let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
+            committed?;
+            Ok(rows)
+        })
         .await;
-        // A failed statement fails those behind it with 25P02, so the first error is the one to tell.
-        begun?;
-        let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
-        committed?;
-        Ok(rows)
-    })
-    .await;
-    connection.give_back(pool, answer)
+        connection.give_back(&self.pool, answer)
+    }
 }
 
 /// A connection of the pool. It goes back only with an answer: where the caller gave up in the middle, the next one

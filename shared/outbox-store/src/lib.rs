@@ -1,7 +1,7 @@
 //! The outbox in Postgres: enqueue, claim, mark, purge, redrive, discard, backlog, inbox and migrations.
 //!
-//! Each statement is a `.sql` file beside the method that runs it: `self.sql.redrive` is `redrive.sql`. The methods bind
-//! parameters, read rows and limit the time. This crate never sends a message.
+//! Each statement is a `.sql` file beside the method that runs it. The methods bind parameters,
+//! read rows and limit the time. This crate never sends a message.
 //!
 //! | Folder | Serves |
 //! | --- | --- |

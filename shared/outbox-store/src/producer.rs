@@ -11,7 +11,6 @@ use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::queries::QUERIES;
 use crate::schema::name::Schema;
 
 static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::default()));
@@ -59,9 +58,9 @@ impl Producer {
     /// The calls for that schema.
     pub fn new(schema: &Schema) -> Self {
         Self {
-            enqueue: QUERIES.enqueue.render(schema),
-            enqueued_before: QUERIES.enqueued_before.render(schema),
-            receive: QUERIES.receive.render(schema),
+            enqueue: schema.statement(outbox_producer::sql::ENQUEUE),
+            enqueued_before: schema.statement(include_str!("enqueued_before.sql")),
+            receive: schema.statement(outbox_producer::sql::RECEIVE),
         }
     }
 

@@ -1,7 +1,7 @@
-//! Every statement of the store: its file, the types of its parameters and the columns it returns.
+//! A list of the store's statements, for tests and benchmarks: each file, the types of its parameters and its columns.
 //!
-//! To add one, write `NAME.sql` beside the method that runs it, and list it below under its folder. The method finds
-//! its text in `self.sql.NAME`. `tests/it/queries.rs` checks each entry against a real server.
+//! The store's methods don't use it: each includes its own file. `tests/it/queries.rs` checks that no file is missing here, and
+//! checks each entry against a real server.
 
 use tokio_postgres::types::Type;
 
@@ -33,31 +33,16 @@ macro_rules! file_of {
     };
 }
 
-/// Turns entries of the form `"folder" { name(PARAMETER TYPES) -> [columns]; }` into `Queries`, `QUERIES` and `ALL`.
+/// Turns entries of the form `"folder" { name(PARAMETER TYPES) -> [columns]; }` into `ALL`.
 macro_rules! queries {
     ($($folder:literal { $($name:ident($($param:ident),*) -> [$($column:ident),*];)* })*) => {
-        /// One field per statement: its [`Query`], or its SQL rendered for a schema.
-        pub(crate) struct Queries<T> {
-            $($(pub(crate) $name: T,)*)*
-        }
-
-        pub(crate) const QUERIES: Queries<Query> = Queries {
-            $($($name: Query {
-                name: stringify!($name),
-                sql: file_of!($folder, $name),
-                params: &[$(Type::$param),*],
-                columns: &[$(stringify!($column)),*],
-            },)*)*
-        };
-
-        /// Every statement, for tests and benchmarks.
-        pub const ALL: &[Query] = &[$($(QUERIES.$name,)*)*];
-
-        impl Queries<Query> {
-            pub(crate) fn render(&self, schema: &Schema) -> Queries<String> {
-                Queries { $($($name: self.$name.render(schema),)*)* }
-            }
-        }
+        /// Every statement.
+        pub const ALL: &[Query] = &[$($(Query {
+            name: stringify!($name),
+            sql: file_of!($folder, $name),
+            params: &[$(Type::$param),*],
+            columns: &[$(stringify!($column)),*],
+        },)*)*];
     };
 }
 
@@ -237,6 +222,6 @@ impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the
     /// statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
-        outbox_producer::sql::statement(self.sql, &schema.0)
+        schema.statement(self.sql)
     }
 }

@@ -1,12 +1,10 @@
-//! The store: a pool and the statements, rendered once for the configured schema.
+//! The store: a pool, and the schema that its statements are for.
 
 use std::cmp::Ordering;
 
 use deadpool_postgres::Pool;
 
-use crate::connection;
 use crate::error::Error;
-use crate::queries::{QUERIES, Queries};
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 
 /// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
@@ -17,7 +15,6 @@ use crate::schema::name::{SCHEMA_VERSION, Schema};
 #[derive(Clone)]
 pub struct Store {
     pub(crate) pool: Pool,
-    pub(crate) sql: std::sync::Arc<Queries<String>>,
     pub(crate) schema: Schema,
     pub(crate) run_interval: Option<std::time::Duration>,
 }
@@ -25,7 +22,7 @@ pub struct Store {
 impl Store {
     /// A store on that pool; nothing is connected yet.
     pub fn new(pool: Pool, schema: Schema) -> Self {
-        Self { pool, sql: QUERIES.render(&schema).into(), schema, run_interval: None }
+        Self { pool, schema, run_interval: None }
     }
 
     /// The name of the outbox's schema.
@@ -40,7 +37,7 @@ impl Store {
     /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do; others are the connection's.
     pub async fn check_version(&self) -> Result<(), Error> {
         let schema = self.schema.name().to_owned();
-        let rows = match connection::query(&self.pool, &self.sql.schema_version, &[]).await {
+        let rows = match self.query(include_str!("schema_version.sql"), &[]).await {
             Ok(rows) => rows,
             Err(Error::Database(error)) if is_missing(&error) => {
                 return Err(Error::NoOutbox { schema });
@@ -59,7 +56,7 @@ impl Store {
 
     /// Whether a later outbox says that it works with this program.
     async fn is_served(&self) -> Result<bool, Error> {
-        let rows = connection::query(&self.pool, &self.sql.serves_since, &[]).await?;
+        let rows = self.query(include_str!("serves_since.sql"), &[]).await?;
         Ok(rows[0].get::<_, i32>("version") <= SCHEMA_VERSION)
     }
 
@@ -69,7 +66,7 @@ impl Store {
     /// [`Error::ReadOnly`] if it does not. Idle connections are given up then: after a fail-over they lead to the old server,
     /// and a new one may lead to the right one.
     pub async fn check_takes_writes(&self) -> Result<(), Error> {
-        let rows = connection::query(&self.pool, &self.sql.takes_writes, &[]).await?;
+        let rows = self.query(include_str!("takes_writes.sql"), &[]).await?;
         if rows[0].get("takes_writes") {
             return Ok(());
         }

@@ -3,7 +3,6 @@
 use serde_json::Value;
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -44,7 +43,7 @@ impl Store {
             (&PAGE_ENTRIES as _, Type::INT8),
             (&PAGE_ROWS as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.audit, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("audit.sql"), &params)]).await?;
         let operations = rows.iter().map(|row| AuditedOperation {
             id: row.get("id"),
             acted_ms: row.get("acted_ms"),

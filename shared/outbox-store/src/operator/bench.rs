@@ -11,7 +11,6 @@ use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::queries::QUERIES;
 use crate::schema::migrate::migrate;
 use crate::schema::name::Schema;
 
@@ -84,9 +83,9 @@ impl Bench {
         let schema = Schema::new(format!("outbox_bench_{}", &random[..12]));
         let schema = schema.expect("it is short and has nothing but letters and digits");
         client.batch_execute(SESSION).await?;
-        let fill = QUERIES.bench_fill.render(&schema);
-        let round_trip = QUERIES.bench_round_trip.render(&schema);
-        let written = QUERIES.bench_written.render(&schema);
+        let fill = schema.statement(include_str!("bench/bench_fill.sql"));
+        let round_trip = schema.statement(include_str!("bench/bench_round_trip.sql"));
+        let written = schema.statement(include_str!("bench/bench_written.sql"));
         Ok(Self { client, schema, fill, round_trip, written })
     }
 
@@ -105,7 +104,7 @@ impl Bench {
     /// # Errors
     /// [`Error::Database`].
     pub async fn server(&self) -> Result<BenchServer, Error> {
-        let sql = QUERIES.bench_server.render(&self.schema);
+        let sql = self.schema.statement(include_str!("bench/bench_server.sql"));
         let row = self.client.query_typed_one(&sql, &[]).await?;
         Ok(BenchServer {
             version: row.get("server_version"),
@@ -125,7 +124,7 @@ impl Bench {
     /// # Errors
     /// [`Error::Database`].
     pub async fn left_over(&self) -> Result<Vec<LeftOver>, Error> {
-        let sql = QUERIES.bench_left_over.render(&self.schema);
+        let sql = self.schema.statement(include_str!("bench/bench_left_over.sql"));
         let rows = self.client.query_typed(&sql, &[(&LOCK, Type::INT8)]).await?;
         let left_over = rows.iter().map(|row| LeftOver {
             name: row.get("name"),
@@ -141,7 +140,7 @@ impl Bench {
     /// [`Error`]; what was made by then is there until [`Bench::remove`].
     pub async fn create(&mut self) -> Result<(), Error> {
         // Nobody sees the schema before its lock is held, and takes it for left over.
-        let sql = QUERIES.bench_hold.render(&self.schema);
+        let sql = self.schema.statement(include_str!("bench/bench_hold.sql"));
         let transaction = self.client.transaction().await?;
         transaction.batch_execute(&format!("CREATE SCHEMA {}", self.schema.quoted())).await?;
         let key = [(&LOCK as _, Type::INT8), (&self.schema.name() as _, Type::TEXT)];

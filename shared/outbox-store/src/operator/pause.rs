@@ -4,7 +4,7 @@
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection::{self, Param};
+use crate::connection::Param;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -19,7 +19,7 @@ impl Store {
     /// See [`Error`]; nothing is paused, but after [`Error::Timeout`] or a lost connection it may be.
     pub async fn pause(&self, destination: &str, actor: &str, reason: &str) -> Result<bool, Error> {
         let params = texts([&destination, &actor, &reason]);
-        Ok(has_changed(&connection::query(&self.pool, &self.sql.pause, &params).await?))
+        Ok(has_changed(&self.query(include_str!("pause.sql"), &params).await?))
     }
 
     /// Lets claims take it again: ends its pause, and closes its circuit breaker if that is open. `false` if it was neither
@@ -35,7 +35,7 @@ impl Store {
         reason: &str,
     ) -> Result<bool, Error> {
         let params = texts([&destination, &actor, &reason]);
-        Ok(has_changed(&connection::query(&self.pool, &self.sql.resume, &params).await?))
+        Ok(has_changed(&self.query(include_str!("resume.sql"), &params).await?))
     }
 
     /// Lets a group go on that dead messages hold (`on_dead: hold`). They stay dead, and can be redriven or discarded later.
@@ -51,7 +51,7 @@ impl Store {
         reason: &str,
     ) -> Result<bool, Error> {
         let params = texts([&destination, &message_group, &actor, &reason]);
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.resume_group, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("resume_group.sql"), &params)]).await?;
         Ok(has_changed(&rows))
     }
 }

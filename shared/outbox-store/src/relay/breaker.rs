@@ -4,7 +4,6 @@
 use outbox::{ClaimToken, FAILURES_TO_OPEN};
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -45,8 +44,7 @@ impl Store {
             (&probes as _, Type::UUID_ARRAY),
             (&i64::from(FAILURES_TO_OPEN) as _, Type::INT8),
         ];
-        let [rows] =
-            connection::guarded(&self.pool, [(&self.sql.requests_failed, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("requests_failed.sql"), &params)]).await?;
         Ok(rows.iter().map(|row| row.get("name")).collect())
     }
 
@@ -63,7 +61,7 @@ impl Store {
         let mut names: Vec<&str> = destinations.iter().map(String::as_str).collect();
         names.sort_unstable();
         let params = [(&token.as_uuid() as _, Type::UUID), (&names as _, Type::TEXT_ARRAY)];
-        connection::guarded(&self.pool, [(&self.sql.probe_unused, &params)]).await?;
+        self.guarded([(include_str!("probe_unused.sql"), &params)]).await?;
         Ok(())
     }
 
@@ -76,7 +74,7 @@ impl Store {
         let mut names: Vec<&str> = destinations.iter().map(String::as_str).collect();
         names.sort_unstable();
         let params = [(&names as _, Type::TEXT_ARRAY)];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.recovered, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("recovered.sql"), &params)]).await?;
         Ok(rows.iter().map(|row| row.get("name")).collect())
     }
 }

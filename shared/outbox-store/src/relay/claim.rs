@@ -163,18 +163,18 @@ impl Store {
         // Who asks for no groups pays for none.
         let mut statements: Vec<(&str, &[Param<'_>])> = Vec::with_capacity(3);
         if !probes.is_empty() {
-            statements.push((&self.sql.probe, &probe));
+            statements.push((include_str!("probe.sql"), &probe));
         }
         if !destinations.is_empty() {
-            statements.push((&self.sql.claim, &of_ungrouped));
+            statements.push((include_str!("claim.sql"), &of_ungrouped));
         }
         if !groups.is_empty() {
-            statements.push((&self.sql.claim_groups, &of_groups));
+            statements.push((include_str!("claim_groups.sql"), &of_groups));
         }
 
         // The server starts the lease at its `now()`, which is after this moment: ours ends first.
         let leased_until = Instant::now() + terms.lease;
-        let answers = connection::guarded_all(&self.pool, &statements).await?;
+        let answers = self.guarded_all(&statements).await?;
         let is_probe = usize::from(!probes.is_empty());
         let (granted, claimed) = answers.split_at(is_probe);
         let ends = match claimed.first() {

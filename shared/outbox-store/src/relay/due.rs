@@ -2,7 +2,6 @@
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -70,7 +69,7 @@ impl Store {
             (&most as _, Type::INT8),
             (&most_of_group as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.claimable, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("claimable.sql"), &params)]).await?;
         let counted: i64 = rows.iter().map(|row| row.get::<_, i64>("n_messages")).sum();
         Ok(u64::try_from(counted).unwrap_or_default())
     }
@@ -80,7 +79,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn has_unfinished(&self) -> Result<bool, Error> {
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.unfinished, &[])]).await?;
+        let [rows] = self.guarded([(include_str!("unfinished.sql"), &[])]).await?;
         Ok(rows.iter().any(|row| row.get("any_unfinished")))
     }
 
@@ -90,7 +89,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.due, &[])]).await?;
+        let [rows] = self.guarded([(include_str!("due.sql"), &[])]).await?;
         let due = rows.iter().map(|row| DueDestination {
             destination: row.get("destination"),
             oldest_due_seconds: row.get("oldest_due_seconds"),

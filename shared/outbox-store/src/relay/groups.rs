@@ -2,7 +2,6 @@
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -41,7 +40,7 @@ impl Store {
             (&groups as _, Type::TEXT_ARRAY),
             (&n_groups as _, Type::INT4),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.groups, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("groups.sql"), &params)]).await?;
         let visited = rows.iter().map(|row| Visited {
             destination: row.get("destination"),
             message_group: row.get("message_group"),

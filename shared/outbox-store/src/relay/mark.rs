@@ -128,15 +128,19 @@ impl Store {
             ],
             &[(&token, Type::UUID), (&released.ids, Type::INT8_ARRAY)],
         ];
-        let sql = &self.sql;
         let counts = [dispatched.ids.len(), retried.ids.len(), dead.ids.len(), released.ids.len()];
         // Dead and retried come before released: until they are written, their followers stay behind them.
-        let texts = [&sql.mark_dispatched, &sql.mark_retry, &sql.mark_dead, &sql.release];
+        let texts = [
+            include_str!("mark_dispatched.sql"),
+            include_str!("mark_retry.sql"),
+            include_str!("mark_dead.sql"),
+            include_str!("release.sql"),
+        ];
         // Mostly only the first has rows, and each of the others would be planned for nothing.
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
         let statements: Vec<(&str, &[Param<'_>])> =
-            places.iter().map(|&place| (texts[place].as_str(), params[place])).collect();
-        let marked = connection::guarded_all(&self.pool, &statements).await?;
+            places.iter().map(|&place| (texts[place], params[place])).collect();
+        let marked = self.guarded_all(&statements).await?;
         let mut written = [0; 4];
         for (&place, rows) in places.iter().zip(&marked) {
             written[place] = n_distinct(rows);
@@ -161,7 +165,7 @@ impl Store {
     pub async fn unlocked(&self, marks: &Marks) -> Result<HashSet<i64>, Error> {
         let ids: Vec<i64> = marks.marks.iter().map(|(id, _)| *id).collect();
         let params = [(&ids as _, Type::INT8_ARRAY)];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.unlocked, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("unlocked.sql"), &params)]).await?;
         Ok(rows.iter().map(|row| row.get("id")).collect())
     }
 
@@ -172,7 +176,7 @@ impl Store {
     /// See [`Error`]; the row is as it was, or announced.
     pub async fn isolate(&self, token: ClaimToken, id: i64) -> Result<(), Error> {
         let params = [(&token.as_uuid() as _, Type::UUID), (&id as _, Type::INT8)];
-        connection::guarded(&self.pool, [(&self.sql.isolate, &params)]).await?;
+        self.guarded([(include_str!("isolate.sql"), &params)]).await?;
         Ok(())
     }
 }

@@ -86,7 +86,7 @@ impl Store {
             (&MOST_MESSAGES as _, Type::INT8),
             (&milliseconds(started_ago) as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.not_sent, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("not_sent.sql"), &params)]).await?;
         Ok(rows.iter().map(not_sent).collect())
     }
 }

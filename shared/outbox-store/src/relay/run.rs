@@ -123,7 +123,7 @@ impl Store {
             (&run.error_code as _, Type::TEXT),
             (report, Type::JSONB),
         ];
-        let recorded = connection::query(&self.pool, &self.sql.record_run, &params);
+        let recorded = self.query(include_str!("record_run.sql"), &params);
         let in_time = tokio::time::timeout(WRITTEN_WITHIN, recorded).await;
         let rows = in_time.unwrap_or(Err(Error::Timeout(WRITTEN_WITHIN)))?;
         Ok(rows[0].get("recorded"))
@@ -134,7 +134,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn last_runs(&self) -> Result<LastRuns, Error> {
-        let rows = connection::query(&self.pool, &self.sql.last_runs, &[]).await?;
+        let rows = self.query(include_str!("last_runs.sql"), &[]).await?;
         let mut runs = LastRuns::default();
         for row in rows {
             let run = LastRun {

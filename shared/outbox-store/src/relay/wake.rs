@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -37,7 +36,7 @@ impl Store {
             (&arrived as _, Type::INT8),
             (&wait_seconds as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.next_wake, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("next_wake.sql"), &params)]).await?;
         Ok(rows.first().map(|row| NextWake {
             delay: Duration::from_secs(row.get::<_, i64>("delay_seconds").unsigned_abs()),
             key: row.get("key"),
@@ -49,7 +48,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn wake_sent(&self, wake: NextWake) -> Result<(), Error> {
-        connection::query(&self.pool, &self.sql.wake_sent, &[(&wake.key, Type::INT8)]).await?;
+        self.query(include_str!("wake_sent.sql"), &[(&wake.key, Type::INT8)]).await?;
         Ok(())
     }
 }

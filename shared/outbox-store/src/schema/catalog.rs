@@ -10,7 +10,6 @@ use serde::Deserialize;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::store::Store;
@@ -96,12 +95,12 @@ impl Store {
     /// See [`Error`].
     #[doc(hidden)]
     pub async fn differences(&self) -> Result<Option<Vec<Difference>>, Error> {
-        let version = connection::query(&self.pool, &self.sql.schema_version, &[]).await?;
+        let version = self.query(include_str!("../schema_version.sql"), &[]).await?;
         if version[0].get::<_, i32>("version") != SCHEMA_VERSION {
             return Ok(None);
         }
         let name = self.schema.name();
-        let rows = connection::query(&self.pool, &self.sql.catalog, &[(&name, Type::TEXT)]).await?;
+        let rows = self.query(include_str!("catalog.sql"), &[(&name, Type::TEXT)]).await?;
         Ok(Some(differences(&rows, &self.schema)))
     }
 }

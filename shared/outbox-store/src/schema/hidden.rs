@@ -2,7 +2,6 @@
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -30,8 +29,7 @@ impl Store {
     #[doc(hidden)]
     pub async fn hidden_rows(&self) -> Result<Vec<HiddenRows>, Error> {
         let schema = self.schema.name();
-        let rows =
-            connection::query(&self.pool, &self.sql.hidden_rows, &[(&schema, Type::TEXT)]).await?;
+        let rows = self.query(include_str!("hidden_rows.sql"), &[(&schema, Type::TEXT)]).await?;
         let hidden = rows.iter().map(|row| HiddenRows {
             table: row.get("table_name"),
             role: row.get("role_name"),

@@ -3,7 +3,6 @@
 use tokio_postgres::Client;
 
 use crate::error::Error;
-use crate::queries::QUERIES;
 use crate::schema::name::Schema;
 
 /// Returns 0 if there is no outbox.
@@ -13,5 +12,8 @@ pub(crate) async fn version(client: &Client, schema: &Schema) -> Result<i32, Err
     if !exists.get::<_, bool>(0) {
         return Ok(0);
     }
-    Ok(client.query_one(&QUERIES.schema_version.render(schema), &[]).await?.get("version"))
+    Ok(client
+        .query_one(&schema.statement(include_str!("../schema_version.sql")), &[])
+        .await?
+        .get("version"))
 }

@@ -35,6 +35,11 @@ impl Schema {
         self.0.quoted()
     }
 
+    /// A statement's file for this schema. Only its first comment is kept, which names it in `pg_stat_activity`.
+    pub(crate) fn statement(&self, file: &str) -> String {
+        outbox_producer::sql::statement(file, &self.0)
+    }
+
     /// Puts this schema in place of `outbox` in the SQL.
     pub(crate) fn render(&self, sql: &str) -> String {
         self.0.render(sql)

@@ -7,9 +7,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row};
 
-use crate::connection;
 use crate::error::Error;
-use crate::queries::QUERIES;
 use crate::schema::catalog::{self, Cure, Difference};
 use crate::schema::installed::version;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
@@ -61,9 +59,9 @@ impl Store {
         let schema = self.schema.name();
         let wanted = Wanted::of_groups();
         let params = wanted.params(&schema);
-        let rights = connection::query(&self.pool, &self.sql.lacking, &params).await?;
+        let rights = self.query(include_str!("lacking.sql"), &params).await?;
         let rights = of_rows(&rights, "role_name");
-        let ids = connection::query(&self.pool, &self.sql.ids_behind, &[]).await;
+        let ids = self.query(include_str!("ids_behind.sql"), &[]).await;
         Ok(Repairs { rights, ids: of_ids(ids)?, ..Repairs::default() })
     }
 }
@@ -142,7 +140,7 @@ async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>
     if version(client, schema).await? != SCHEMA_VERSION {
         return Ok(Vec::new());
     }
-    let sql = QUERIES.catalog.render(schema);
+    let sql = schema.statement(include_str!("catalog.sql"));
     let name = schema.name();
     let rows = client.query_typed(&sql, &[(&name, Type::TEXT)]).await?;
     Ok(catalog::differences(&rows, schema))
@@ -152,10 +150,10 @@ async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>
 async fn rights_and_ids(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
     let name = schema.name();
     let wanted = Wanted::of_groups();
-    let sql = QUERIES.lacking.render(schema);
+    let sql = schema.statement(include_str!("lacking.sql"));
     let rights = client.query_typed(&sql, &wanted.params(&name)).await?;
     let rights = of_rows(&rights, "role_name");
-    let ids = client.query_typed(&QUERIES.ids_behind.render(schema), &[]).await;
+    let ids = client.query_typed(&schema.statement(include_str!("ids_behind.sql")), &[]).await;
     Ok(Repairs { rights, ids: of_ids(ids.map_err(Error::from))?, ..Repairs::default() })
 }
 

@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
 
-use crate::connection::{self, Param};
+use crate::connection::Param;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -248,8 +248,7 @@ impl Store {
     pub async fn lacking(&self, role: impl Into<Login>) -> Result<Vec<Lacking>, Error> {
         let schema = self.schema.name();
         let wanted = Wanted::of_login(&[role.into()]);
-        let rows =
-            connection::query(&self.pool, &self.sql.lacking, &wanted.params(&schema)).await?;
+        let rows = self.query(include_str!("lacking.sql"), &wanted.params(&schema)).await?;
         let lacking = rows
             .iter()
             .map(|row| Lacking { right: row.get("grant_text"), is_member: row.get("is_member") });

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -13,7 +12,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn allowed_bytes(&self) -> Result<BTreeMap<String, usize>, Error> {
-        let rows = connection::query(&self.pool, &self.sql.allowed_bytes, &[]).await?;
+        let rows = self.query(include_str!("allowed_bytes.sql"), &[]).await?;
         let allowed = rows.iter().map(|row| {
             // The table takes no less than 1,048,576.
             let max_bytes: i32 = row.get("max_bytes");

@@ -2,7 +2,6 @@
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -24,8 +23,7 @@ impl Store {
     /// See [`Error`].
     pub async fn checkup(&self) -> Result<Vec<Fact>, Error> {
         let schema = self.schema.name();
-        let rows =
-            connection::query(&self.pool, &self.sql.checkup, &[(&schema, Type::TEXT)]).await?;
+        let rows = self.query(include_str!("checkup.sql"), &[(&schema, Type::TEXT)]).await?;
         let facts = rows.iter().map(|row| Fact {
             aspect: row.get("aspect"),
             name: row.get("name"),

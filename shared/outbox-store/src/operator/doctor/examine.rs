@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -31,7 +30,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn examine(&self) -> Result<Examination, Error> {
-        let rows = connection::query(&self.pool, &self.sql.examine, &[]).await?;
+        let rows = self.query(include_str!("examine.sql"), &[]).await?;
         let row = &rows[0];
         Ok(Examination {
             server_version: row.get("server_version"),

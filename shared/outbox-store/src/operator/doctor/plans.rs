@@ -4,7 +4,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
-use crate::connection::{self, Param};
+use crate::connection::Param;
 use crate::error::Error;
 use crate::schema::role::Role;
 use crate::store::Store;
@@ -53,15 +53,24 @@ impl Store {
         let purge: [Param<'_>; 3] =
             [(&1_i64, Type::INT8), (&0_i64, Type::INT8), (&1_i64, Type::INT8)];
 
-        let sql = &self.sql;
         let plans = match role {
             Role::Relay => vec![
-                self.plan("claim", &sql.claim, &claim, CLAIM).await?,
-                self.plan("claim_groups", &sql.claim_groups, &claim_groups, CLAIM_GROUPS).await?,
-                self.plan("backlog", &sql.backlog, &[], BACKLOG).await?,
+                self.plan("claim", include_str!("../../relay/claim.sql"), &claim, CLAIM).await?,
+                self.plan(
+                    "claim_groups",
+                    include_str!("../../relay/claim_groups.sql"),
+                    &claim_groups,
+                    CLAIM_GROUPS,
+                )
+                .await?,
+                self.plan("backlog", include_str!("../status/backlog.sql"), &[], BACKLOG).await?,
             ],
-            Role::Purge => vec![self.plan("purge", &sql.purge, &purge, PURGE).await?],
-            Role::Admin => vec![self.plan("backlog", &sql.backlog, &[], BACKLOG).await?],
+            Role::Purge => {
+                vec![self.plan("purge", include_str!("../purge/purge.sql"), &purge, PURGE).await?]
+            }
+            Role::Admin => vec![
+                self.plan("backlog", include_str!("../status/backlog.sql"), &[], BACKLOG).await?,
+            ],
             Role::Producer => Vec::new(),
         };
         Ok(plans)
@@ -75,7 +84,7 @@ impl Store {
         indexes: &[&'static str],
     ) -> Result<Plan, Error> {
         let explain = format!("EXPLAIN (COSTS OFF) {sql}");
-        let [lines] = connection::guarded(&self.pool, [(&explain, params)]).await?;
+        let [lines] = self.guarded([(&explain, params)]).await?;
         let plan: Vec<String> = lines.iter().map(|line: &Row| line.get(0)).collect();
         let is_unused = |index: &&str| !plan.iter().any(|line| line.contains(*index));
         let unused_indexes = indexes.iter().copied().filter(is_unused).collect();

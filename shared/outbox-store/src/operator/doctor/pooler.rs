@@ -50,7 +50,7 @@ impl Store {
 
     async fn begin(&self, on: &ClientWrapper) -> Result<i32, Error> {
         on.batch_execute("BEGIN").await?;
-        let rows = on.query_typed(&self.sql.backend, &[]).await?;
+        let rows = on.query_typed(&self.schema.statement(include_str!("backend.sql")), &[]).await?;
         Ok(rows[0].get("pid"))
     }
 }

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize, Serializer};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -108,7 +107,7 @@ impl Store {
             (&deaths.latest_us as _, Type::INT8),
             (&deaths.earliest_us as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.dead_summary, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("dead_summary.sql"), &params)]).await?;
         let counts = rows.iter().map(|row| DeadCount {
             destination: row.get("destination"),
             code: row.get("code"),
@@ -139,7 +138,7 @@ impl Store {
             (&id as _, Type::INT8),
             (&n_most as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.next_dead, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("next_dead.sql"), &params)]).await?;
         Ok(rows.iter().map(place).collect())
     }
 
@@ -158,7 +157,7 @@ impl Store {
             (&deaths.latest_us as _, Type::INT8),
             (&deaths.earliest_us as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.dead_among, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("dead_among.sql"), &params)]).await?;
         let mut found: Vec<Place> = rows.iter().map(place).collect();
         found.sort_unstable_by(|a, b| (&a.destination, a.id).cmp(&(&b.destination, b.id)));
         Ok(found)
@@ -166,7 +165,7 @@ impl Store {
 
     /// The database's time, in microseconds since 1970.
     pub(crate) async fn now_us(&self) -> Result<i64, Error> {
-        let rows = connection::query(&self.pool, &self.sql.now, &[]).await?;
+        let rows = self.query(include_str!("now.sql"), &[]).await?;
         Ok(rows[0].get("now_us"))
     }
 }

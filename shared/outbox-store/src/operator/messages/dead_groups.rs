@@ -2,7 +2,6 @@
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::operator::messages::dead::DeadCount;
 use crate::operator::status::overview::COUNTED_ROWS;
@@ -19,7 +18,7 @@ impl Store {
         destination: Option<&str>,
     ) -> Result<(Vec<DeadCount>, bool), Error> {
         let params = [(&destination as _, Type::TEXT), (&i64::from(COUNTED_ROWS) as _, Type::INT8)];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.dead_groups, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("dead_groups.sql"), &params)]).await?;
         let groups = rows.iter().map(|row| DeadCount {
             destination: row.get("destination"),
             code: row.get("code"),

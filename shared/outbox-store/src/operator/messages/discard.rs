@@ -2,7 +2,6 @@
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::operator::messages::batches::{Batch, Batches, Done, Interrupted, Progress, Reach};
 use crate::operator::messages::dead::Selection;
@@ -71,11 +70,11 @@ impl Store {
             (&discard.reason as _, Type::TEXT),
         ];
         let statement = if batches.reach.pending {
-            (self.sql.discard_pending.as_str(), &of_pending[..])
+            (include_str!("discard_pending.sql"), &of_pending[..])
         } else {
-            (self.sql.discard.as_str(), &params[..])
+            (include_str!("discard.sql"), &params[..])
         };
-        let batch = connection::guarded(&self.pool, [statement]);
+        let batch = self.guarded([statement]);
         let [rows] = batches.limits.in_time(batch).await?;
         Ok(rows[0].get("n_messages"))
     }

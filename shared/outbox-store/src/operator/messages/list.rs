@@ -144,9 +144,9 @@ impl Store {
     pub async fn list(&self, filter: &Filter) -> Result<Listed, Error> {
         match filter.state {
             None | Some(State::Dispatched) => self.walk(filter, LIST).await,
-            Some(State::Dead) => self.list_kept(&self.sql.list_dead, None, filter).await,
+            Some(State::Dead) => self.list_kept(include_str!("list_dead.sql"), None, filter).await,
             Some(state) => {
-                let sql = &self.sql.list_unfinished;
+                let sql = include_str!("list_unfinished.sql");
                 self.list_kept(sql, Some(state.as_str()), filter).await
             }
         }
@@ -170,7 +170,7 @@ impl Store {
     /// See [`Error`].
     pub async fn list_copies(&self, message_id: Uuid) -> Result<Listed, Error> {
         let params = [(&message_id as _, Type::UUID)];
-        let rows = connection::query(&self.pool, &self.sql.list_copies, &params).await?;
+        let rows = self.query(include_str!("list_copies.sql"), &params).await?;
         Ok(Listed { messages: rows.iter().map(message).collect(), ..Listed::default() })
     }
 
@@ -180,9 +180,9 @@ impl Store {
     /// See [`Error`].
     pub async fn newest_kept(&self, limit: i64) -> Result<Vec<ListedMessage>, Error> {
         let filter = Filter { limit, ..Filter::default() };
-        let unfinished = &self.sql.list_unfinished;
+        let unfinished = include_str!("list_unfinished.sql");
         let mut kept = self.list_kept(unfinished, Some("unfinished"), &filter).await?.messages;
-        kept.extend(self.list_kept(&self.sql.list_dead, None, &filter).await?.messages);
+        kept.extend(self.list_kept(include_str!("list_dead.sql"), None, &filter).await?.messages);
         Ok(kept)
     }
 
@@ -193,8 +193,7 @@ impl Store {
             (&filter.destination as _, Type::TEXT),
             (&i64::from(COUNTED_ROWS) as _, Type::INT8),
         ];
-        let [rows] =
-            connection::guarded(&self.pool, [(&self.sql.too_many_to_list, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("too_many_to_list.sql"), &params)]).await?;
         Ok(rows[0].get("too_many"))
     }
 
@@ -220,7 +219,7 @@ impl Store {
             (&after as _, Type::INT8),
             (&filter.limit as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(sql, &params)]).await?;
+        let [rows] = self.guarded([(sql, &params)]).await?;
         let messages: Vec<_> = rows.iter().map(message).collect();
         let is_full = i64::try_from(messages.len()).unwrap_or(i64::MAX) >= filter.limit;
         let next = messages.last().filter(|_| is_full).map(|last| last.id);
@@ -262,7 +261,7 @@ impl Store {
                 (&n_wanted as _, Type::INT8),
                 (&window as _, Type::INT8),
             ];
-            let [rows] = connection::guarded(&self.pool, [(&self.sql.list, &params)]).await?;
+            let [rows] = self.guarded([(include_str!("list.sql"), &params)]).await?;
             let n_looked_at: i64 = rows[0].get("n_looked_at");
             let last_id: Option<i64> = rows[0].get("last_id");
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();

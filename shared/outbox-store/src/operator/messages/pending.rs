@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::operator::messages::dead::{Place, Selection};
 use crate::store::Store;
@@ -47,8 +46,7 @@ impl Store {
             (&selection.message_group as _, Type::TEXT),
             (&with_tried as _, Type::BOOL),
         ];
-        let [rows] =
-            connection::guarded(&self.pool, [(&self.sql.pending_summary, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("pending_summary.sql"), &params)]).await?;
         let counts = rows.iter().map(|row| PendingCount {
             destination: row.get("destination"),
             messages: row.get("n_messages"),
@@ -77,7 +75,7 @@ impl Store {
             (&after.id as _, Type::INT8),
             (&n_most as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.next_pending, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("next_pending.sql"), &params)]).await?;
         let places = rows.iter().map(|row| Place {
             destination: row.get("destination"),
             message_group: row.get("message_group"),

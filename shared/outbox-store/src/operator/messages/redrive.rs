@@ -6,7 +6,6 @@ use std::num::NonZeroU32;
 
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::operator::messages::batches::{Batch, Batches, Done, Interrupted, Progress, Reach};
 use crate::operator::messages::dead::Selection;
@@ -105,14 +104,14 @@ impl Store {
             (&redrive.reason as _, Type::TEXT),
             (&to as _, Type::TEXT),
         ];
-        let reroute = (self.sql.reroute.as_str(), &reroute[..]);
-        let revive = (self.sql.redrive.as_str(), &params[..]);
+        let reroute = (include_str!("reroute.sql"), &reroute[..]);
+        let revive = (include_str!("redrive.sql"), &params[..]);
         let statements = match (reach.pending, to) {
             (true, _) => vec![reroute],
             (false, Some(_)) => vec![reroute, revive],
             (false, None) => vec![revive],
         };
-        let batch = connection::guarded_all(&self.pool, &statements);
+        let batch = self.guarded_all(&statements);
         let answers = batches.limits.in_time(batch).await?;
         let first = &answers[0][0];
         let last = &answers[answers.len() - 1][0];

@@ -4,7 +4,6 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -121,7 +120,7 @@ impl Store {
             (&wanted.headers as _, Type::BOOL),
             (&wanted.payload as _, Type::BOOL),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.show, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("show.sql"), &params)]).await?;
         Ok(rows.iter().map(message).collect())
     }
 
@@ -151,7 +150,7 @@ impl Store {
             (&groups as _, Type::TEXT_ARRAY),
             (&created_ms as _, Type::INT8),
         ];
-        let rows = connection::query(&self.pool, &self.sql.audit_of, &params).await?;
+        let rows = self.query(include_str!("audit_of.sql"), &params).await?;
         let entries = rows.iter().map(|row| AuditEntry {
             acted_ms: row.get("acted_ms"),
             actor: row.get("actor"),

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -58,7 +57,7 @@ impl Store {
             (&states as _, Type::TEXT_ARRAY),
             (&limit as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.tail, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("tail.sql"), &params)]).await?;
         let seen = rows.iter().map(|row| Seen {
             id: row.get("id"),
             message_id: row.get("message_id"),

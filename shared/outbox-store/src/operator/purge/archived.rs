@@ -90,7 +90,7 @@ impl Store {
             (&i64::from(max_messages) as _, Type::INT8),
             (&i64::from(max_bytes) as _, Type::INT8),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.purgeable, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("purgeable.sql"), &params)]).await?;
         Ok(rows.iter().map(purgeable).collect())
     }
 
@@ -116,7 +116,7 @@ impl Store {
             (&ids as _, Type::INT8_ARRAY),
             (&versions as _, Type::TEXT_ARRAY),
         ];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.purge_archived, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("purge_archived.sql"), &params)]).await?;
         Ok(rows.len() as u64)
     }
 }

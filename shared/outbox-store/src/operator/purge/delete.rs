@@ -64,7 +64,7 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<PurgedWindow, Error> {
-        let row = self.summary_of(&self.sql.purge, retention, after, n_rows).await?;
+        let row = self.summary_of(include_str!("purge.sql"), retention, after, n_rows).await?;
         let count = |name| u64::try_from(row.get::<_, i64>(name)).unwrap_or_default();
         Ok(PurgedWindow {
             n_deleted: count("n_deleted"),
@@ -83,7 +83,8 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<PurgeWindow, Error> {
-        let row = self.summary_of(&self.sql.purge_window, retention, after, n_rows).await?;
+        let row =
+            self.summary_of(include_str!("purge_window.sql"), retention, after, n_rows).await?;
         Ok(PurgeWindow {
             first_id: row.get("first_id"),
             last_id: row.get("last_id"),
@@ -105,7 +106,7 @@ impl Store {
         let retention_ms = connection::milliseconds(retention);
         let params: [Param<'_>; 3] =
             [(&retention_ms, Type::INT8), (&after, Type::INT8), (&last_id, Type::INT8)];
-        let [rows] = connection::guarded(&self.pool, [(&self.sql.purge_preview, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("purge_preview.sql"), &params)]).await?;
         let counts = rows.iter().map(|row| PurgeableCount {
             destination: row.get("destination"),
             messages: row.get("n_messages"),
@@ -125,7 +126,7 @@ impl Store {
         let n_rows = i64::from(n_rows);
         let params: [Param<'_>; 3] =
             [(&retention_ms, Type::INT8), (&after, Type::INT8), (&n_rows, Type::INT8)];
-        let [mut rows] = connection::guarded(&self.pool, [(sql, &params)]).await?;
+        let [mut rows] = self.guarded([(sql, &params)]).await?;
         Ok(rows.pop().expect("a summary is one row"))
     }
 }

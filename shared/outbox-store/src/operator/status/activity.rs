@@ -5,7 +5,6 @@
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -63,8 +62,11 @@ impl Store {
     pub async fn activity(&self, step_seconds: u32) -> Result<Activity, Error> {
         let step_seconds = i64::from(step_seconds.max(1));
         let params = [(&step_seconds as _, Type::INT8), (&N_STEPS as _, Type::INT4)];
-        let statements = [(&*self.sql.activity, &params[..]), (&*self.sql.recent_runs, &[][..])];
-        let [steps, runs] = connection::guarded(&self.pool, statements).await?;
+        let statements = [
+            (include_str!("activity.sql"), &params[..]),
+            (include_str!("recent_runs.sql"), &[][..]),
+        ];
+        let [steps, runs] = self.guarded(statements).await?;
         Ok(Activity {
             now_ms: steps[0].get("now_ms"),
             last_trouble_ms: steps[0].get("last_trouble_ms"),

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -41,7 +40,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn backlog(&self) -> Result<Vec<Backlog>, Error> {
-        let rows = connection::query(&self.pool, &self.sql.backlog, &[]).await?;
+        let rows = self.query(include_str!("backlog.sql"), &[]).await?;
         let backlog = rows.iter().map(|row| Backlog {
             destination: row.get("destination"),
             due: row.get("due"),

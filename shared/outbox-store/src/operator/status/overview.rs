@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
 use tokio_postgres::types::{Json, Type};
 
-use crate::connection;
 use crate::error::Error;
 use crate::operator::messages::dead::DeadCount;
 use crate::operator::pause::ALL_DESTINATIONS;
@@ -191,8 +190,7 @@ impl Store {
         counted_rows: u32,
     ) -> Result<(Vec<DestinationStatus>, Vec<String>), Error> {
         let params = [(&i64::from(counted_rows) as _, Type::INT8)];
-        let [rows] =
-            connection::guarded(&self.pool, [(&self.sql.destination_status, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("destination_status.sql"), &params)]).await?;
         let unknown = rows.iter().filter(|row| row.get("is_unknown"));
         let unknown = unknown.map(|row| row.get("destination")).collect();
         Ok((rows.iter().map(destination_status).collect(), unknown))
@@ -203,7 +201,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn destination_states(&self) -> Result<DestinationStates, Error> {
-        let rows = connection::query(&self.pool, &self.sql.destination_states, &[]).await?;
+        let rows = self.query(include_str!("destination_states.sql"), &[]).await?;
         let mut states = DestinationStates::default();
         for row in &rows {
             let destination: String = row.get("name");
@@ -235,7 +233,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn database_status(&self) -> Result<DatabaseStatus, Error> {
-        let rows = connection::query(&self.pool, &self.sql.database_status, &[]).await?;
+        let rows = self.query(include_str!("database_status.sql"), &[]).await?;
         Ok(database_status(&rows[0]))
     }
 
@@ -245,8 +243,7 @@ impl Store {
     /// See [`Error`].
     pub async fn knows_destination(&self, destination: &str) -> Result<bool, Error> {
         let params = [(&destination as _, Type::TEXT)];
-        let [rows] =
-            connection::guarded(&self.pool, [(&self.sql.knows_destination, &params)]).await?;
+        let [rows] = self.guarded([(include_str!("knows_destination.sql"), &params)]).await?;
         Ok(rows[0].get("known"))
     }
 }
