@@ -11,7 +11,7 @@ IF current_setting('server_encoding') <> 'UTF8' THEN
     RAISE EXCEPTION 'the database has the encoding %, but the outbox needs UTF8', current_setting('server_encoding');
 END IF;
 IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
-    IF outbox.schema_version() < 16 THEN
+    IF outbox.schema_version() < 17 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
             HINT = format('`outbox migrate --print-sql --from %s` prints the upgrade.', outbox.schema_version());
@@ -158,6 +158,7 @@ CREATE TABLE outbox.destination (
     failed_probes     integer NOT NULL DEFAULT 0,
     probe_token       uuid,
     max_bytes         integer,
+    commit_order      boolean NOT NULL DEFAULT false,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -176,6 +177,7 @@ COMMENT ON COLUMN outbox.destination.probe_at IS 'When a relay may try the desti
 COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since the breaker opened; each doubles the wait for the next.';
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
+COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -1080,7 +1082,7 @@ COMMENT ON FUNCTION outbox.record_run IS 'Writes down a run of the relay or the 
 -- begin sql/schema/version.sql
 -- What every program checks at its start.
 
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 16;
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 17;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
 CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;

@@ -37,12 +37,16 @@ $start$;
 \set migration V15__serializable_upsert
 \ir upgrade/apply.sql
 
--- Later migrations take their own locks, and commit as they go.
-SELECT outbox.schema_version() < 16 AS is_pending \gset
-\if :is_pending
+-- Later migrations take their own locks. If one stops with a warning, those after it are skipped.
+SELECT outbox.schema_version() = 15 AS is_next \gset
+\if :is_next
     \ir migrations/V16__one_table.sql
 \endif
+SELECT outbox.schema_version() = 16 AS is_next \gset
+\if :is_next
+    \ir migrations/V17__groups.sql
+\endif
 
-SELECT CASE WHEN outbox.schema_version() >= 16 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+SELECT CASE WHEN outbox.schema_version() >= 17 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
 \echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

@@ -4,6 +4,7 @@
 -- Outside a transaction it commits after each batch, and continues where it was if you run it again. Inside a transaction, relays skip
 -- the messages that it has moved until the commit. Until its last step the database is a valid outbox of version 15.
 DO $migration$
+<<migration>>
 DECLARE
     timeout_before  CONSTANT text := current_setting('lock_timeout');
     messages_before CONSTANT text := current_setting('client_min_messages');
@@ -33,7 +34,7 @@ IF to_regprocedure('outbox.schema_version()') IS NULL THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'this SQL upgrades an outbox of version 15, but found no outbox',
         HINT = '`outbox migrate --print-sql` prints the SQL for this database.';
 ELSIF outbox.schema_version() >= 16 THEN
-    RETURN;
+    EXIT migration;
 ELSIF outbox.schema_version() < 15 THEN
     RAISE object_not_in_prerequisite_state USING
         MESSAGE = format('this SQL upgrades an outbox of version 15, but found version %s', outbox.schema_version()),
@@ -126,7 +127,7 @@ FOR round IN 1..2 LOOP
             SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
             PERFORM pg_advisory_xact_lock(migrate_lock);
             IF (SELECT relkind FROM pg_catalog.pg_class WHERE oid = to_regclass('outbox.payload')) = 'v' THEN
-                RETURN; -- Another session has finished this migration.
+                EXIT migration; -- Another session has finished this migration.
             END IF;
         END IF;
         IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgres 17.
@@ -263,7 +264,7 @@ IF is_subscriber THEN
     RAISE WARNING USING MESSAGE = 'the outbox stays at version 15, because this database subscribes to outbox.payload',
         HINT = 'Migrate the publisher. When this database has caught up, run ALTER SUBSCRIPTION ... REFRESH PUBLICATION and migrate again.';
     PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);
-    RETURN;
+    EXIT migration;
 END IF;
 
 -- Users' views of the old table will read the view that takes its name. Our views keep options such as security_invoker. Readers of

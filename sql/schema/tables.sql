@@ -100,6 +100,7 @@ CREATE TABLE outbox.destination (
     failed_probes     integer NOT NULL DEFAULT 0,
     probe_token       uuid,
     max_bytes         integer,
+    commit_order      boolean NOT NULL DEFAULT false,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -118,6 +119,7 @@ COMMENT ON COLUMN outbox.destination.probe_at IS 'When a relay may try the desti
 COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since the breaker opened; each doubles the wait for the next.';
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
+COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,

@@ -1,6 +1,6 @@
 //! A database that is replicated by a publication FOR ALL TABLES, on a server with `wal_level = logical`.
 
-use outbox_store::{Schema, upgrade_sql};
+use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Ended, Process, eventually};
 use url::Url;
 
@@ -98,6 +98,9 @@ async fn a_subscriber_of_version_15_waits_for_its_publisher_and_loses_no_payload
     let ended = pair.migrate("sub", &[]).await;
     assert!(ended.stdout.contains("Migrate the publisher"), "{}", ended.output);
     assert_eq!(ended.code, Some(0));
+    // The printed SQL stops at the same point, and skips the later migrations.
+    pair.sql("sub", &upgrade_sql(&Schema::default(), 15, SCHEMA_VERSION)).await;
+    assert_eq!(pair.sql("sub", "SELECT outbox.schema_version()").await, "15\n");
     assert_eq!(pair.migrate("sub", &["--check"]).await.code, Some(1));
     pair.assert_replicates("before").await;
 

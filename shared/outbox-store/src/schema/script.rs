@@ -16,7 +16,7 @@ macro_rules! migration {
     };
 }
 
-/// A new migration also raises `SCHEMA_VERSION` in `schema.rs`.
+/// A new migration also raises `SCHEMA_VERSION` in `name.rs`.
 pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V1__outbox"),
     migration!("V2__groups_and_breaker"),
@@ -34,6 +34,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V14__repeated_row_id"),
     migration!("V15__serializable_upsert"),
     migration!("V16__one_table"),
+    migration!("V17__groups"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.
@@ -77,7 +78,7 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
     let to = to.min(SCHEMA_VERSION);
     let is_pending = |(number, _): &(i32, Migration)| from < *number && *number <= to;
     let pending: Vec<_> = (1..).zip(migrations(schema)).filter(is_pending).collect();
-    // Inside the frame, psql would quote the whole file after an error.
+    // Such a file checks the version itself, so it needs no frame.
     if let [(FIRST_SELF_CONTAINED.., only)] = pending.as_slice() {
         return only.sql.clone();
     }
@@ -90,23 +91,29 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
 
 /// One migration within the script, with what has to run before it.
 fn step(schema: &Schema, number: i32, Migration { name, sql }: &Migration) -> String {
-    let mut parts = vec![format!("-- {name}\nIF version < {number} THEN\n")];
     if number >= FIRST_SELF_CONTAINED {
-        parts.push(sql.clone());
-    } else {
-        if sql.contains("CREATE ROLE") {
-            parts.push(roles_sql().to_owned());
-        }
-        if number > 1 {
-            parts.push(schema.render(LOCK_TABLES));
-        }
-        if number == NEEDS_INDEX {
-            parts.push(schema.render(sql!("upgrade/index_in_transaction")));
-        }
-        parts.push(format!("EXECUTE {};\n", literal(sql, &format!("$V{number}$"))));
+        // The version is read again, because the migration before may have stopped with a warning.
+        let is_next = schema.render(&format!("outbox.schema_version() = {}", number - 1));
+        return format!("-- {name}\nIF {is_next} THEN\n{}END IF;\n", block_of(sql));
     }
-    parts.push("END IF;\n".to_owned());
+    let mut parts = vec![format!("-- {name}\nIF version < {number} THEN\n")];
+    if sql.contains("CREATE ROLE") {
+        parts.push(roles_sql().to_owned());
+    }
+    if number > 1 {
+        parts.push(schema.render(LOCK_TABLES));
+    }
+    if number == NEEDS_INDEX {
+        parts.push(schema.render(sql!("upgrade/index_in_transaction")));
+    }
+    parts.push(format!("EXECUTE {};\nEND IF;\n", literal(sql, &format!("$V{number}$"))));
     parts.concat()
+}
+
+/// A self-contained migration without the `DO` around its block. After an error in a nested `DO`, psql would quote all of it.
+/// The block therefore ends early with `EXIT migration`, because `RETURN` would end the whole script.
+fn block_of(migration: &str) -> String {
+    migration.replacen("DO $migration$\n", "", 1).replacen("END\n$migration$;", "END;", 1)
 }
 
 /// The text as an SQL expression, quoted by that tag. Alembic would take `:name` for a parameter, so such a colon becomes `chr(58)`.
@@ -133,6 +140,18 @@ mod tests {
     fn only_a_colon_before_a_word_is_spelt_out() {
         let quoted = literal("x := '{\"id\":42}'::json; -- a: b", "$t$");
         assert_eq!(quoted, "$t$\nx := '{\"id\"$t$ || chr(58) || $t$42}'::json; -- a: b$t$");
+    }
+
+    #[test]
+    fn a_self_contained_migration_becomes_a_labelled_block_of_the_script() {
+        let self_contained = (1..).zip(FILES).filter(|(number, _)| *number >= FIRST_SELF_CONTAINED);
+        for (_, (name, sql)) in self_contained {
+            let block = block_of(sql);
+            assert!(
+                block.contains("\n<<migration>>\n") && !block.contains("$migration$"),
+                "{name}"
+            );
+        }
     }
 
     #[test]
