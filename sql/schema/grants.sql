@@ -11,7 +11,8 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
-    outbox.record_run, outbox.demand_audit, outbox.finish_upgrade
+    outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
+    outbox.take_turn, outbox.take_turns, outbox.is_unlocked, outbox.wait_for_lock
     FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
@@ -28,7 +29,7 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
-    outbox.header_value_problem, outbox.ids_of
+    outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination
     TO outbox_producer;
 
 -- A consumer records what it has handled.

@@ -131,6 +131,8 @@ const PRODUCER: &[Right] = &[
     ("EXECUTE", "most_bytes", ""),
     ("EXECUTE", "ids_of", ""),
     ("EXECUTE", "next_ids", ""),
+    ("EXECUTE", "lock_groups", ""),
+    ("EXECUTE", "lock_destination", ""),
 ];
 
 #[rustfmt::skip]
@@ -147,7 +149,15 @@ const CONSUMER: &[Right] = &[
 const OPEN: &[&str] = &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row"];
 
 /// Functions that only the owner may use.
-const PRIVATE: [&str; 2] = ["demand_audit", "finish_upgrade"];
+const PRIVATE: &[&str] = &[
+    "demand_audit",
+    "finish_upgrade",
+    "order_message",
+    "take_turn",
+    "take_turns",
+    "is_unlocked",
+    "wait_for_lock",
+];
 
 /// The logins that the database has a role for.
 pub(crate) const GROUPS: [Login; 4] =
@@ -211,7 +221,8 @@ impl Wanted {
     pub(crate) fn of_groups() -> Self {
         let rights = GROUPS.iter().flat_map(|role| role.rights());
         let functions = rights.filter(|right| right.0 == "EXECUTE").map(|right| right.1);
-        let closed = functions.filter(|name| !OPEN.contains(name)).chain(PRIVATE).collect();
+        let closed = functions.filter(|name| !OPEN.contains(name));
+        let closed = closed.chain(PRIVATE.iter().copied()).collect();
         Self { closed, of_login: false, ..Self::of_login(&GROUPS) }
     }
 
