@@ -1279,6 +1279,525 @@ $function$;
 COMMENT ON FUNCTION outbox.record_run IS 'Writes down a run of the relay or the purge that has just ended, and forgets old ones. False where the database takes no writes.';
 -- end sql/schema/operators.sql
 
+-- begin sql/schema/bookmark.sql
+-- The bookmark tells queries where the unfinished messages are, so that a long transaction elsewhere does not slow them.
+--
+-- While any snapshot is open, the indexes keep an entry for every message sent since. A query that starts at the beginning of an index
+-- has to visit them all. The bookmark holds a lower bound for each index, and relays move it forward as they work.
+--
+-- It is never a guess. In every snapshot, each unfinished message is in at least one of these places:
+--
+--   1. Within the bookmark's bounds.
+--   2. At an id that the bookmark has not read yet: next_id or higher.
+--   3. In outbox.late_message. A trigger notes each message that is inserted or changed with an id below outbox.late_below().
+--   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
+--      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
+--
+-- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
+
+CREATE TABLE outbox.bookmark (
+    moved_by          xid8 NOT NULL,
+    moved_at          timestamptz NOT NULL DEFAULT now(),
+    trigger_version   text NOT NULL,
+    late_below        bigint NOT NULL,
+    next_id           bigint NOT NULL,
+    open_transactions jsonb NOT NULL,
+    bounds            jsonb NOT NULL,
+    PRIMARY KEY (moved_by)
+);
+COMMENT ON TABLE outbox.bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
+COMMENT ON COLUMN outbox.bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
+COMMENT ON COLUMN outbox.bookmark.moved_at IS 'When it was written; for people.';
+COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. After a restore, or if the trigger was ever disabled, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.bookmark.late_below IS 'The value of outbox.late_below() when it was written.';
+COMMENT ON COLUMN outbox.bookmark.next_id IS 'The first id that it has not read.';
+COMMENT ON COLUMN outbox.bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
+COMMENT ON COLUMN outbox.bookmark.bounds IS 'For each destination with unfinished messages, the columns of outbox.bounds.';
+
+CREATE TABLE outbox.late_message (
+    written_by xid8 NOT NULL,
+    id         bigint NOT NULL,
+    PRIMARY KEY (written_by, id)
+);
+COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
+COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
+
+-- A sequence, because every transaction sees its new value at once, whatever its isolation level.
+CREATE SEQUENCE outbox.late_below_seq MINVALUE -9223372036854775808;
+COMMENT ON SEQUENCE outbox.late_below_seq IS 'Holds the value of outbox.late_below(). It numbers nothing.';
+
+CREATE OR REPLACE FUNCTION outbox.late_below() RETURNS bigint
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    RETURN pg_sequence_last_value('outbox.late_below_seq');
+END
+$function$;
+COMMENT ON FUNCTION outbox.late_below IS 'A message that is written with a lower id gets a row in outbox.late_message. NULL until a relay has run.';
+
+CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id) ON CONFLICT DO NOTHING;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
+
+-- AFTER, so that the transaction has its id before it reads late_below. The columns are those of the bounds; a claim changes none.
+CREATE TRIGGER message_late
+    AFTER INSERT OR UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
+    ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND NEW.id < outbox.late_below())
+    EXECUTE FUNCTION outbox.note_late_message();
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late;
+-- end sql/schema/bookmark.sql
+
+-- begin sql/schema/bookmark_read.sql
+-- Reads the bookmark of bookmark.sql. Queries call outbox.bounds, and outbox.group_heads with its result.
+--
+-- The functions are STABLE, so they see the snapshot of the query that calls them.
+
+CREATE OR REPLACE FUNCTION outbox.read_bookmark(
+    OUT is_valid boolean, OUT stored outbox.bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
+    OUT late_ids bigint[], OUT late_rows tid[]
+) RETURNS record
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    lowest_id CONSTANT bigint := -9223372036854775808;
+    most_late CONSTANT integer := 50000;
+    ended     xid8[];
+BEGIN
+    snapshot := pg_current_snapshot();
+    SELECT t.oid || '/' || t.xmin INTO trigger_version
+    FROM pg_catalog.pg_trigger AS t
+    WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname = 'message_late' AND t.tgenabled = 'A';
+
+    SELECT * INTO stored FROM outbox.bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
+    IF stored.trigger_version = trigger_version AND stored.late_below <= outbox.late_below()
+       AND NOT row_security_active('outbox.late_message')
+    THEN
+        SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
+        FROM jsonb_each_text(stored.open_transactions) AS t
+        WHERE pg_visible_in_snapshot(t.key::xid8, snapshot);
+
+        SELECT array_agg(late.id), array_agg(late.ctid), count(*) <= most_late INTO late_ids, late_rows, is_valid
+        FROM (
+            SELECT l.id, l.ctid FROM outbox.late_message AS l WHERE l.written_by > stored.moved_by
+            UNION ALL
+            SELECT l.id, l.ctid FROM outbox.late_message AS l WHERE l.written_by = ANY (ended)
+            LIMIT most_late + 1
+        ) AS late;
+    END IF;
+
+    IF is_valid IS NOT TRUE THEN -- Like a bookmark that has read nothing.
+        is_valid := false;
+        stored.late_below := lowest_id;
+        stored.open_transactions := '{}';
+        stored.bounds := '{}';
+        unread_from := lowest_id;
+        late_ids := NULL;
+        late_rows := NULL;
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored bookmark, and the messages that it does not cover in this snapshot.';
+
+CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
+    bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
+    OUT groups jsonb, OUT unlisted_from bigint
+) RETURNS SETOF record
+LANGUAGE sql STABLE
+AS $function$
+    SELECT b.key, (b.value ->> 'fresh_from')::bigint, (b.value ->> 'scheduled_from')::timestamptz,
+           (b.value ->> 'since_from')::timestamptz, b.value -> 'groups', (b.value ->> 'unlisted_from')::bigint
+    FROM jsonb_each(bounds) AS b
+$function$;
+COMMENT ON FUNCTION outbox.unpack_bounds IS 'Part of outbox.bounds: stored bounds as rows.';
+
+CREATE OR REPLACE FUNCTION outbox.widen_bounds(bounds jsonb, first_id bigint, last_id bigint, ids bigint[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    most_groups CONSTANT integer := 2000;
+    in_memory   CONSTANT jsonb := bounds || '{}'; -- A stored value would be decompressed for each lookup.
+BEGIN
+    RETURN in_memory || coalesce((
+        WITH unfinished AS (
+            SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at
+            FROM outbox.message AS m
+            WHERE m.id BETWEEN first_id AND last_id AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            UNION ALL
+            SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at
+            FROM outbox.message AS m
+            WHERE m.id = ANY (ids) AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+        ),
+        of_group AS (
+            SELECT destination, message_group, min(id) AS from_id,
+                   row_number() OVER (PARTITION BY destination ORDER BY min(id)) <= most_groups AS is_listed,
+                   min(id) FILTER (WHERE message_group IS NULL AND available_at IS NULL) AS fresh_from,
+                   min(available_at) FILTER (WHERE message_group IS NULL) AS scheduled_from,
+                   min(coalesce(first_failed_at, greatest(created_at, available_at)))
+                       FILTER (WHERE message_group IS NOT NULL OR available_at IS NOT NULL) AS since_from
+            FROM unfinished
+            GROUP BY destination, message_group
+        ),
+        of_destination AS (
+            SELECT destination,
+                   least(min(fresh_from), (in_memory #>> ARRAY[destination, 'fresh_from'])::bigint) AS fresh_from,
+                   least(min(scheduled_from), (in_memory #>> ARRAY[destination, 'scheduled_from'])::timestamptz) AS scheduled_from,
+                   least(min(since_from), (in_memory #>> ARRAY[destination, 'since_from'])::timestamptz) AS since_from,
+                   coalesce(in_memory #> ARRAY[destination, 'groups'], '{}') || coalesce(
+                       jsonb_object_agg(message_group, least(from_id, (in_memory #>> ARRAY[destination, 'groups', message_group])::bigint))
+                           FILTER (WHERE message_group IS NOT NULL AND is_listed),
+                       '{}'
+                   ) AS groups,
+                   least(min(from_id) FILTER (WHERE message_group IS NOT NULL AND NOT is_listed),
+                         (in_memory #>> ARRAY[destination, 'unlisted_from'])::bigint) AS unlisted_from
+            FROM of_group
+            GROUP BY destination
+        )
+        SELECT jsonb_object_agg(destination, to_jsonb(of_destination) - 'destination') FROM of_destination
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that also cover the unfinished messages in that range of ids, and those with these ids.';
+
+-- Each column is where to start in an index. It is NULL if the destination has nothing there.
+--
+--   fresh_from       an id in message_fresh_idx
+--   scheduled_from   a time in message_scheduled_idx
+--   since_from       a time in message_age_idx
+--   groups           an id in message_group_idx for each listed group, as a JSON object
+--   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
+--
+-- The settings keep the cached plans independent of statistics.
+CREATE OR REPLACE FUNCTION outbox.bounds(
+    names text[], OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
+    OUT groups jsonb, OUT unlisted_from bigint
+) RETURNS SETOF record
+LANGUAGE plpgsql STABLE ROWS 1
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_unread CONSTANT integer := 50000;
+    mark        CONSTANT record := outbox.read_bookmark();
+    last_id     bigint;
+    known       jsonb;
+BEGIN
+    IF mark.is_valid THEN
+        SELECT max(m.id) INTO last_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+        IF coalesce(last_id::numeric - mark.unread_from, 0) <= most_unread THEN
+            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, last_id, mark.late_ids);
+            RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
+            RETURN;
+        END IF;
+    END IF;
+
+    -- There is too much to read, so an unread message can be in any destination, group or time. Only its id is bounded.
+    known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
+    IF names IS NULL THEN
+        WITH RECURSIVE fresh (name) AS (
+            SELECT '' COLLATE "C"
+            UNION ALL
+            SELECT (SELECT m.destination
+                    FROM outbox.message AS m
+                    WHERE m.destination > fresh.name AND m.id >= mark.unread_from
+                      AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, m.id
+                    LIMIT 1)
+            FROM fresh
+            WHERE fresh.name IS NOT NULL
+        ),
+        other (name) AS (
+            SELECT '' COLLATE "C"
+            UNION ALL
+            SELECT (SELECT m.destination
+                    FROM outbox.message AS m
+                    WHERE m.destination > other.name
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    LIMIT 1)
+            FROM other
+            WHERE other.name IS NOT NULL
+        )
+        SELECT array_agg(found.name) INTO names
+        FROM (SELECT name FROM fresh UNION SELECT name FROM other UNION SELECT jsonb_object_keys(known)) AS found
+        WHERE found.name <> '';
+    END IF;
+    RETURN QUERY
+        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, mark.unread_from),
+               timestamptz '-infinity', timestamptz '-infinity', coalesce(known #> ARRAY[name, 'groups'], '{}'),
+               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, mark.unread_from)
+        FROM (SELECT DISTINCT unnest(names)) AS asked (name);
+END
+$function$;
+COMMENT ON FUNCTION outbox.bounds IS 'For these destinations, or for all if NULL: where their unfinished messages start in each index. A destination without a row has none.';
+
+-- Postgres inlines this function, so a query pays only for the rows that it takes.
+CREATE OR REPLACE FUNCTION outbox.group_heads(
+    destination text, groups jsonb, unlisted_from bigint, first_group text, most bigint,
+    OUT message_group text, OUT id bigint, OUT is_dead boolean, OUT free_at timestamptz, OUT lost_claims integer
+) RETURNS SETOF record
+LANGUAGE sql STABLE
+AS $function$
+    WITH RECURSIVE unlisted AS (
+        -- Appending U+0001 gives the next possible name.
+        SELECT first_group COLLATE "C" AS next_group, NULL::text COLLATE "C" AS message_group, NULL::bigint AS id,
+               NULL::timestamptz AS dead_at, NULL::timestamptz AS available_at, NULL::timestamptz AS locked_until, 0 AS lost_claims
+        WHERE unlisted_from IS NOT NULL
+        UNION ALL
+        SELECT head.message_group || chr(1), head.*
+        FROM unlisted
+        CROSS JOIN LATERAL (
+            SELECT m.message_group, m.id, m.dead_at, m.available_at, m.locked_until, m.lost_claims
+            FROM outbox.message AS m
+            WHERE m.destination = group_heads.destination AND m.message_group >= unlisted.next_group AND m.id >= unlisted_from
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            LIMIT 1
+        ) AS head
+    )
+    SELECT head.message_group, head.id, head.dead_at IS NOT NULL, greatest(head.available_at, head.locked_until, '-infinity'),
+           head.lost_claims + (head.locked_until IS NOT NULL)::integer
+    FROM (
+        (SELECT head.*
+         FROM (
+             SELECT listed.key COLLATE "C" AS name, least(listed.value::bigint, unlisted_from) AS from_id
+             FROM jsonb_each_text(groups) AS listed
+             WHERE listed.key COLLATE "C" >= first_group
+             ORDER BY 1
+         ) AS listed
+         CROSS JOIN LATERAL (
+             SELECT m.message_group, m.id, m.dead_at, m.available_at, m.locked_until, m.lost_claims
+             FROM outbox.message AS m
+             WHERE m.destination = group_heads.destination
+               AND (m.message_group, m.id) >= (listed.name, listed.from_id) AND m.message_group <= listed.name
+               AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+             ORDER BY m.message_group, m.id
+             LIMIT 1
+         ) AS head
+         ORDER BY listed.name
+         LIMIT most)
+        UNION ALL
+        (SELECT u.message_group, u.id, u.dead_at, u.available_at, u.locked_until, u.lost_claims
+         FROM unlisted AS u
+         WHERE NOT groups ? u.message_group
+         LIMIT most)
+    ) AS head
+$function$;
+COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';
+-- end sql/schema/bookmark_read.sql
+
+-- begin sql/schema/bookmark_move.sql
+-- Moves the bookmark of bookmark.sql. A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
+--
+-- It takes two transactions because the second one's id must be drawn after late_below was raised. Every writer that saw the old
+-- late_below then has a lower transaction id, so the move can list it as open.
+
+CREATE OR REPLACE FUNCTION outbox.lock_bookmark() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF current_setting('transaction_isolation') <> 'read committed' OR pg_current_xact_id_if_assigned() IS NOT NULL THEN
+        RAISE active_sql_transaction USING MESSAGE = 'moving the bookmark needs a READ COMMITTED transaction of its own';
+    END IF;
+    -- If row security hides messages from the owner, the bookmark would hide them from everybody.
+    IF current_setting('transaction_read_only') = 'on' OR row_security_active('outbox.message') THEN
+        RETURN false;
+    END IF;
+    SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
+    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.bookmark'::regclass::oid::bigint));
+END
+$function$;
+COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for nobody.';
+
+CREATE OR REPLACE FUNCTION outbox.prepare_bookmark(is_stale boolean) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    worth_a_move CONSTANT integer := 200;
+    most_deleted CONSTANT integer := 100000;
+    mark         record;
+    last_id      bigint;
+    n_deleted    bigint;
+BEGIN
+    IF NOT outbox.lock_bookmark() THEN
+        RETURN false;
+    END IF;
+    mark := outbox.read_bookmark();
+    last_id := pg_sequence_last_value(pg_get_serial_sequence('outbox.message', 'id'));
+
+    IF mark.is_valid AND last_id >= (mark.stored).late_below THEN
+        IF NOT is_stale AND last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0) < worth_a_move THEN
+            RETURN false;
+        END IF;
+    ELSIF (mark.stored).moved_by IS NOT NULL THEN
+        -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
+        DELETE FROM outbox.bookmark;
+        RETURN false;
+    ELSIF mark.trigger_version IS NULL OR last_id IS NULL THEN
+        RETURN false;
+    ELSE
+        -- The first bookmark reads every message, so it needs no notes.
+        DELETE FROM outbox.late_message WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox.late_message LIMIT most_deleted));
+        GET DIAGNOSTICS n_deleted = ROW_COUNT;
+        IF n_deleted = most_deleted THEN
+            RETURN false;
+        END IF;
+    END IF;
+    PERFORM setval('outbox.late_below_seq', last_id);
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale.';
+
+CREATE OR REPLACE FUNCTION outbox.tighten_bounds(bounds jsonb, most_groups integer) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN coalesce((
+        WITH loose AS MATERIALIZED (
+            SELECT * FROM outbox.unpack_bounds(bounds)
+        ),
+        head AS (
+            SELECT loose.destination, head.message_group, head.id, row_number() OVER (PARTITION BY loose.destination ORDER BY head.id) AS place
+            FROM loose
+            CROSS JOIN LATERAL outbox.group_heads(loose.destination, loose.groups, NULL, '', NULL) AS head
+        ),
+        -- Each destination lists its oldest groups. They take turns, so that a paused one can't use up the list.
+        of_destination AS (
+            SELECT destination, jsonb_object_agg(message_group, id) FILTER (WHERE is_listed) AS groups,
+                   min(id) FILTER (WHERE NOT is_listed) AS unlisted_from
+            FROM (SELECT *, row_number() OVER (ORDER BY place, id) <= most_groups AS is_listed FROM head) AS in_turn
+            GROUP BY destination
+        ),
+        tight AS MATERIALIZED (
+            SELECT loose.destination,
+                   (SELECT m.id
+                    FROM outbox.message AS m
+                    WHERE loose.fresh_from IS NOT NULL
+                      AND (m.destination, m.id) >= (loose.destination, loose.fresh_from) AND m.destination <= loose.destination
+                      AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, m.id
+                    LIMIT 1) AS fresh_from,
+                   (SELECT m.available_at
+                    FROM outbox.message AS m
+                    WHERE m.destination = loose.destination AND m.available_at >= loose.scheduled_from
+                      AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.available_at, m.id
+                    LIMIT 1) AS scheduled_from,
+                   (SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    FROM outbox.message AS m
+                    WHERE m.destination = loose.destination
+                      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= loose.since_from
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY 1
+                    LIMIT 1) AS since_from,
+                   coalesce(of_destination.groups, '{}') AS groups,
+                   least(loose.unlisted_from, of_destination.unlisted_from) AS unlisted_from
+            FROM loose
+            LEFT JOIN of_destination USING (destination)
+        )
+        SELECT jsonb_object_agg(destination, to_jsonb(tight) - 'destination')
+        FROM tight
+        WHERE num_nonnulls(fresh_from, scheduled_from, since_from, unlisted_from) > 0 OR groups <> '{}'
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.tighten_bounds IS 'Part of outbox.move_bookmark: each bound raised to the first unfinished message, and removed where there is none.';
+
+CREATE OR REPLACE FUNCTION outbox.list_more_groups(
+    bounds jsonb, unread_from bigint, most_ids numeric, most_groups integer, OUT new_bounds jsonb, OUT is_behind boolean
+) RETURNS record
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    crowded   record;
+    listed_to bigint;
+BEGIN
+    new_bounds := bounds;
+    is_behind := false;
+    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from IS NOT NULL) THEN
+        RETURN;
+    END IF;
+
+    new_bounds := outbox.tighten_bounds(bounds, most_groups);
+    SELECT counted.destination, counted.unlisted_from INTO crowded
+    FROM (
+        SELECT b.destination, b.unlisted_from, (SELECT count(*) FROM jsonb_object_keys(b.groups)) AS n_listed,
+               most_groups / count(*) OVER () + 1 AS share
+        FROM outbox.unpack_bounds(new_bounds) AS b
+        WHERE b.groups <> '{}' OR b.unlisted_from IS NOT NULL
+    ) AS counted
+    WHERE counted.unlisted_from IS NOT NULL AND counted.n_listed < counted.share * 0.75
+    ORDER BY counted.n_listed
+    LIMIT 1;
+    IF FOUND THEN
+        listed_to := least(crowded.unlisted_from + most_ids, unread_from);
+        is_behind := listed_to < unread_from;
+        new_bounds := jsonb_set(new_bounds, ARRAY[crowded.destination, 'unlisted_from'],
+                                CASE WHEN is_behind THEN to_jsonb(listed_to) ELSE 'null' END);
+        new_bounds := outbox.widen_bounds(new_bounds, crowded.unlisted_from, listed_to, NULL);
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_more_groups IS 'Part of outbox.move_bookmark: for one destination that had too many groups to list and now has room, reads its next unlisted messages.';
+
+CREATE OR REPLACE FUNCTION outbox.move_bookmark() RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_hashjoin = on SET jit = off
+SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_ids    CONSTANT numeric := 100000;
+    most_groups CONSTANT integer := 2000;
+    late_below  bigint;
+    own_xid     xid8;
+    mark        record;
+    next_id     bigint;
+    bounds      jsonb;
+    listed      record;
+    still_open  jsonb;
+BEGIN
+    IF NOT outbox.lock_bookmark() THEN
+        RETURN false;
+    END IF;
+    -- These three must stay in this order.
+    late_below := outbox.late_below();
+    own_xid := pg_current_xact_id();
+    mark := outbox.read_bookmark();
+    IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
+        RETURN false;
+    END IF;
+
+    SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+    listed := outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
+    bounds := outbox.widen_bounds(listed.new_bounds, mark.unread_from, next_id, mark.late_ids);
+    bounds := outbox.tighten_bounds(bounds, most_groups);
+
+    -- A snapshot lists the open transactions only below its xmax. One that the old bookmark does not list began after it.
+    SELECT jsonb_object_agg(t.xid, coalesce((mark.stored).open_transactions -> t.xid, to_jsonb((mark.stored).late_below))) INTO still_open
+    FROM (
+        SELECT pg_snapshot_xip(mark.snapshot)::text
+        UNION ALL
+        SELECT generate_series(pg_snapshot_xmax(mark.snapshot)::text::bigint, own_xid::text::bigint - 1)::text
+    ) AS t (xid);
+
+    DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
+    DELETE FROM outbox.bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
+    INSERT INTO outbox.bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
+    VALUES (own_xid, mark.trigger_version, late_below, next_id, coalesce(still_open, '{}'), bounds);
+    RETURN next_id < late_below OR listed.is_behind;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,000 ids. Returns whether it is still behind.';
+-- end sql/schema/bookmark_move.sql
+
 -- begin sql/schema/version.sql
 -- What every program checks at its start.
 
@@ -1390,6 +1909,17 @@ GRANT INSERT (actor, action, selection, n_messages, reason, details) ON outbox.a
 GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_transaction, outbox.record_run, outbox.ids_of,
                           outbox.most_bytes
     TO outbox_admin;
+
+-- The relay and `outbox status` read the bookmark, and only the relay moves it. A trigger calls late_below for every login that writes.
+REVOKE EXECUTE ON FUNCTION
+    outbox.note_late_message, outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads,
+    outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.move_bookmark
+    FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
+GRANT SELECT ON outbox.bookmark, outbox.late_message TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads
+    TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark TO outbox_relay;
 -- end sql/schema/grants.sql
 
 PERFORM set_config('client_min_messages', messages_before, true);

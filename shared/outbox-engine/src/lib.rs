@@ -7,6 +7,7 @@
 //! relay.rs             Relay: the public methods
 //!   engine.rs          starts a run and reports it
 //!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
+//!     run/bookmark.rs  when to move the bookmark, which keeps queries fast during a long transaction
 //!     run/suspects.rs  the phase for messages whose relays died
 //!   sender.rs          starts requests, uploads and marks, and handles their results
 //!   destinations.rs    divides a claim among the destinations

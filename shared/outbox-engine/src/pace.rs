@@ -9,7 +9,7 @@ use crate::error::Error;
 /// A busy run scans this often, to find new destinations and messages that committed late with a lower id.
 const RESCAN: Duration = Duration::from_secs(1);
 
-/// A long transaction elsewhere makes scans slow. They are then spaced out, up to this interval.
+/// Slow scans, as with thousands of destinations, are spaced out up to this interval.
 const SLOWEST_RESCAN: Duration = Duration::from_secs(4);
 
 /// After finding messages a run polls this many times as often as the policy says, then slows down again.
@@ -25,6 +25,7 @@ pub(crate) struct Pace {
     /// Set at the start and after a failure: the run's next step is a scan at this time.
     pub(crate) start_at: Option<Instant>,
     pub(crate) rescan_at: Instant,
+    pub(crate) scan_took: Duration,
     /// After a query for groups, claims go first for as long as it took. So neither starves the other.
     pub(crate) claims_first_until: Instant,
     /// Polls are timed from the last step that queried, except for suspects.
@@ -42,6 +43,7 @@ impl Pace {
         Self {
             start_at: Some(now),
             rescan_at: now,
+            scan_took: Duration::ZERO,
             claims_first_until: now,
             queried_at: now,
             last_error: None,
@@ -54,6 +56,7 @@ impl Pace {
 
     pub(crate) fn scanned(&mut self, took: Duration, now: Instant) {
         self.start_at = None;
+        self.scan_took = took;
         self.queried_at = now;
         self.rescan_at = now + (took * 4).clamp(RESCAN, SLOWEST_RESCAN);
     }

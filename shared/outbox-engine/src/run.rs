@@ -2,6 +2,7 @@
 //!
 //! The loop makes one query at a time. It always waits through the [`Sender`], so sending and marking never pause.
 
+mod bookmark;
 pub(crate) mod suspects;
 
 use futures_util::FutureExt;
@@ -17,6 +18,7 @@ use crate::pace::Pace;
 use crate::sender::Sender;
 use crate::store::{Answer, RelayStore};
 
+use bookmark::BookmarkPace;
 use suspects::Suspects;
 
 pub(crate) struct Run<'a, P, S> {
@@ -25,6 +27,7 @@ pub(crate) struct Run<'a, P, S> {
     sender: Sender<'a, P, S>,
     pace: Pace,
     suspects: Suspects,
+    bookmark: BookmarkPace,
     /// Whether the last scan found nothing. The next poll then starts with a cheaper query.
     was_empty: bool,
 }
@@ -52,6 +55,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
             sender,
             pace: Pace::new(calls.policy.poll, now),
             suspects: Suspects::new(now),
+            bookmark: BookmarkPace::new(now),
             was_empty: false,
         }
     }
@@ -133,6 +137,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
     }
 
     async fn scan(&mut self) -> Result<(), Error> {
+        self.move_bookmark().await?;
         let store = &self.calls.store;
         let started = Instant::now();
         let is_poll = !std::mem::take(&mut self.sender.is_scan_stale);

@@ -17,6 +17,8 @@ pub(crate) type Answer<T> = Result<T, Error>;
 pub(crate) trait RelayStore: Send + Sync {
     fn check_version(&self) -> impl Future<Output = Answer<()>> + Send;
 
+    fn move_bookmark(&self, is_stale: bool) -> impl Future<Output = Answer<bool>> + Send;
+
     fn has_unfinished(&self) -> impl Future<Output = Answer<bool>> + Send;
 
     fn due(&self) -> impl Future<Output = Answer<Vec<DueDestination>>> + Send;
@@ -68,6 +70,10 @@ pub(crate) trait RelayStore: Send + Sync {
 impl RelayStore for Store {
     async fn check_version(&self) -> Answer<()> {
         Store::check_version(self).await
+    }
+
+    async fn move_bookmark(&self, is_stale: bool) -> Answer<bool> {
+        Store::move_bookmark(self, is_stale).await
     }
 
     async fn has_unfinished(&self) -> Answer<bool> {

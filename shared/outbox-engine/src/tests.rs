@@ -1,5 +1,6 @@
 //! Tests of the engine's decisions, and of whole runs in paused time (`rig.rs`). `tests/it` runs it on a real Postgres.
 
+mod bookmark;
 mod breaker;
 mod bucket;
 mod claims;

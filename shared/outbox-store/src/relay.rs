@@ -1,5 +1,6 @@
 //! What a relay needs: finding due messages, claiming and marking them, the breaker, wakes and the record of its runs.
 
+mod bookmark;
 pub(crate) mod breaker;
 pub(crate) mod claim;
 pub(crate) mod due;

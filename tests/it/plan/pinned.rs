@@ -1,45 +1,91 @@
-//! A transaction that stays open keeps the index entries of all that was dispatched since. Who goes on where it was does not
-//! wade through them.
+//! An open snapshot keeps the index entries of everything that was sent since. With the bookmark, no statement visits them.
 
 use outbox_store::queries;
 use outbox_tests::Database;
 
 use super::blocked::touched;
+use crate::bookmark::catch_up;
 use crate::statement;
 
-#[tokio::test]
-async fn a_claim_that_goes_on_touches_nothing_that_was_dispatched_under_an_open_transaction() {
-    let db = Database::fresh().await;
-    db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
-    let ids = db.insert(20_000, "'orders'", "NULL").await;
-    let mut other = db.connect().await;
-    let pin =
-        other.build_transaction().isolation_level(tokio_postgres::IsolationLevel::RepeatableRead);
-    let pin = pin.start().await.unwrap();
-    pin.query("SELECT count(*) FROM outbox.message", &[]).await.unwrap();
-    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id <= (SELECT max(id) - 1000 FROM outbox.message)").await;
+const N_SENT: u64 = 20_000;
 
-    let last = ids[ids.len() - 1_001];
-    let from_the_first = pages(&db, i64::MIN).await;
-    let going_on = pages(&db, last).await;
-    assert!(
-        going_on < from_the_first / 10,
-        "{going_on} pages, and {from_the_first} from the first"
-    );
-    pin.rollback().await.unwrap();
+fn statements() -> [(&'static str, String); 8] {
+    let lease = "gen_random_uuid(), 'test', 60000, 0, 1";
+    [
+        ("due", String::new()),
+        ("unfinished", String::new()),
+        ("groups", "ARRAY['orders'], ARRAY[''], 2000".to_owned()),
+        // A run starts its claims at the first fresh id, which `due` returns.
+        (
+            "claim",
+            format!("{lease}, ARRAY['orders'], ARRAY[500], ARRAY[{N_SENT}], 16777216, false"),
+        ),
+        (
+            "claim_groups",
+            format!("{lease}, ARRAY['orders'], ARRAY['busy'], ARRAY[500], 16777216, false"),
+        ),
+        ("claimable", "ARRAY['orders'], 500, 500".to_owned()),
+        ("next_wake", "ARRAY['orders'], 0, 0".to_owned()),
+        ("destination_status", "300000".to_owned()),
+    ]
 }
 
-/// Pages that a claim of 500 touches to find them, from that id on, run as the store does.
-async fn pages(db: &Database, after: i64) -> u64 {
+/// The long transaction has enqueued, too. And what is oldest is stuck: a held group, a retry and a scheduled message.
+#[tokio::test]
+async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
+    let pin = db.connect().await;
+    pin.batch_execute(
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT outbox.enqueue('orders', 't', '{}', 'busy')",
+    )
+    .await
+    .unwrap();
+    db.run(
+        "INSERT INTO outbox.message (destination, message_type, payload, message_group, available_at, first_failed_at, dead_at, dead_reason, holds_group)
+         VALUES ('orders', 't', '{}', 'held', NULL, NULL, now(), 'refused', true),
+                ('orders', 't', '{}', 'held', NULL, NULL, NULL, NULL, false),
+                ('orders', 't', '{}', 'failing', now() + interval '1 hour', now(), NULL, NULL, false),
+                ('orders', 't', '{}', NULL, now() + interval '1 hour', NULL, NULL, NULL, false)",
+    )
+    .await;
+    let kinds = "CASE i % 4 WHEN 0 THEN 'busy' WHEN 1 THEN 'own-' || i END";
+    db.run(&format!(
+        "INSERT INTO outbox.message (destination, message_type, payload, message_group, available_at)
+         SELECT 'orders', 't', '{{}}', {kinds}, CASE WHEN i % 4 = 2 THEN now() END FROM generate_series(1, {N_SENT}) AS i;
+         UPDATE outbox.message SET dispatched_at = now() WHERE id > 5"
+    ))
+    .await;
+    db.insert(8, "'orders'", kinds).await;
+
+    let without = pages(&db).await;
+    catch_up(&store).await;
+    let with = pages(&db).await;
+    for ((name, _), (without, with)) in statements().iter().zip(without.into_iter().zip(with)) {
+        assert!(
+            with < 200 && without > 2 * with,
+            "{name}: {with} pages, and {without} without a bookmark"
+        );
+    }
+}
+
+/// The pages that each statement touches, run as the store does.
+async fn pages(db: &Database) -> Vec<u64> {
     let session = db.connect().await;
-    statement::prepare(&session, "claim").await;
-    let arguments = format!(
-        "gen_random_uuid(), 'test', 60000, 0, 1, ARRAY['orders'], ARRAY[500], ARRAY[{after}], 16777216, false"
-    );
-    session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
-    let plan =
-        statement::explain(&session, "ANALYZE, BUFFERS, COSTS OFF", "claim", &arguments).await;
-    session.batch_execute("ROLLBACK").await.unwrap();
-    let found = plan.find("message_fresh_idx").expect("the index is used");
-    touched(&plan[found..])
+    let mut pages = Vec::new();
+    for (name, arguments) in statements() {
+        statement::prepare(&session, name).await;
+        let mut fewest = u64::MAX;
+        // The first run also reads the catalog.
+        for _ in 0..2 {
+            session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+            let plan =
+                statement::explain(&session, "ANALYZE, BUFFERS, COSTS OFF", name, &arguments).await;
+            session.batch_execute("ROLLBACK").await.unwrap();
+            fewest = fewest.min(touched(&plan));
+        }
+        pages.push(fewest);
+    }
+    pages
 }

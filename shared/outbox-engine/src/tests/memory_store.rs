@@ -21,6 +21,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(1_999);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Query {
     CheckVersion,
+    MoveBookmark,
     Scan,
     Claim,
     Isolate,
@@ -37,6 +38,8 @@ pub(super) enum Query {
 pub(super) enum Fault {
     /// A permanent error.
     Refused,
+    /// An error of this statement alone.
+    Rejected,
     /// A transient error. Nothing is written.
     Unreachable,
     /// A transient error after the write.
@@ -70,6 +73,8 @@ pub(super) struct Tables {
     /// The rows of `outbox.run`: the report and the error code.
     pub(super) runs: Vec<(FullReport, Option<String>)>,
     pub(super) queries: Vec<Query>,
+    /// How many more moves leave the bookmark behind.
+    pub(super) n_moves_behind: u32,
     script: Option<Script>,
 }
 
@@ -124,6 +129,7 @@ impl MemoryStore {
         match fault {
             None => Ok(run(&mut self.tables())),
             Some(Fault::Refused) => Err(Error::ReadOnly),
+            Some(Fault::Rejected) => Err(Error::OutOfTime),
             Some(Fault::Unreachable) => Err(Error::Timeout(ROUND_TRIP)),
             Some(Fault::AnswerLost) => {
                 run(&mut self.tables());
@@ -248,6 +254,15 @@ impl Tables {
 impl RelayStore for MemoryStore {
     async fn check_version(&self) -> Answer<()> {
         self.answer(Query::CheckVersion, |_| ()).await
+    }
+
+    async fn move_bookmark(&self, _: bool) -> Answer<bool> {
+        self.answer(Query::MoveBookmark, |tables| {
+            let is_behind = tables.n_moves_behind > 0;
+            tables.n_moves_behind -= u32::from(is_behind);
+            is_behind
+        })
+        .await
     }
 
     async fn has_unfinished(&self) -> Answer<bool> {

@@ -24,7 +24,7 @@ pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
 /// A purge runs each hour, or each day.
 pub const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
 
-/// An outbox is vacuumed every few minutes. What a transaction holds back for an hour makes each claim and purge slower.
+/// An outbox is vacuumed every few minutes. A transaction that holds that back for an hour lets the table grow.
 pub const TRANSACTION_LIMIT_SECONDS: f64 = 3_600.0;
 
 /// An unused replication slot is a problem once it holds vacuum back by this many transactions.

@@ -8,8 +8,7 @@
 --   $6 text[]    destinations
 --   $7 integer[] quota of each: most messages to lease
 --   $8 bigint[]  of each the id to go on after, for fresh messages. Whatever lies before it waits for a claim that begins
---                there: a lower id can commit later. It spares a way through the index entries of what was
---                dispatched since, which stay as long as any transaction may still see them.
+--                there: a lower id can commit later. It skips the messages that this run has claimed already.
 --   $9 bigint    most bytes of payloads and headers; the first message comes in any case
 --   $10 boolean  whether to return created_at and tracestate, which only an envelope tells; else they are NULL
 -- Returns the leased messages in order of id, with their attempt number; lost_claims counts the claims in a row before
@@ -21,13 +20,12 @@
 -- Never leases more than the quotas, nor a row that another relay holds, nor one of a destination that is paused or whose
 -- breaker is open, unless this claim probes it (probe.sql).
 --
--- Both bounds of a range with one value stand where an equality would do: an equality would make the column a
--- constant to the planner, so that the primary key gives the order too, and statistics of a drained table (it is
--- empty most of the time) make that walk over all history look as cheap as the partial index. The lower bound of the fresh
--- ones is a comparison of rows, because the index is entered at both columns of that only.
+-- Fresh messages are found by a comparison of rows. With an equality on the destination, the primary key would give their order
+-- too, and the statistics of a drained table make that walk over all history look as cheap as the partial index.
 WITH open AS MATERIALIZED (
-    SELECT asked.destination, asked.quota, asked.after
-    FROM unnest($6::text[], $7::integer[], $8::bigint[]) AS asked (destination, quota, after)
+    SELECT asked.destination, asked.quota, asked.after, b.scheduled_from
+    FROM outbox.bounds($6::text[]) AS b
+    JOIN unnest($6, $7::integer[], $8::bigint[]) AS asked (destination, quota, after) ON asked.destination = b.destination
     WHERE NOT EXISTS (
         SELECT FROM outbox.destination AS state
         WHERE state.name IN (asked.destination, '*')
@@ -61,15 +59,14 @@ candidate AS MATERIALIZED (
         FROM (
             SELECT m.id, m.destination, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
-            WHERE m.destination >= open.destination
-              AND m.destination <= open.destination
+            WHERE m.destination = open.destination
               AND m.message_group IS NULL
-              AND m.available_at <= now()
+              AND m.available_at BETWEEN open.scheduled_from AND now()
               AND m.dispatched_at IS NULL
               AND m.dead_at IS NULL
               AND (m.locked_until IS NULL OR m.locked_until <= now())
               AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
-            ORDER BY m.destination, m.available_at, m.id
+            ORDER BY m.available_at, m.id
             LIMIT open.quota
             FOR UPDATE OF m SKIP LOCKED
         ) AS retrying

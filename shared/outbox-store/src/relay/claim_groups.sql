@@ -15,9 +15,11 @@
 -- Never leases more than the quotas, nor a message while an earlier one of its group is unfinished and not in this
 -- claim; for destinations see claim.sql. Groups that wait for something cost one look each.
 WITH open AS MATERIALIZED (
-    SELECT asked.destination, asked.message_group, asked.quota, asked.number
-    FROM unnest($6::text[], $7::text[], $8::integer[])
-        WITH ORDINALITY AS asked (destination, message_group, quota, number)
+    SELECT asked.destination, asked.message_group, asked.quota, asked.number,
+           least((b.groups ->> asked.message_group)::bigint, b.unlisted_from) AS from_id
+    FROM outbox.bounds($6::text[]) AS b
+    JOIN unnest($6, $7::text[], $8::integer[]) WITH ORDINALITY AS asked (destination, message_group, quota, number)
+        ON asked.destination = b.destination
     WHERE NOT EXISTS (
         SELECT FROM outbox.destination AS state
         WHERE state.name IN (asked.destination, '*')
@@ -25,8 +27,8 @@ WITH open AS MATERIALIZED (
                OR (state.breaker_opened_at IS NOT NULL AND state.probe_token IS DISTINCT FROM $1::uuid))
     )
 ),
--- The group is a lower bound only, and what is read beyond its end is dropped outside: behind a range an upper bound
--- would not end the scan, and a group shorter than its quota would be searched for to the end of the destination.
+-- In this snapshot, no unfinished message of the group has an id below from_id. The comparison of rows starts the scan there, and the
+-- upper bound ends it with the group. An equality on the group would let the planner walk the primary key instead.
 unfinished AS MATERIALIZED (
     SELECT open.number, next.id, next.place, next.n_bytes, next.is_claimable
     FROM open
@@ -34,7 +36,6 @@ unfinished AS MATERIALIZED (
         SELECT in_order.*, row_number() OVER () AS place
         FROM (
             SELECT m.id,
-                   m.message_group,
                    coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes,
                    m.dead_at IS NULL
                    AND (m.available_at IS NULL OR m.available_at <= now())
@@ -42,16 +43,16 @@ unfinished AS MATERIALIZED (
                    AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
                        AS is_claimable
             FROM outbox.message AS m
-            WHERE m.destination >= open.destination
-              AND m.destination <= open.destination
-              AND m.message_group >= open.message_group
+            WHERE m.destination = open.destination
+              AND (m.message_group, m.id) >= (open.message_group, open.from_id)
+              AND m.message_group <= open.message_group
               AND m.dispatched_at IS NULL
               AND (m.dead_at IS NULL OR m.holds_group)
-            ORDER BY m.destination, m.message_group, m.id
+            ORDER BY m.message_group, m.id
             LIMIT open.quota
         ) AS in_order
     ) AS next
-    WHERE next.message_group = open.message_group
+    WHERE open.from_id IS NOT NULL
 ),
 unbroken AS MATERIALIZED (
     SELECT number, id, place,

@@ -8,64 +8,41 @@
 -- their age is what an operator wants to see.
 -- Uses message_fresh_idx, message_scheduled_idx, message_group_idx, message_age_idx, message_suspect_idx and message_held_idx, a few steps for
 -- each destination: the backlog is not counted.
---
--- A step leads from a destination to the next, in two indexes side by side, and looks only in that which it has used up:
--- under a long transaction of somebody else, a look wades through whatever was dispatched since.
-WITH RECURSIVE step (destination, fresh_destination, fresh_id, fresh_since, other_destination, other_since) AS (
-    SELECT '' COLLATE "C", '' COLLATE "C", NULL::bigint, NULL::timestamptz, '' COLLATE "C", NULL::timestamptz
-    UNION ALL
-    SELECT least(fresh.destination, other.destination),
-           fresh.destination, fresh.id, fresh.since, other.destination, other.since
-    FROM step
+WITH oldest AS MATERIALIZED (
+    SELECT b.destination COLLATE "C" AS destination, b.scheduled_from, b.groups, b.unlisted_from,
+           fresh.id AS first_fresh_id, fresh.since AS fresh_since,
+           CASE WHEN other.since <= now() THEN other.since END AS other_since
+    FROM outbox.bounds(NULL) AS b
     LEFT JOIN LATERAL (
-        SELECT step.fresh_destination, step.fresh_id, step.fresh_since
-        WHERE step.fresh_destination > step.destination
-        UNION ALL
-        (SELECT m.destination, m.id, m.created_at
-         FROM outbox.message AS m
-         WHERE step.fresh_destination = step.destination
-           AND m.destination > step.destination
-           AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1)
-    ) AS fresh (destination, id, since) ON true
+        SELECT m.id, m.created_at
+        FROM outbox.message AS m
+        WHERE b.fresh_from IS NOT NULL
+          AND (m.destination, m.id) >= (b.destination, b.fresh_from) AND m.destination <= b.destination
+          AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+        ORDER BY m.destination, m.id
+        LIMIT 1
+    ) AS fresh (id, since) ON true
     LEFT JOIN LATERAL (
-        SELECT step.other_destination, step.other_since
-        WHERE step.other_destination > step.destination
-        UNION ALL
-        (SELECT m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         FROM outbox.message AS m
-         WHERE step.other_destination = step.destination
-           AND m.destination > step.destination
-           AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
-           AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         LIMIT 1)
-    ) AS other (destination, since) ON true
-    WHERE step.destination IS NOT NULL
-),
-oldest AS (
-    SELECT destination,
-           CASE WHEN fresh_destination = destination THEN fresh_id END AS first_fresh_id,
-           CASE WHEN fresh_destination = destination THEN fresh_since END AS fresh_since,
-           CASE WHEN other_destination = destination AND other_since <= now() THEN other_since END AS other_since
-    FROM step
-    WHERE destination <> ''
+        SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+        FROM outbox.message AS m
+        WHERE m.destination = b.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= b.since_from
+          AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+        ORDER BY 1
+        LIMIT 1
+    ) AS other (since) ON true
 )
 SELECT oldest.destination,
        extract(epoch FROM now() - least(fresh_since, other_since))::double precision AS oldest_due_seconds,
        first_fresh_id,
-       first_fresh_id IS NOT NULL OR EXISTS (
-           SELECT FROM outbox.message AS m
-           WHERE m.destination >= oldest.destination AND m.destination <= oldest.destination
-             AND m.message_group IS NULL AND m.available_at <= now()
-             AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-       ) AS has_ungrouped,
-       EXISTS (
-           SELECT FROM outbox.message AS m
-           WHERE m.destination >= oldest.destination AND m.destination <= oldest.destination
-             AND m.message_group IS NOT NULL AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
-       ) AS has_groups,
+       first_fresh_id IS NOT NULL OR (
+           SELECT m.id
+           FROM outbox.message AS m
+           WHERE m.destination = oldest.destination AND m.available_at BETWEEN oldest.scheduled_from AND now()
+             AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+           ORDER BY m.available_at, m.id
+           LIMIT 1
+       ) IS NOT NULL AS has_ungrouped,
+       EXISTS (SELECT FROM outbox.group_heads(oldest.destination, oldest.groups, oldest.unlisted_from, '', 1)) AS has_groups,
        EXISTS (
            SELECT FROM outbox.message AS m
            WHERE m.destination >= oldest.destination AND m.destination <= oldest.destination

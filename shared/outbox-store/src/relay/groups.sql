@@ -1,52 +1,17 @@
 -- outbox.groups
 -- Visit message groups and tell which of them have a head that can be claimed: free, due and not dead.
---   $1 text[]  destinations
+--   $1 text[]  destinations, each once
 --   $2 text[]  of each the group to start at, in order of their names; the empty text for the first
 --   $3 integer most groups to visit of each destination
 -- Returns destination, message_group and lost_claims (as in claim.sql) of every group visited, in no order; lost_claims is
 -- NULL where the head can't be claimed.
 -- Uses message_group_idx, one step for each group, however many messages wait in it.
-WITH RECURSIVE visited (destination, message_group, lost_claims, place) AS (
-    SELECT asked.destination, head.message_group, head.lost_claims, 1
-    FROM unnest($1::text[], $2::text[]) AS asked (destination, first_group)
-    CROSS JOIN LATERAL (
-        SELECT m.message_group,
-               CASE
-                   WHEN m.dead_at IS NULL
-                    AND (m.available_at IS NULL OR m.available_at <= now())
-                    AND (m.locked_until IS NULL OR m.locked_until <= now())
-                   THEN m.lost_claims + (m.locked_until IS NOT NULL)::integer
-               END AS lost_claims
-        FROM outbox.message AS m
-        WHERE m.destination >= asked.destination
-          AND m.destination <= asked.destination
-          AND m.message_group >= asked.first_group
-          AND m.dispatched_at IS NULL
-          AND (m.dead_at IS NULL OR m.holds_group)
-        ORDER BY m.destination, m.message_group, m.id
-        LIMIT 1
-    ) AS head
-    UNION ALL
-    SELECT visited.destination, head.message_group, head.lost_claims, visited.place + 1
-    FROM visited
-    CROSS JOIN LATERAL (
-        SELECT m.message_group,
-               CASE
-                   WHEN m.dead_at IS NULL
-                    AND (m.available_at IS NULL OR m.available_at <= now())
-                    AND (m.locked_until IS NULL OR m.locked_until <= now())
-                   THEN m.lost_claims + (m.locked_until IS NOT NULL)::integer
-               END AS lost_claims
-        FROM outbox.message AS m
-        WHERE m.destination >= visited.destination
-          AND m.destination <= visited.destination
-          AND m.message_group > visited.message_group
-          AND m.dispatched_at IS NULL
-          AND (m.dead_at IS NULL OR m.holds_group)
-        ORDER BY m.destination, m.message_group, m.id
-        LIMIT 1
-    ) AS head
-    WHERE visited.place < $3::integer
-)
-SELECT destination, message_group, lost_claims
-FROM visited
+SELECT b.destination, head.message_group,
+       CASE WHEN NOT head.is_dead AND head.free_at <= now() THEN head.lost_claims END AS lost_claims
+FROM outbox.bounds($1::text[]) AS b
+CROSS JOIN LATERAL (
+    SELECT *
+    FROM outbox.group_heads(b.destination, b.groups, b.unlisted_from, ($2::text[])[array_position($1, b.destination)], $3::integer)
+    ORDER BY message_group COLLATE "C"
+    LIMIT $3
+) AS head

@@ -14,9 +14,9 @@ coming AS MATERIALIZED (
     FROM outbox.wake WHERE due_at > now() AND extract(epoch FROM due_at) * 1000 <> $2::bigint
 ),
 open AS MATERIALIZED (
-    SELECT asked.destination, (SELECT state.probe_at FROM outbox.destination AS state WHERE state.name = asked.destination)
-    FROM unnest($1::text[]) AS asked (destination)
-    WHERE NOT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name IN (asked.destination, '*') AND state.paused_at IS NOT NULL)
+    SELECT b.*, (SELECT state.probe_at FROM outbox.destination AS state WHERE state.name = b.destination)
+    FROM outbox.bounds($1::text[]) AS b
+    WHERE NOT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name IN (b.destination, '*') AND state.paused_at IS NOT NULL)
 ),
 needed AS MATERIALIZED (
     SELECT min(CASE WHEN greatest(waiting.until, open.probe_at) > now()
@@ -24,48 +24,40 @@ needed AS MATERIALIZED (
                     ELSE now() + $3::bigint * interval '1 second' END) AS at
     FROM open
     CROSS JOIN LATERAL (
-        WITH RECURSIVE oldest AS (
+        WITH oldest AS (
             SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) AS since
             FROM outbox.message AS m
-            WHERE m.destination >= open.destination AND m.destination <= open.destination
+            WHERE m.destination = open.destination
+              AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= open.since_from
               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-            ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+            ORDER BY 1
             LIMIT 1
         ),
-        -- The first message of each group, unless everything is scheduled for later. Appending U+0001 gives the next possible name.
-        head (next_group, until, is_alive, place) AS (
-            SELECT '' COLLATE "C", NULL::timestamptz, false, 0 FROM oldest WHERE since <= now()
-            UNION ALL
-            SELECT m.message_group || chr(1), greatest(m.available_at, m.locked_until), m.dead_at IS NULL, head.place + 1
-            FROM head
-            CROSS JOIN LATERAL (
-                SELECT m.message_group, m.available_at, m.locked_until, m.dead_at
-                FROM outbox.message AS m
-                WHERE m.destination >= open.destination AND m.destination <= open.destination AND m.message_group >= head.next_group
-                  AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
-                ORDER BY m.destination, m.message_group, m.id
-                LIMIT 1
-            ) AS m
-            WHERE head.place <= 5000
+        -- The first message of each group, unless everything is scheduled for later.
+        head AS (
+            SELECT head.*
+            FROM outbox.group_heads(open.destination, open.groups, open.unlisted_from, '', 5001) AS head
+            WHERE (SELECT since <= now() FROM oldest)
         )
         SELECT since AS until FROM oldest WHERE since > now()
         UNION ALL
-        SELECT until FROM head WHERE is_alive
+        SELECT free_at FROM head WHERE NOT is_dead
         UNION ALL
-        SELECT now() + greatest($3::bigint, 10) * interval '1 second' FROM head WHERE place > 5000 -- Too many groups to know, so poll.
+        SELECT now() + greatest($3::bigint, 10) * interval '1 second' FROM head HAVING count(*) > 5000 -- Too many groups to know, so poll.
         UNION ALL
         (SELECT m.locked_until
          FROM outbox.message AS m
-         WHERE m.destination >= open.destination AND m.destination <= open.destination
+         WHERE open.fresh_from IS NOT NULL
+           AND (m.destination, m.id) >= (open.destination, open.fresh_from) AND m.destination <= open.destination
            AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, m.id
          LIMIT 5000)
         UNION ALL
         (SELECT greatest(m.available_at, m.locked_until)
          FROM outbox.message AS m
-         WHERE m.destination >= open.destination AND m.destination <= open.destination
-           AND m.message_group IS NULL AND m.available_at IS NOT NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.available_at, m.id
+         WHERE m.destination = open.destination AND m.available_at >= open.scheduled_from
+           AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.available_at, m.id
          LIMIT 5000)
     ) AS waiting
 )

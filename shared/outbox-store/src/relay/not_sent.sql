@@ -7,42 +7,10 @@
 -- message of their group that they wait for), next_seconds and last_seconds (until the first and the last of them may go on by
 -- themselves; NULL if a person must act).
 -- Uses message_fresh_idx, message_age_idx and message_group_idx.
-WITH RECURSIVE named (destination) AS (
-    SELECT least(
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1),
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
-           AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         LIMIT 1)
-    )
-    UNION ALL
-    SELECT least(
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.destination > named.destination
-           AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1),
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.destination > named.destination
-           AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
-           AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         LIMIT 1)
-    )
-    FROM named
-    WHERE named.destination IS NOT NULL
-),
--- What keeps all messages of a destination.
-state AS MATERIALIZED (
-    SELECT named.destination,
+--
+-- The first part finds what keeps all messages of a destination.
+WITH state AS MATERIALIZED (
+    SELECT named.destination COLLATE "C" AS destination, named.fresh_from, named.since_from, named.groups, named.unlisted_from,
            greatest($2::bigint / count(*) OVER (), 100) AS n_rows,
            CASE
                WHEN own.paused_at IS NOT NULL THEN 'paused'
@@ -52,15 +20,15 @@ state AS MATERIALIZED (
            END AS reason,
            own.last_error_code,
            own.probe_at
-    FROM named
+    FROM outbox.bounds(NULL) AS named
     LEFT JOIN outbox.destination AS own ON own.name = named.destination
     LEFT JOIN outbox.destination AS every ON every.name = '*'
-    WHERE named.destination IS NOT NULL
 ),
 -- The second index has those last that are only scheduled: none of the others hides behind them.
 unfinished AS MATERIALIZED (
     SELECT state.destination, state.n_rows, state.reason, state.last_error_code, state.probe_at, kept.id, kept.message_group,
            kept.available_at, kept.locked_until, kept.error_code,
+           least((state.groups ->> kept.message_group)::bigint, state.unlisted_from) AS group_from,
            kept.first_failed_at IS NOT NULL AS has_failed,
            kept.available_at > now() AND kept.first_failed_at IS NULL AS is_scheduled,
            kept.created_at > now() - $3::bigint * interval '1 millisecond' AS is_newer
@@ -69,7 +37,8 @@ unfinished AS MATERIALIZED (
         (SELECT m.id, m.message_group, m.available_at, m.locked_until, m.first_failed_at, m.created_at,
                 m.last_error_code AS error_code
          FROM outbox.message AS m
-         WHERE m.destination >= state.destination AND m.destination <= state.destination
+         WHERE state.fresh_from IS NOT NULL
+           AND (m.destination, m.id) >= (state.destination, state.fresh_from) AND m.destination <= state.destination
            AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, m.id
          LIMIT state.n_rows)
@@ -77,10 +46,10 @@ unfinished AS MATERIALIZED (
         (SELECT m.id, m.message_group, m.available_at, m.locked_until, m.first_failed_at, m.created_at,
                 m.last_error_code
          FROM outbox.message AS m
-         WHERE m.destination >= state.destination AND m.destination <= state.destination
+         WHERE m.destination = state.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= state.since_from
            AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
            AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+         ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
          LIMIT state.n_rows)
     ) AS kept
 ),
@@ -108,14 +77,15 @@ explained AS (
                unfinished.has_failed, false AS is_dead
         WHERE unfinished.message_group IS NULL
         UNION ALL
-        -- The group is a lower bound only, as in claim_groups.sql: the message itself is there, if no other is.
+        -- The scan needs no upper bound: it finds the message itself if no other is before it.
         (SELECT m.id, m.available_at, m.locked_until, m.last_error_code, m.first_failed_at IS NOT NULL, m.dead_at IS NOT NULL
          FROM outbox.message AS m
-         WHERE m.destination >= unfinished.destination AND m.destination <= unfinished.destination
-           AND m.message_group >= unfinished.message_group
+         WHERE unfinished.message_group IS NOT NULL
+           AND m.destination = unfinished.destination
+           AND (m.message_group, m.id) >= (unfinished.message_group, unfinished.group_from)
            AND m.dispatched_at IS NULL
            AND (m.dead_at IS NULL OR m.holds_group)
-         ORDER BY m.destination, m.message_group, m.id
+         ORDER BY m.message_group, m.id
          LIMIT 1)
     ) AS head
 ),

@@ -36,9 +36,10 @@ const USAGE: Right = ("USAGE", "", "");
 const VERSION: Right = ("EXECUTE", "schema_version", "");
 const SERVES_SINCE: Right = ("EXECUTE", "serves_since", "");
 
-/// The triggers call these two with the rights of the login that writes a message.
+/// The triggers call these three with the rights of the login that writes a message.
 const BROKEN_RULE: Right = ("EXECUTE", "broken_rule", "");
 const REFUSE_ROW: Right = ("EXECUTE", "refuse_row", "");
+const LATE_BELOW: Right = ("EXECUTE", "late_below", "");
 
 #[rustfmt::skip]
 const RELAY: &[Right] = &[
@@ -61,6 +62,16 @@ const RELAY: &[Right] = &[
     ("DELETE", "wake", ""),
     BROKEN_RULE,
     REFUSE_ROW,
+    LATE_BELOW,
+    ("SELECT", "bookmark", ""),
+    ("SELECT", "late_message", ""),
+    ("EXECUTE", "read_bookmark", ""),
+    ("EXECUTE", "unpack_bounds", ""),
+    ("EXECUTE", "widen_bounds", ""),
+    ("EXECUTE", "bounds", ""),
+    ("EXECUTE", "group_heads", ""),
+    ("EXECUTE", "prepare_bookmark", ""),
+    ("EXECUTE", "move_bookmark", ""),
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "next_ids", ""),
 ];
@@ -102,6 +113,14 @@ const ADMIN: &[Right] = &[
     ("SELECT", "run", ""),
     BROKEN_RULE,
     REFUSE_ROW,
+    LATE_BELOW,
+    ("SELECT", "bookmark", ""),
+    ("SELECT", "late_message", ""),
+    ("EXECUTE", "read_bookmark", ""),
+    ("EXECUTE", "unpack_bounds", ""),
+    ("EXECUTE", "widen_bounds", ""),
+    ("EXECUTE", "bounds", ""),
+    ("EXECUTE", "group_heads", ""),
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "oldest_transaction", ""),
     ("EXECUTE", "next_ids", ""),
@@ -122,6 +141,7 @@ const PRODUCER: &[Right] = &[
     ("SELECT", "message", "id, message_id, destination"),
     BROKEN_RULE,
     REFUSE_ROW,
+    LATE_BELOW,
     ("EXECUTE", "enqueue", ""),
     ("EXECUTE", "length_problem", ""),
     ("EXECUTE", "character_problem", ""),
@@ -146,12 +166,17 @@ const CONSUMER: &[Right] = &[
 ];
 
 /// Functions of the tables above that everybody may call.
-const OPEN: &[&str] = &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row"];
+const OPEN: &[&str] =
+    &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row", "late_below"];
 
 /// Functions that only the owner may use.
 const PRIVATE: &[&str] = &[
     "demand_audit",
     "finish_upgrade",
+    "note_late_message",
+    "lock_bookmark",
+    "tighten_bounds",
+    "list_more_groups",
     "order_message",
     "take_turn",
     "take_turns",

@@ -8,51 +8,28 @@
 -- of code, messages and oldest_dead_seconds.
 -- And is_unknown: messages are due, and no relay has the destination in its settings. Each run writes down the due
 -- destinations that it lacks. What counts is the latest run of each function or machine since the oldest message fell due.
--- Uses run_latest_idx, message_fresh_idx, message_age_idx, message_dead_idx,
+-- Uses run_latest_idx, message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx,
 -- message_held_idx and message_group_idx.
-WITH RECURSIVE named (destination) AS (
-    SELECT least(
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1),
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
-           AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         LIMIT 1),
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.dead_at IS NOT NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1)
-    )
+WITH RECURSIVE with_dead (destination) AS (
+    SELECT '' COLLATE "C"
     UNION ALL
-    SELECT least(
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.destination > named.destination
-           AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1),
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.destination > named.destination
-           AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
-           AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         LIMIT 1),
-        (SELECT m.destination
-         FROM outbox.message AS m
-         WHERE m.destination > named.destination
-           AND m.dead_at IS NOT NULL
-         ORDER BY m.destination, m.id
-         LIMIT 1)
-    )
-    FROM named
-    WHERE named.destination IS NOT NULL
+    SELECT (SELECT m.destination
+            FROM outbox.message AS m
+            WHERE m.destination > with_dead.destination AND m.dead_at IS NOT NULL
+            ORDER BY m.destination, m.id
+            LIMIT 1)
+    FROM with_dead
+    WHERE with_dead.destination IS NOT NULL
+),
+bounded AS MATERIALIZED (
+    SELECT * FROM outbox.bounds(NULL)
+),
+named AS MATERIALIZED (
+    SELECT destination COLLATE "C" AS destination, fresh_from, scheduled_from, since_from, groups, unlisted_from FROM bounded
+    UNION ALL
+    SELECT destination, NULL, NULL, NULL, '{}', NULL
+    FROM with_dead
+    WHERE destination <> '' AND destination NOT IN (SELECT destination FROM bounded)
 ),
 share AS MATERIALIZED (
     SELECT greatest($1::bigint / greatest(count(destination), 1), 1000) AS n_rows,
@@ -127,7 +104,16 @@ CROSS JOIN LATERAL (
            count(*) FILTER (WHERE class = 'claimed') AS claimed,
            count(*) FILTER (WHERE is_fresh) AS n_fresh,
            count(*) FILTER (WHERE NOT is_fresh) AS n_other,
-           min(since) FILTER (WHERE since <= now()) AS due_since,
+           -- The oldest need not be among those counted.
+           least(min(since) FILTER (WHERE since <= now()), (
+               SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+               FROM outbox.message AS m
+               WHERE m.destination = named.destination
+                 AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN named.since_from AND now()
+                 AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+               ORDER BY 1
+               LIMIT 1
+           )) AS due_since,
            min(created_at) AS waiting_since
     FROM (
         (SELECT true AS is_fresh,
@@ -135,26 +121,55 @@ CROSS JOIN LATERAL (
                 m.created_at AS since,
                 m.created_at
          FROM outbox.message AS m
-         WHERE m.destination >= named.destination AND m.destination <= named.destination
+         WHERE named.fresh_from IS NOT NULL
+           AND (m.destination, m.id) >= (named.destination, named.fresh_from) AND m.destination <= named.destination
            AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, m.id
          LIMIT share.n_rows + 1)
         UNION ALL
-        (SELECT false,
-                CASE
-                    WHEN m.locked_until > now() THEN 'claimed'
-                    WHEN m.available_at IS NULL OR m.available_at <= now() THEN 'due'
-                    WHEN m.first_failed_at IS NOT NULL THEN 'retrying'
-                    ELSE 'scheduled'
-                END,
-                coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)),
-                m.created_at
-         FROM outbox.message AS m
-         WHERE m.destination >= named.destination AND m.destination <= named.destination
-           AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
-           AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-         LIMIT share.n_rows + 1)
+        SELECT false,
+               CASE
+                   WHEN other.locked_until > now() THEN 'claimed'
+                   WHEN other.available_at IS NULL OR other.available_at <= now() THEN 'due'
+                   WHEN other.first_failed_at IS NOT NULL THEN 'retrying'
+                   ELSE 'scheduled'
+               END,
+               coalesce(other.first_failed_at, greatest(other.created_at, other.available_at)),
+               other.created_at
+        FROM (
+            -- With too many groups to list, the oldest messages are counted.
+            (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
+             FROM outbox.message AS m
+             WHERE named.unlisted_from IS NOT NULL
+               AND m.destination = named.destination
+               AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= named.since_from
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+             LIMIT share.n_rows + 1)
+            UNION ALL
+            -- Otherwise each group is counted by itself. A scan by age would visit all that was sent since the oldest got stuck.
+            (SELECT m.*
+             FROM jsonb_each_text(named.groups) AS listed
+             CROSS JOIN LATERAL (
+                 SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
+                 FROM outbox.message AS m
+                 WHERE m.destination = named.destination
+                   AND (m.message_group, m.id) >= (listed.key, listed.value::bigint) AND m.message_group <= listed.key
+                   AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
+                 ORDER BY m.message_group, m.id
+                 LIMIT share.n_rows + 1
+             ) AS m
+             WHERE named.unlisted_from IS NULL
+             LIMIT share.n_rows + 1)
+            UNION ALL
+            (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
+             FROM outbox.message AS m
+             WHERE named.unlisted_from IS NULL
+               AND m.destination = named.destination AND m.available_at >= named.scheduled_from
+               AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY m.available_at, m.id
+             LIMIT share.n_rows + 1)
+        ) AS other
     ) AS unfinished
 ) AS waiting
 CROSS JOIN LATERAL (
@@ -177,7 +192,7 @@ CROSS JOIN LATERAL (
         GROUP BY dead.last_error_code
     ) AS of_code
 ) AS ended
--- Row comparisons start the scan at the head and end it with its group. Separate ranges would read the later groups too.
+-- The comparison of rows starts the scan at the head, and the upper bound ends it with the group.
 CROSS JOIN LATERAL (
     SELECT coalesce(sum(behind.n_messages), 0)::bigint AS n_messages,
            count(*) = share.n_held_groups OR coalesce(bool_or(behind.n_messages = 5000), false) AS is_bounded
@@ -194,16 +209,15 @@ CROSS JOIN LATERAL (
         FROM (
             SELECT
             FROM outbox.message AS m
-            WHERE (m.destination, m.message_group, m.id) > (head.destination, head.message_group, head.id)
-              AND (m.destination, m.message_group) <= (head.destination, head.message_group)
-              AND m.message_group IS NOT NULL
+            WHERE m.destination = head.destination
+              AND (m.message_group, m.id) > (head.message_group, head.id) AND m.message_group <= head.message_group
               AND m.dispatched_at IS NULL
               -- This means dead_at IS NULL, in a form that only message_group_idx can serve.
               AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
-            ORDER BY m.destination, m.message_group, m.id
+            ORDER BY m.message_group, m.id
             LIMIT 5000
         ) AS next
     ) AS behind
 ) AS held
-WHERE named.destination IS NOT NULL
+WHERE waiting.n_fresh + waiting.n_other + ended.dead > 0
 ORDER BY named.destination

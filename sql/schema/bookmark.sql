@@ -1,0 +1,73 @@
+-- The bookmark tells queries where the unfinished messages are, so that a long transaction elsewhere does not slow them.
+--
+-- While any snapshot is open, the indexes keep an entry for every message sent since. A query that starts at the beginning of an index
+-- has to visit them all. The bookmark holds a lower bound for each index, and relays move it forward as they work.
+--
+-- It is never a guess. In every snapshot, each unfinished message is in at least one of these places:
+--
+--   1. Within the bookmark's bounds.
+--   2. At an id that the bookmark has not read yet: next_id or higher.
+--   3. In outbox.late_message. A trigger notes each message that is inserted or changed with an id below outbox.late_below().
+--   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
+--      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
+--
+-- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
+
+CREATE TABLE outbox.bookmark (
+    moved_by          xid8 NOT NULL,
+    moved_at          timestamptz NOT NULL DEFAULT now(),
+    trigger_version   text NOT NULL,
+    late_below        bigint NOT NULL,
+    next_id           bigint NOT NULL,
+    open_transactions jsonb NOT NULL,
+    bounds            jsonb NOT NULL,
+    PRIMARY KEY (moved_by)
+);
+COMMENT ON TABLE outbox.bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
+COMMENT ON COLUMN outbox.bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
+COMMENT ON COLUMN outbox.bookmark.moved_at IS 'When it was written; for people.';
+COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. After a restore, or if the trigger was ever disabled, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.bookmark.late_below IS 'The value of outbox.late_below() when it was written.';
+COMMENT ON COLUMN outbox.bookmark.next_id IS 'The first id that it has not read.';
+COMMENT ON COLUMN outbox.bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
+COMMENT ON COLUMN outbox.bookmark.bounds IS 'For each destination with unfinished messages, the columns of outbox.bounds.';
+
+CREATE TABLE outbox.late_message (
+    written_by xid8 NOT NULL,
+    id         bigint NOT NULL,
+    PRIMARY KEY (written_by, id)
+);
+COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
+COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
+
+-- A sequence, because every transaction sees its new value at once, whatever its isolation level.
+CREATE SEQUENCE outbox.late_below_seq MINVALUE -9223372036854775808;
+COMMENT ON SEQUENCE outbox.late_below_seq IS 'Holds the value of outbox.late_below(). It numbers nothing.';
+
+CREATE OR REPLACE FUNCTION outbox.late_below() RETURNS bigint
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    RETURN pg_sequence_last_value('outbox.late_below_seq');
+END
+$function$;
+COMMENT ON FUNCTION outbox.late_below IS 'A message that is written with a lower id gets a row in outbox.late_message. NULL until a relay has run.';
+
+CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id) ON CONFLICT DO NOTHING;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
+
+-- AFTER, so that the transaction has its id before it reads late_below. The columns are those of the bounds; a claim changes none.
+CREATE TRIGGER message_late
+    AFTER INSERT OR UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
+    ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND NEW.id < outbox.late_below())
+    EXECUTE FUNCTION outbox.note_late_message();
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late;

@@ -1,0 +1,203 @@
+-- Moves the bookmark of bookmark.sql. A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
+--
+-- It takes two transactions because the second one's id must be drawn after late_below was raised. Every writer that saw the old
+-- late_below then has a lower transaction id, so the move can list it as open.
+
+CREATE OR REPLACE FUNCTION outbox.lock_bookmark() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF current_setting('transaction_isolation') <> 'read committed' OR pg_current_xact_id_if_assigned() IS NOT NULL THEN
+        RAISE active_sql_transaction USING MESSAGE = 'moving the bookmark needs a READ COMMITTED transaction of its own';
+    END IF;
+    -- If row security hides messages from the owner, the bookmark would hide them from everybody.
+    IF current_setting('transaction_read_only') = 'on' OR row_security_active('outbox.message') THEN
+        RETURN false;
+    END IF;
+    SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
+    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.bookmark'::regclass::oid::bigint));
+END
+$function$;
+COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for nobody.';
+
+CREATE OR REPLACE FUNCTION outbox.prepare_bookmark(is_stale boolean) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    worth_a_move CONSTANT integer := 200;
+    most_deleted CONSTANT integer := 100000;
+    mark         record;
+    last_id      bigint;
+    n_deleted    bigint;
+BEGIN
+    IF NOT outbox.lock_bookmark() THEN
+        RETURN false;
+    END IF;
+    mark := outbox.read_bookmark();
+    last_id := pg_sequence_last_value(pg_get_serial_sequence('outbox.message', 'id'));
+
+    IF mark.is_valid AND last_id >= (mark.stored).late_below THEN
+        IF NOT is_stale AND last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0) < worth_a_move THEN
+            RETURN false;
+        END IF;
+    ELSIF (mark.stored).moved_by IS NOT NULL THEN
+        -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
+        DELETE FROM outbox.bookmark;
+        RETURN false;
+    ELSIF mark.trigger_version IS NULL OR last_id IS NULL THEN
+        RETURN false;
+    ELSE
+        -- The first bookmark reads every message, so it needs no notes.
+        DELETE FROM outbox.late_message WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox.late_message LIMIT most_deleted));
+        GET DIAGNOSTICS n_deleted = ROW_COUNT;
+        IF n_deleted = most_deleted THEN
+            RETURN false;
+        END IF;
+    END IF;
+    PERFORM setval('outbox.late_below_seq', last_id);
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale.';
+
+CREATE OR REPLACE FUNCTION outbox.tighten_bounds(bounds jsonb, most_groups integer) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN coalesce((
+        WITH loose AS MATERIALIZED (
+            SELECT * FROM outbox.unpack_bounds(bounds)
+        ),
+        head AS (
+            SELECT loose.destination, head.message_group, head.id, row_number() OVER (PARTITION BY loose.destination ORDER BY head.id) AS place
+            FROM loose
+            CROSS JOIN LATERAL outbox.group_heads(loose.destination, loose.groups, NULL, '', NULL) AS head
+        ),
+        -- Each destination lists its oldest groups. They take turns, so that a paused one can't use up the list.
+        of_destination AS (
+            SELECT destination, jsonb_object_agg(message_group, id) FILTER (WHERE is_listed) AS groups,
+                   min(id) FILTER (WHERE NOT is_listed) AS unlisted_from
+            FROM (SELECT *, row_number() OVER (ORDER BY place, id) <= most_groups AS is_listed FROM head) AS in_turn
+            GROUP BY destination
+        ),
+        tight AS MATERIALIZED (
+            SELECT loose.destination,
+                   (SELECT m.id
+                    FROM outbox.message AS m
+                    WHERE loose.fresh_from IS NOT NULL
+                      AND (m.destination, m.id) >= (loose.destination, loose.fresh_from) AND m.destination <= loose.destination
+                      AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, m.id
+                    LIMIT 1) AS fresh_from,
+                   (SELECT m.available_at
+                    FROM outbox.message AS m
+                    WHERE m.destination = loose.destination AND m.available_at >= loose.scheduled_from
+                      AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.available_at, m.id
+                    LIMIT 1) AS scheduled_from,
+                   (SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    FROM outbox.message AS m
+                    WHERE m.destination = loose.destination
+                      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= loose.since_from
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY 1
+                    LIMIT 1) AS since_from,
+                   coalesce(of_destination.groups, '{}') AS groups,
+                   least(loose.unlisted_from, of_destination.unlisted_from) AS unlisted_from
+            FROM loose
+            LEFT JOIN of_destination USING (destination)
+        )
+        SELECT jsonb_object_agg(destination, to_jsonb(tight) - 'destination')
+        FROM tight
+        WHERE num_nonnulls(fresh_from, scheduled_from, since_from, unlisted_from) > 0 OR groups <> '{}'
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.tighten_bounds IS 'Part of outbox.move_bookmark: each bound raised to the first unfinished message, and removed where there is none.';
+
+CREATE OR REPLACE FUNCTION outbox.list_more_groups(
+    bounds jsonb, unread_from bigint, most_ids numeric, most_groups integer, OUT new_bounds jsonb, OUT is_behind boolean
+) RETURNS record
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    crowded   record;
+    listed_to bigint;
+BEGIN
+    new_bounds := bounds;
+    is_behind := false;
+    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from IS NOT NULL) THEN
+        RETURN;
+    END IF;
+
+    new_bounds := outbox.tighten_bounds(bounds, most_groups);
+    SELECT counted.destination, counted.unlisted_from INTO crowded
+    FROM (
+        SELECT b.destination, b.unlisted_from, (SELECT count(*) FROM jsonb_object_keys(b.groups)) AS n_listed,
+               most_groups / count(*) OVER () + 1 AS share
+        FROM outbox.unpack_bounds(new_bounds) AS b
+        WHERE b.groups <> '{}' OR b.unlisted_from IS NOT NULL
+    ) AS counted
+    WHERE counted.unlisted_from IS NOT NULL AND counted.n_listed < counted.share * 0.75
+    ORDER BY counted.n_listed
+    LIMIT 1;
+    IF FOUND THEN
+        listed_to := least(crowded.unlisted_from + most_ids, unread_from);
+        is_behind := listed_to < unread_from;
+        new_bounds := jsonb_set(new_bounds, ARRAY[crowded.destination, 'unlisted_from'],
+                                CASE WHEN is_behind THEN to_jsonb(listed_to) ELSE 'null' END);
+        new_bounds := outbox.widen_bounds(new_bounds, crowded.unlisted_from, listed_to, NULL);
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_more_groups IS 'Part of outbox.move_bookmark: for one destination that had too many groups to list and now has room, reads its next unlisted messages.';
+
+CREATE OR REPLACE FUNCTION outbox.move_bookmark() RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_hashjoin = on SET jit = off
+SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_ids    CONSTANT numeric := 100000;
+    most_groups CONSTANT integer := 2000;
+    late_below  bigint;
+    own_xid     xid8;
+    mark        record;
+    next_id     bigint;
+    bounds      jsonb;
+    listed      record;
+    still_open  jsonb;
+BEGIN
+    IF NOT outbox.lock_bookmark() THEN
+        RETURN false;
+    END IF;
+    -- These three must stay in this order.
+    late_below := outbox.late_below();
+    own_xid := pg_current_xact_id();
+    mark := outbox.read_bookmark();
+    IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
+        RETURN false;
+    END IF;
+
+    SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+    listed := outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
+    bounds := outbox.widen_bounds(listed.new_bounds, mark.unread_from, next_id, mark.late_ids);
+    bounds := outbox.tighten_bounds(bounds, most_groups);
+
+    -- A snapshot lists the open transactions only below its xmax. One that the old bookmark does not list began after it.
+    SELECT jsonb_object_agg(t.xid, coalesce((mark.stored).open_transactions -> t.xid, to_jsonb((mark.stored).late_below))) INTO still_open
+    FROM (
+        SELECT pg_snapshot_xip(mark.snapshot)::text
+        UNION ALL
+        SELECT generate_series(pg_snapshot_xmax(mark.snapshot)::text::bigint, own_xid::text::bigint - 1)::text
+    ) AS t (xid);
+
+    DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
+    DELETE FROM outbox.bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
+    INSERT INTO outbox.bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
+    VALUES (own_xid, mark.trigger_version, late_below, next_id, coalesce(still_open, '{}'), bounds);
+    RETURN next_id < late_below OR listed.is_behind;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,000 ids. Returns whether it is still behind.';

@@ -1,0 +1,234 @@
+-- Reads the bookmark of bookmark.sql. Queries call outbox.bounds, and outbox.group_heads with its result.
+--
+-- The functions are STABLE, so they see the snapshot of the query that calls them.
+
+CREATE OR REPLACE FUNCTION outbox.read_bookmark(
+    OUT is_valid boolean, OUT stored outbox.bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
+    OUT late_ids bigint[], OUT late_rows tid[]
+) RETURNS record
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    lowest_id CONSTANT bigint := -9223372036854775808;
+    most_late CONSTANT integer := 50000;
+    ended     xid8[];
+BEGIN
+    snapshot := pg_current_snapshot();
+    SELECT t.oid || '/' || t.xmin INTO trigger_version
+    FROM pg_catalog.pg_trigger AS t
+    WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname = 'message_late' AND t.tgenabled = 'A';
+
+    SELECT * INTO stored FROM outbox.bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
+    IF stored.trigger_version = trigger_version AND stored.late_below <= outbox.late_below()
+       AND NOT row_security_active('outbox.late_message')
+    THEN
+        SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
+        FROM jsonb_each_text(stored.open_transactions) AS t
+        WHERE pg_visible_in_snapshot(t.key::xid8, snapshot);
+
+        SELECT array_agg(late.id), array_agg(late.ctid), count(*) <= most_late INTO late_ids, late_rows, is_valid
+        FROM (
+            SELECT l.id, l.ctid FROM outbox.late_message AS l WHERE l.written_by > stored.moved_by
+            UNION ALL
+            SELECT l.id, l.ctid FROM outbox.late_message AS l WHERE l.written_by = ANY (ended)
+            LIMIT most_late + 1
+        ) AS late;
+    END IF;
+
+    IF is_valid IS NOT TRUE THEN -- Like a bookmark that has read nothing.
+        is_valid := false;
+        stored.late_below := lowest_id;
+        stored.open_transactions := '{}';
+        stored.bounds := '{}';
+        unread_from := lowest_id;
+        late_ids := NULL;
+        late_rows := NULL;
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored bookmark, and the messages that it does not cover in this snapshot.';
+
+CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
+    bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
+    OUT groups jsonb, OUT unlisted_from bigint
+) RETURNS SETOF record
+LANGUAGE sql STABLE
+AS $function$
+    SELECT b.key, (b.value ->> 'fresh_from')::bigint, (b.value ->> 'scheduled_from')::timestamptz,
+           (b.value ->> 'since_from')::timestamptz, b.value -> 'groups', (b.value ->> 'unlisted_from')::bigint
+    FROM jsonb_each(bounds) AS b
+$function$;
+COMMENT ON FUNCTION outbox.unpack_bounds IS 'Part of outbox.bounds: stored bounds as rows.';
+
+CREATE OR REPLACE FUNCTION outbox.widen_bounds(bounds jsonb, first_id bigint, last_id bigint, ids bigint[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    most_groups CONSTANT integer := 2000;
+    in_memory   CONSTANT jsonb := bounds || '{}'; -- A stored value would be decompressed for each lookup.
+BEGIN
+    RETURN in_memory || coalesce((
+        WITH unfinished AS (
+            SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at
+            FROM outbox.message AS m
+            WHERE m.id BETWEEN first_id AND last_id AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            UNION ALL
+            SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at
+            FROM outbox.message AS m
+            WHERE m.id = ANY (ids) AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+        ),
+        of_group AS (
+            SELECT destination, message_group, min(id) AS from_id,
+                   row_number() OVER (PARTITION BY destination ORDER BY min(id)) <= most_groups AS is_listed,
+                   min(id) FILTER (WHERE message_group IS NULL AND available_at IS NULL) AS fresh_from,
+                   min(available_at) FILTER (WHERE message_group IS NULL) AS scheduled_from,
+                   min(coalesce(first_failed_at, greatest(created_at, available_at)))
+                       FILTER (WHERE message_group IS NOT NULL OR available_at IS NOT NULL) AS since_from
+            FROM unfinished
+            GROUP BY destination, message_group
+        ),
+        of_destination AS (
+            SELECT destination,
+                   least(min(fresh_from), (in_memory #>> ARRAY[destination, 'fresh_from'])::bigint) AS fresh_from,
+                   least(min(scheduled_from), (in_memory #>> ARRAY[destination, 'scheduled_from'])::timestamptz) AS scheduled_from,
+                   least(min(since_from), (in_memory #>> ARRAY[destination, 'since_from'])::timestamptz) AS since_from,
+                   coalesce(in_memory #> ARRAY[destination, 'groups'], '{}') || coalesce(
+                       jsonb_object_agg(message_group, least(from_id, (in_memory #>> ARRAY[destination, 'groups', message_group])::bigint))
+                           FILTER (WHERE message_group IS NOT NULL AND is_listed),
+                       '{}'
+                   ) AS groups,
+                   least(min(from_id) FILTER (WHERE message_group IS NOT NULL AND NOT is_listed),
+                         (in_memory #>> ARRAY[destination, 'unlisted_from'])::bigint) AS unlisted_from
+            FROM of_group
+            GROUP BY destination
+        )
+        SELECT jsonb_object_agg(destination, to_jsonb(of_destination) - 'destination') FROM of_destination
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that also cover the unfinished messages in that range of ids, and those with these ids.';
+
+-- Each column is where to start in an index. It is NULL if the destination has nothing there.
+--
+--   fresh_from       an id in message_fresh_idx
+--   scheduled_from   a time in message_scheduled_idx
+--   since_from       a time in message_age_idx
+--   groups           an id in message_group_idx for each listed group, as a JSON object
+--   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
+--
+-- The settings keep the cached plans independent of statistics.
+CREATE OR REPLACE FUNCTION outbox.bounds(
+    names text[], OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
+    OUT groups jsonb, OUT unlisted_from bigint
+) RETURNS SETOF record
+LANGUAGE plpgsql STABLE ROWS 1
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_unread CONSTANT integer := 50000;
+    mark        CONSTANT record := outbox.read_bookmark();
+    last_id     bigint;
+    known       jsonb;
+BEGIN
+    IF mark.is_valid THEN
+        SELECT max(m.id) INTO last_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+        IF coalesce(last_id::numeric - mark.unread_from, 0) <= most_unread THEN
+            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, last_id, mark.late_ids);
+            RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
+            RETURN;
+        END IF;
+    END IF;
+
+    -- There is too much to read, so an unread message can be in any destination, group or time. Only its id is bounded.
+    known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
+    IF names IS NULL THEN
+        WITH RECURSIVE fresh (name) AS (
+            SELECT '' COLLATE "C"
+            UNION ALL
+            SELECT (SELECT m.destination
+                    FROM outbox.message AS m
+                    WHERE m.destination > fresh.name AND m.id >= mark.unread_from
+                      AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, m.id
+                    LIMIT 1)
+            FROM fresh
+            WHERE fresh.name IS NOT NULL
+        ),
+        other (name) AS (
+            SELECT '' COLLATE "C"
+            UNION ALL
+            SELECT (SELECT m.destination
+                    FROM outbox.message AS m
+                    WHERE m.destination > other.name
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    LIMIT 1)
+            FROM other
+            WHERE other.name IS NOT NULL
+        )
+        SELECT array_agg(found.name) INTO names
+        FROM (SELECT name FROM fresh UNION SELECT name FROM other UNION SELECT jsonb_object_keys(known)) AS found
+        WHERE found.name <> '';
+    END IF;
+    RETURN QUERY
+        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, mark.unread_from),
+               timestamptz '-infinity', timestamptz '-infinity', coalesce(known #> ARRAY[name, 'groups'], '{}'),
+               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, mark.unread_from)
+        FROM (SELECT DISTINCT unnest(names)) AS asked (name);
+END
+$function$;
+COMMENT ON FUNCTION outbox.bounds IS 'For these destinations, or for all if NULL: where their unfinished messages start in each index. A destination without a row has none.';
+
+-- Postgres inlines this function, so a query pays only for the rows that it takes.
+CREATE OR REPLACE FUNCTION outbox.group_heads(
+    destination text, groups jsonb, unlisted_from bigint, first_group text, most bigint,
+    OUT message_group text, OUT id bigint, OUT is_dead boolean, OUT free_at timestamptz, OUT lost_claims integer
+) RETURNS SETOF record
+LANGUAGE sql STABLE
+AS $function$
+    WITH RECURSIVE unlisted AS (
+        -- Appending U+0001 gives the next possible name.
+        SELECT first_group COLLATE "C" AS next_group, NULL::text COLLATE "C" AS message_group, NULL::bigint AS id,
+               NULL::timestamptz AS dead_at, NULL::timestamptz AS available_at, NULL::timestamptz AS locked_until, 0 AS lost_claims
+        WHERE unlisted_from IS NOT NULL
+        UNION ALL
+        SELECT head.message_group || chr(1), head.*
+        FROM unlisted
+        CROSS JOIN LATERAL (
+            SELECT m.message_group, m.id, m.dead_at, m.available_at, m.locked_until, m.lost_claims
+            FROM outbox.message AS m
+            WHERE m.destination = group_heads.destination AND m.message_group >= unlisted.next_group AND m.id >= unlisted_from
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            LIMIT 1
+        ) AS head
+    )
+    SELECT head.message_group, head.id, head.dead_at IS NOT NULL, greatest(head.available_at, head.locked_until, '-infinity'),
+           head.lost_claims + (head.locked_until IS NOT NULL)::integer
+    FROM (
+        (SELECT head.*
+         FROM (
+             SELECT listed.key COLLATE "C" AS name, least(listed.value::bigint, unlisted_from) AS from_id
+             FROM jsonb_each_text(groups) AS listed
+             WHERE listed.key COLLATE "C" >= first_group
+             ORDER BY 1
+         ) AS listed
+         CROSS JOIN LATERAL (
+             SELECT m.message_group, m.id, m.dead_at, m.available_at, m.locked_until, m.lost_claims
+             FROM outbox.message AS m
+             WHERE m.destination = group_heads.destination
+               AND (m.message_group, m.id) >= (listed.name, listed.from_id) AND m.message_group <= listed.name
+               AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+             ORDER BY m.message_group, m.id
+             LIMIT 1
+         ) AS head
+         ORDER BY listed.name
+         LIMIT most)
+        UNION ALL
+        (SELECT u.message_group, u.id, u.dead_at, u.available_at, u.locked_until, u.lost_claims
+         FROM unlisted AS u
+         WHERE NOT groups ? u.message_group
+         LIMIT most)
+    ) AS head
+$function$;
+COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';

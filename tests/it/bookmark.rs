@@ -1,0 +1,152 @@
+//! The bookmark hides no unfinished message, whoever writes it and however late. `plan/pinned.rs` shows what it saves.
+
+mod random;
+
+use outbox_store::{GroupQuota, Store, Wanted};
+use outbox_tests::Database;
+use tokio_postgres::Client;
+
+use crate::claim::{TERMS, quota, try_claim_of};
+
+/// Moves the bookmark to the newest message. Other tests' transactions can end at any time, so it moves once more for those.
+pub(crate) async fn catch_up(store: &Store) {
+    for _ in 0..3 {
+        while store.move_bookmark(true).await.unwrap() {}
+    }
+}
+
+async fn uncovered(client: &Client) -> Vec<i64> {
+    client.query_one(include_str!("bookmark/uncovered.sql"), &[]).await.unwrap().get(0)
+}
+
+/// Sends 300 further messages, and moves the bookmark past them.
+async fn traffic_passes(db: &Database, store: &Store) {
+    let ids = db.insert(300, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' END").await;
+    db.run(&format!("UPDATE outbox.message SET dispatched_at = now() WHERE id >= {}", ids[0]))
+        .await;
+    catch_up(store).await;
+    assert_eq!(db.value::<i64>("SELECT next_id FROM outbox.bookmark").await, ids[299]);
+}
+
+async fn claimed_ids(store: &Store, destination: &str) -> Vec<i64> {
+    let claim = try_claim_of(store, &[quota(destination, 100)]).await.unwrap();
+    claim.messages.iter().map(|message| message.id).collect()
+}
+
+const INSERT: &str =
+    "INSERT INTO outbox.message (destination, message_type, payload, message_group)";
+
+#[tokio::test]
+async fn a_long_transaction_that_enqueued_is_found_at_its_commit_and_keeps_its_place_in_the_group()
+{
+    let db = Database::fresh().await;
+    let store = db.store();
+    traffic_passes(&db, &store).await;
+    let long = db.connect().await;
+    let both =
+        format!("BEGIN; {INSERT} VALUES ('orders', 't', '1', 'g'), ('orders', 't', '2', NULL)");
+    long.batch_execute(&both).await.unwrap();
+    traffic_passes(&db, &store).await;
+    traffic_passes(&db, &store).await;
+    let later = db.insert(1, "'orders'", "'g'").await[0];
+    catch_up(&store).await;
+
+    long.batch_execute("COMMIT").await.unwrap();
+    // No move comes between the commit and the claim.
+    let group =
+        GroupQuota { destination: "orders".into(), message_group: "g".into(), n_messages: 1 };
+    let wanted = Wanted { groups: vec![group], ..Wanted::default() };
+    let first = store.claim(&wanted, 0..=1, TERMS).await.unwrap().messages;
+    assert_eq!(first[0].id, 301, "and not {later}");
+    assert_eq!(claimed_ids(&store, "orders").await, [302]);
+}
+
+#[tokio::test]
+async fn a_message_that_is_revived_moved_or_given_an_old_id_is_found() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    traffic_passes(&db, &store).await;
+    db.run(
+        "UPDATE outbox.message SET dispatched_at = NULL WHERE id IN (1, 2);
+         UPDATE outbox.message SET dispatched_at = NULL, available_at = '2001-01-01', destination = 'other' WHERE id = 3;
+         INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (-7, 'orders', 't', '{}')",
+    )
+    .await;
+    assert_eq!(claimed_ids(&store, "orders").await, [-7, 1, 2]);
+    catch_up(&store).await;
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.late_message").await, 0);
+    assert_eq!(claimed_ids(&store, "other").await, [3]);
+}
+
+#[tokio::test]
+async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_made() {
+    for change in [
+        "TRUNCATE outbox.message RESTART IDENTITY; {old}",
+        "ALTER TABLE outbox.message DISABLE TRIGGER message_late; {old};
+         ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late",
+        "ALTER SEQUENCE outbox.late_below_seq RESTART; {old}",
+        "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.bookmark",
+    ] {
+        let db = Database::fresh().await;
+        let store = db.store();
+        traffic_passes(&db, &store).await;
+        let old = "INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (0, 'orders', 't', '{}')";
+        db.run(&change.replace("{old}", old)).await;
+        assert_eq!(claimed_ids(&store, "orders").await, [0], "{change}");
+        traffic_passes(&db, &store).await;
+        assert_eq!(uncovered(&db.client).await, [0; 0], "{change}");
+    }
+}
+
+#[tokio::test]
+async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_where_it_is() {
+    let db = Database::fresh().await;
+    db.run(
+        "ALTER FUNCTION outbox.prepare_bookmark SECURITY INVOKER;
+         GRANT EXECUTE ON FUNCTION outbox.lock_bookmark TO outbox_relay;
+         ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY",
+    )
+    .await; // The tests' owner is a superuser, whom no policy binds. So the relay's login stands in for it.
+    db.pending(300).await;
+    let store = db.store_as(&db.url_as("outbox_relay").await);
+    assert!(!store.move_bookmark(true).await.unwrap());
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.bookmark").await, 0);
+}
+
+#[tokio::test]
+async fn a_destination_with_too_many_groups_to_list_gets_its_list_back_once_they_are_sent() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    db.insert(5_000, "'paused'", "'g' || i").await;
+    db.insert(3_000, "'orders'", "'g' || i").await;
+    let crowded = "SELECT coalesce(string_agg(destination, ' ' ORDER BY destination), '')
+                   FROM outbox.bounds(NULL) WHERE unlisted_from IS NOT NULL";
+    catch_up(&store).await;
+    assert_eq!(db.value::<String>(crowded).await, "orders paused");
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+    let from = outbox_store::GroupsFrom { destination: "orders".into(), group: String::new() };
+    let visited = store.groups(&[from], 10_000).await.unwrap();
+    let names: std::collections::HashSet<_> = visited.iter().map(|it| &it.message_group).collect();
+    assert_eq!([visited.len(), names.len()], [3_000, 3_000]);
+
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE destination = 'orders' AND id % 10 > 0")
+        .await;
+    catch_up(&store).await;
+    assert_eq!(db.value::<String>(crowded).await, "paused");
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+}
+
+#[tokio::test]
+async fn the_bookmark_is_written_only_when_that_saves_work() {
+    let db = Database::fresh().await;
+    let store = db.store_as(&db.url_as("outbox_relay").await);
+    traffic_passes(&db, &store).await;
+    let written_by = "SELECT moved_by::text FROM outbox.bookmark";
+    let before: String = db.value(written_by).await;
+    db.pending(100).await;
+    store.move_bookmark(false).await.unwrap();
+    assert_eq!(db.value::<String>(written_by).await, before);
+    db.pending(100).await;
+    store.move_bookmark(false).await.unwrap();
+    assert_ne!(db.value::<String>(written_by).await, before);
+}
