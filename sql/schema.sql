@@ -1308,7 +1308,7 @@ CREATE TABLE outbox.bookmark (
 COMMENT ON TABLE outbox.bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
 COMMENT ON COLUMN outbox.bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
 COMMENT ON COLUMN outbox.bookmark.moved_at IS 'When it was written; for people.';
-COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. After a restore, or if the trigger was ever disabled, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. If the trigger was disabled since, it differs and the bookmark is ignored.';
 COMMENT ON COLUMN outbox.bookmark.late_below IS 'The value of outbox.late_below() when it was written.';
 COMMENT ON COLUMN outbox.bookmark.next_id IS 'The first id that it has not read.';
 COMMENT ON COLUMN outbox.bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
@@ -1317,11 +1317,13 @@ COMMENT ON COLUMN outbox.bookmark.bounds IS 'For each destination with unfinishe
 CREATE TABLE outbox.late_message (
     written_by xid8 NOT NULL,
     id         bigint NOT NULL,
-    PRIMARY KEY (written_by, id)
+    note_id    uuid NOT NULL DEFAULT gen_random_uuid(),
+    PRIMARY KEY (written_by, note_id)
 );
 COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
 COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
 COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
+COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 
 -- A sequence, because every transaction sees its new value at once, whatever its isolation level.
 CREATE SEQUENCE outbox.late_below_seq MINVALUE -9223372036854775808;
@@ -1340,7 +1342,7 @@ CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
-    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id) ON CONFLICT DO NOTHING;
+    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
     RETURN NULL;
 END
 $function$;
@@ -1379,6 +1381,8 @@ BEGIN
     SELECT * INTO stored FROM outbox.bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
     IF stored.trigger_version = trigger_version AND stored.late_below <= outbox.late_below()
        AND NOT row_security_active('outbox.late_message')
+       -- A row that was restored or replicated has the transaction ids of another server.
+       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.bookmark AS b WHERE b.moved_by = stored.moved_by)
     THEN
         SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
         FROM jsonb_each_text(stored.open_transactions) AS t
@@ -1474,24 +1478,24 @@ COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that a
 --   groups           an id in message_group_idx for each listed group, as a JSON object
 --   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
 --
+-- It reads the messages that the bookmark has not read, unless there are more than most_unread. The bounds are then less tight.
 -- The settings keep the cached plans independent of statistics.
 CREATE OR REPLACE FUNCTION outbox.bounds(
-    names text[], OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
-    OUT groups jsonb, OUT unlisted_from bigint
+    names text[], most_unread integer DEFAULT 50000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
+    OUT since_from timestamptz, OUT groups jsonb, OUT unlisted_from bigint
 ) RETURNS SETOF record
 LANGUAGE plpgsql STABLE ROWS 1
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    most_unread CONSTANT integer := 50000;
-    mark        CONSTANT record := outbox.read_bookmark();
-    last_id     bigint;
-    known       jsonb;
+    highest_id CONSTANT bigint := 9223372036854775807;
+    mark       CONSTANT record := outbox.read_bookmark();
+    known      jsonb;
 BEGIN
     IF mark.is_valid THEN
-        SELECT max(m.id) INTO last_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
-        IF coalesce(last_id::numeric - mark.unread_from, 0) <= most_unread THEN
-            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, last_id, mark.late_ids);
+        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from ORDER BY m.id OFFSET most_unread LIMIT 1;
+        IF NOT FOUND THEN
+            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
             RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
             RETURN;
         END IF;
@@ -1620,10 +1624,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    worth_a_move CONSTANT integer := 200;
     most_deleted CONSTANT integer := 100000;
     mark         record;
     last_id      bigint;
+    n_unread     numeric;
     n_deleted    bigint;
 BEGIN
     IF NOT outbox.lock_bookmark() THEN
@@ -1633,7 +1637,12 @@ BEGIN
     last_id := pg_sequence_last_value(pg_get_serial_sequence('outbox.message', 'id'));
 
     IF mark.is_valid AND last_id >= (mark.stored).late_below THEN
-        IF NOT is_stale AND last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0) < worth_a_move THEN
+        -- A move rewrites the bounds, so large ones wait for more messages. Short runs never say is_stale, so age counts too.
+        n_unread := last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0);
+        IF NOT (is_stale
+                OR n_unread >= greatest(200, least(pg_column_size((mark.stored).bounds) / 50, 2000))
+                OR (mark.stored).moved_at < now() - interval '1 minute' AND (mark.stored).bounds <> '{}')
+        THEN
             RETURN false;
         END IF;
     ELSIF (mark.stored).moved_by IS NOT NULL THEN

@@ -26,7 +26,7 @@ CREATE TABLE outbox.bookmark (
 COMMENT ON TABLE outbox.bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
 COMMENT ON COLUMN outbox.bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
 COMMENT ON COLUMN outbox.bookmark.moved_at IS 'When it was written; for people.';
-COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. After a restore, or if the trigger was ever disabled, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. If the trigger was disabled since, it differs and the bookmark is ignored.';
 COMMENT ON COLUMN outbox.bookmark.late_below IS 'The value of outbox.late_below() when it was written.';
 COMMENT ON COLUMN outbox.bookmark.next_id IS 'The first id that it has not read.';
 COMMENT ON COLUMN outbox.bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
@@ -35,11 +35,13 @@ COMMENT ON COLUMN outbox.bookmark.bounds IS 'For each destination with unfinishe
 CREATE TABLE outbox.late_message (
     written_by xid8 NOT NULL,
     id         bigint NOT NULL,
-    PRIMARY KEY (written_by, id)
+    note_id    uuid NOT NULL DEFAULT gen_random_uuid(),
+    PRIMARY KEY (written_by, note_id)
 );
 COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
 COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
 COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
+COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 
 -- A sequence, because every transaction sees its new value at once, whatever its isolation level.
 CREATE SEQUENCE outbox.late_below_seq MINVALUE -9223372036854775808;
@@ -58,7 +60,7 @@ CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
-    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id) ON CONFLICT DO NOTHING;
+    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
     RETURN NULL;
 END
 $function$;

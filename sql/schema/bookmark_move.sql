@@ -25,10 +25,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    worth_a_move CONSTANT integer := 200;
     most_deleted CONSTANT integer := 100000;
     mark         record;
     last_id      bigint;
+    n_unread     numeric;
     n_deleted    bigint;
 BEGIN
     IF NOT outbox.lock_bookmark() THEN
@@ -38,7 +38,12 @@ BEGIN
     last_id := pg_sequence_last_value(pg_get_serial_sequence('outbox.message', 'id'));
 
     IF mark.is_valid AND last_id >= (mark.stored).late_below THEN
-        IF NOT is_stale AND last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0) < worth_a_move THEN
+        -- A move rewrites the bounds, so large ones wait for more messages. Short runs never say is_stale, so age counts too.
+        n_unread := last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0);
+        IF NOT (is_stale
+                OR n_unread >= greatest(200, least(pg_column_size((mark.stored).bounds) / 50, 2000))
+                OR (mark.stored).moved_at < now() - interval '1 minute' AND (mark.stored).bounds <> '{}')
+        THEN
             RETURN false;
         END IF;
     ELSIF (mark.stored).moved_by IS NOT NULL THEN

@@ -21,6 +21,8 @@ BEGIN
     SELECT * INTO stored FROM outbox.bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
     IF stored.trigger_version = trigger_version AND stored.late_below <= outbox.late_below()
        AND NOT row_security_active('outbox.late_message')
+       -- A row that was restored or replicated has the transaction ids of another server.
+       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.bookmark AS b WHERE b.moved_by = stored.moved_by)
     THEN
         SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
         FROM jsonb_each_text(stored.open_transactions) AS t
@@ -116,24 +118,24 @@ COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that a
 --   groups           an id in message_group_idx for each listed group, as a JSON object
 --   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
 --
+-- It reads the messages that the bookmark has not read, unless there are more than most_unread. The bounds are then less tight.
 -- The settings keep the cached plans independent of statistics.
 CREATE OR REPLACE FUNCTION outbox.bounds(
-    names text[], OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
-    OUT groups jsonb, OUT unlisted_from bigint
+    names text[], most_unread integer DEFAULT 50000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
+    OUT since_from timestamptz, OUT groups jsonb, OUT unlisted_from bigint
 ) RETURNS SETOF record
 LANGUAGE plpgsql STABLE ROWS 1
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    most_unread CONSTANT integer := 50000;
-    mark        CONSTANT record := outbox.read_bookmark();
-    last_id     bigint;
-    known       jsonb;
+    highest_id CONSTANT bigint := 9223372036854775807;
+    mark       CONSTANT record := outbox.read_bookmark();
+    known      jsonb;
 BEGIN
     IF mark.is_valid THEN
-        SELECT max(m.id) INTO last_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
-        IF coalesce(last_id::numeric - mark.unread_from, 0) <= most_unread THEN
-            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, last_id, mark.late_ids);
+        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from ORDER BY m.id OFFSET most_unread LIMIT 1;
+        IF NOT FOUND THEN
+            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
             RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
             RETURN;
         END IF;

@@ -16,7 +16,12 @@ pub(crate) async fn catch_up(store: &Store) {
 }
 
 async fn uncovered(client: &Client) -> Vec<i64> {
-    client.query_one(include_str!("bookmark/uncovered.sql"), &[]).await.unwrap().get(0)
+    let mut ids = Vec::new();
+    for most_unread in [50_000_i32, 0] {
+        let sql = include_str!("bookmark/uncovered.sql");
+        ids.extend(client.query_one(sql, &[&most_unread]).await.unwrap().get::<_, Vec<i64>>(0));
+    }
+    ids
 }
 
 /// Sends 300 further messages, and moves the bookmark past them.
@@ -85,6 +90,7 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
         "ALTER TABLE outbox.message DISABLE TRIGGER message_late; {old};
          ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late",
         "ALTER SEQUENCE outbox.late_below_seq RESTART; {old}",
+        "{old}; DELETE FROM outbox.late_message; UPDATE outbox.bookmark SET moved_at = moved_at", // As a replicated row.
         "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.bookmark",
     ] {
         let db = Database::fresh().await;

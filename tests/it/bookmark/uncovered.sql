@@ -1,7 +1,7 @@
--- The ids of unfinished messages that a query would miss if it started at the bounds.
+-- The ids of unfinished messages that a query would miss if it started at the bounds. $1 is most_unread.
 SELECT coalesce(array_agg(m.id ORDER BY m.id), '{}')
 FROM outbox.message AS m
-LEFT JOIN outbox.bounds(NULL) AS b ON b.destination = m.destination
+LEFT JOIN outbox.bounds(NULL, $1) AS b ON b.destination = m.destination
 WHERE m.dispatched_at IS NULL AND m.dead_at IS NULL
   AND (CASE
            WHEN m.message_group IS NOT NULL THEN m.id >= least((b.groups ->> m.message_group)::bigint, b.unlisted_from)

@@ -11,37 +11,53 @@ use super::Run;
 use crate::error::Error;
 use crate::store::RelayStore;
 
-const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
-
-/// A run that claims nothing moves it this often, for the messages of other relays.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+/// How often a run asks the database whether a move is needed. An idle run asks for the sake of other relays' messages.
+const BUSY_PAUSE: Duration = Duration::from_millis(250);
+const IDLE_PAUSE: Duration = Duration::from_secs(5);
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_mins(1);
 
-/// The pause is this many times as long as the move took. A bookmark that is far behind gets more of the time.
-const PAUSE_FACTOR: u32 = 40;
-const PAUSE_FACTOR_BEHIND: u32 = 3;
+/// While the bookmark is far behind, each pause is this many times as long as the move before it.
+const BEHIND_FACTOR: u32 = 3;
 
-/// After this many claimed messages a move is worth its write, even if no message is new.
+/// A run that sends a backlog sees no new messages. It calls the bookmark stale once it has claimed this many, but spends
+/// only one part in [`STALE_FACTOR`] of its time on such moves.
 const STALE_AFTER: u64 = 200;
+const STALE_FACTOR: u32 = 40;
 
 pub(super) struct BookmarkPace {
-    /// The next move of a run that has claimed something since the last.
+    /// The next call of a run that has claimed something since the last, and of one that has not.
     busy_at: Instant,
     idle_at: Instant,
-    /// The run's count of claimed messages at the last move, and when it last said that the bookmark is stale.
+    /// The run's count of claimed messages at the last call.
     n_claimed: u64,
-    n_claimed_when_stale: u64,
-    is_behind: bool,
+    /// The bookmark is stale from this time and this count on.
+    stale_at: Instant,
+    stale_at_count: u64,
 }
 
 impl BookmarkPace {
     pub(super) fn new(now: Instant) -> Self {
-        Self { busy_at: now, idle_at: now, n_claimed: 0, n_claimed_when_stale: 0, is_behind: false }
+        Self {
+            busy_at: now,
+            idle_at: now,
+            n_claimed: 0,
+            stale_at: now,
+            stale_at_count: STALE_AFTER,
+        }
     }
 
     fn is_due(&self, n_claimed: u64, now: Instant) -> bool {
         now >= if n_claimed > self.n_claimed { self.busy_at } else { self.idle_at }
+    }
+
+    fn is_stale(&self, n_claimed: u64, now: Instant) -> bool {
+        now >= self.stale_at && n_claimed >= self.stale_at_count
+    }
+
+    fn stale_after(&mut self, pause: Duration, count: u64) {
+        self.stale_at = Instant::now() + pause;
+        self.stale_at_count = count;
     }
 
     fn pause(&mut self, busy: Duration, idle: Duration) {
@@ -59,28 +75,29 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         if !self.bookmark.is_due(n_claimed, started) {
             return Ok(());
         }
-        let n_since = n_claimed - self.bookmark.n_claimed_when_stale;
-        let is_stale = std::mem::take(&mut self.bookmark.is_behind) || n_since >= STALE_AFTER;
-        match self.catch_up(is_stale).await {
+        let is_stale = self.bookmark.is_stale(n_claimed, started);
+        let is_behind = self.catch_up(is_stale).await;
+        let took = started.elapsed();
+        let pace = &mut self.bookmark;
+        match is_behind {
             Ok(true) => {
-                self.bookmark.is_behind = true;
-                let pause = started.elapsed() * PAUSE_FACTOR_BEHIND;
-                self.bookmark.pause(pause, pause);
+                pace.pause(took * BEHIND_FACTOR, took * BEHIND_FACTOR);
+                pace.stale_after(Duration::ZERO, n_claimed);
             }
             Ok(false) => {
-                let pause = (started.elapsed() * PAUSE_FACTOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
-                self.bookmark.pause(pause, LONGEST_PAUSE);
+                pace.pause(BUSY_PAUSE, IDLE_PAUSE);
+                if is_stale {
+                    let pause = (took * STALE_FACTOR).min(IDLE_PAUSE);
+                    pace.stale_after(pause, n_claimed + STALE_AFTER);
+                }
             }
             Err(Error::Claim(error)) if !is_database_away(&error) => {
                 tracing::warn!(error.r#type = error.code(), "could not move the bookmark");
-                self.bookmark.pause(PAUSE_AFTER_FAILURE, PAUSE_AFTER_FAILURE);
+                pace.pause(PAUSE_AFTER_FAILURE, PAUSE_AFTER_FAILURE);
             }
             Err(error) => return Err(error),
         }
-        self.bookmark.n_claimed = n_claimed;
-        if is_stale {
-            self.bookmark.n_claimed_when_stale = n_claimed;
-        }
+        pace.n_claimed = n_claimed;
         Ok(())
     }
 

@@ -24,7 +24,7 @@
 -- too, and the statistics of a drained table make that walk over all history look as cheap as the partial index.
 WITH open AS MATERIALIZED (
     SELECT asked.destination, asked.quota, asked.after, b.scheduled_from
-    FROM outbox.bounds($6::text[]) AS b
+    FROM outbox.bounds($6::text[], 2000) AS b
     JOIN unnest($6, $7::integer[], $8::bigint[]) AS asked (destination, quota, after) ON asked.destination = b.destination
     WHERE NOT EXISTS (
         SELECT FROM outbox.destination AS state

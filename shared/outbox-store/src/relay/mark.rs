@@ -7,7 +7,7 @@ use outbox::{ClaimToken, Mark};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection::{self, Param, milliseconds};
+use crate::connection::{Param, milliseconds};
 use crate::error::Error;
 use crate::store::Store;
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection::{self, milliseconds};
+use crate::connection::milliseconds;
 use crate::error::Error;
 use crate::store::Store;
 

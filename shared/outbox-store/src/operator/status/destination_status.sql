@@ -76,7 +76,7 @@ SELECT named.destination,
         ) AS holding) AS held_groups,
        held.n_messages AS held,
        greatest(waiting.n_fresh, waiting.n_other, ended.dead) > share.n_rows OR held.is_bounded AS is_bounded,
-       coalesce(extract(epoch FROM now() - waiting.waiting_since), 0)::double precision AS oldest_waiting_seconds,
+       coalesce(extract(epoch FROM now() - least(waiting.waiting_since, waiting.due_since)), 0)::double precision AS oldest_waiting_seconds,
        (SELECT m.message_group
         FROM outbox.message AS m
         WHERE m.holds_group
