@@ -261,6 +261,24 @@ $compression$;
 -- end sql/schema/storage.sql
 
 IF is_subscriber THEN
+    -- The publisher goes on to version 17. The subscription would stop at its first row for a table or column that is missing here.
+    ALTER TABLE outbox.destination ADD COLUMN IF NOT EXISTS commit_order boolean NOT NULL DEFAULT false;
+    CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
+        moved_by          xid8 NOT NULL,
+        moved_at          timestamptz NOT NULL DEFAULT now(),
+        trigger_version   text NOT NULL,
+        late_below        bigint NOT NULL,
+        next_id           bigint NOT NULL,
+        open_transactions jsonb NOT NULL,
+        bounds            jsonb NOT NULL,
+        PRIMARY KEY (moved_by)
+    );
+    CREATE TABLE IF NOT EXISTS outbox.late_message (
+        written_by xid8 NOT NULL,
+        id         bigint NOT NULL,
+        note_id    uuid NOT NULL DEFAULT gen_random_uuid(),
+        PRIMARY KEY (written_by, note_id)
+    );
     RAISE WARNING USING MESSAGE = 'the outbox stays at version 15, because this database subscribes to outbox.payload',
         HINT = 'Migrate the publisher. When this database has caught up, run ALTER SUBSCRIPTION ... REFRESH PUBLICATION and migrate again.';
     PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);

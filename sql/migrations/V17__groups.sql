@@ -29,7 +29,9 @@ IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgr
 END IF;
 
 SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass;
-old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema);
+-- On a logical subscriber, migration 16 has created two of the new tables already.
+old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class
+                       WHERE relnamespace = outbox_schema AND relname NOT IN ('relay_bookmark', 'late_message'));
 old_functions := ARRAY(SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = outbox_schema);
 
 -- begin sql/upgrade/lock.sql
@@ -62,7 +64,7 @@ SET LOCAL client_min_messages = warning;
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
 
-ALTER TABLE outbox.destination ADD COLUMN commit_order boolean NOT NULL DEFAULT false;
+ALTER TABLE outbox.destination ADD COLUMN IF NOT EXISTS commit_order boolean NOT NULL DEFAULT false;
 COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
 COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, pause, resume, commit_order_on or commit_order_off.';
 
@@ -276,13 +278,14 @@ COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destinatio
 --
 --   1. Within the bookmark's bounds.
 --   2. At an id that the bookmark has not read yet: next_id or higher.
---   3. In outbox.late_message. A trigger notes each message that is inserted or changed with an id below outbox.late_below().
+--   3. In outbox.late_message. A trigger notes each message that is inserted or changed with an id below outbox.late_below.
 --   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
 --      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
 --
 -- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
 
-CREATE TABLE outbox.bookmark (
+-- On a logical subscriber, migration 16 has created the two tables already.
+CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
     moved_by          xid8 NOT NULL,
     moved_at          timestamptz NOT NULL DEFAULT now(),
     trigger_version   text NOT NULL,
@@ -292,16 +295,16 @@ CREATE TABLE outbox.bookmark (
     bounds            jsonb NOT NULL,
     PRIMARY KEY (moved_by)
 );
-COMMENT ON TABLE outbox.bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
-COMMENT ON COLUMN outbox.bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
-COMMENT ON COLUMN outbox.bookmark.moved_at IS 'When it was written; for people.';
-COMMENT ON COLUMN outbox.bookmark.trigger_version IS 'The catalog row of the trigger message_late. If the trigger was disabled since, it differs and the bookmark is ignored.';
-COMMENT ON COLUMN outbox.bookmark.late_below IS 'The value of outbox.late_below() when it was written.';
-COMMENT ON COLUMN outbox.bookmark.next_id IS 'The first id that it has not read.';
-COMMENT ON COLUMN outbox.bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
-COMMENT ON COLUMN outbox.bookmark.bounds IS 'For each destination with unfinished messages, the columns of outbox.bounds.';
+COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
+COMMENT ON COLUMN outbox.relay_bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
+COMMENT ON COLUMN outbox.relay_bookmark.moved_at IS 'When it was written; for people.';
+COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog row of the trigger message_late. If the trigger was disabled since, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.relay_bookmark.late_below IS 'The value of the sequence outbox.late_below when it was written.';
+COMMENT ON COLUMN outbox.relay_bookmark.next_id IS 'The first id that it has not read.';
+COMMENT ON COLUMN outbox.relay_bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
+COMMENT ON COLUMN outbox.relay_bookmark.bounds IS 'For each destination with unfinished messages, the columns of outbox.bounds.';
 
-CREATE TABLE outbox.late_message (
+CREATE TABLE IF NOT EXISTS outbox.late_message (
     written_by xid8 NOT NULL,
     id         bigint NOT NULL,
     note_id    uuid NOT NULL DEFAULT gen_random_uuid(),
@@ -313,17 +316,8 @@ COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
 COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 
 -- A sequence, because every transaction sees its new value at once, whatever its isolation level.
-CREATE SEQUENCE outbox.late_below_seq MINVALUE -9223372036854775808;
-COMMENT ON SEQUENCE outbox.late_below_seq IS 'Holds the value of outbox.late_below(). It numbers nothing.';
-
-CREATE OR REPLACE FUNCTION outbox.late_below() RETURNS bigint
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $function$
-BEGIN
-    RETURN pg_sequence_last_value('outbox.late_below_seq');
-END
-$function$;
-COMMENT ON FUNCTION outbox.late_below IS 'A message that is written with a lower id gets a row in outbox.late_message. NULL until a relay has run.';
+CREATE SEQUENCE outbox.late_below MINVALUE -9223372036854775808 OWNED BY outbox.relay_bookmark.late_below;
+COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It numbers nothing, and has no value until a relay has run.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
@@ -336,10 +330,12 @@ $function$;
 COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
 
 -- AFTER, so that the transaction has its id before it reads late_below. The columns are those of the bounds; a claim changes none.
+-- Since Postgres 18, a login that may not read the sequence gets NULL instead of an error. Its messages are all noted.
 CREATE TRIGGER message_late
     AFTER INSERT OR UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
     ON outbox.message FOR EACH ROW
-    WHEN (NEW.dispatched_at IS NULL AND NEW.id < outbox.late_below())
+    WHEN (NEW.dispatched_at IS NULL
+          AND coalesce(NEW.id < pg_sequence_last_value('outbox.late_below'), NOT has_sequence_privilege('outbox.late_below'::regclass, 'SELECT')))
     EXECUTE FUNCTION outbox.note_late_message();
 ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late;
 -- end sql/schema/bookmark.sql
@@ -350,7 +346,7 @@ ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late;
 -- The functions are STABLE, so they see the snapshot of the query that calls them.
 
 CREATE OR REPLACE FUNCTION outbox.read_bookmark(
-    OUT is_valid boolean, OUT stored outbox.bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
+    OUT is_valid boolean, OUT stored outbox.relay_bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
     OUT late_ids bigint[], OUT late_rows tid[]
 ) RETURNS record
 LANGUAGE plpgsql STABLE
@@ -365,11 +361,11 @@ BEGIN
     FROM pg_catalog.pg_trigger AS t
     WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname = 'message_late' AND t.tgenabled = 'A';
 
-    SELECT * INTO stored FROM outbox.bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
-    IF stored.trigger_version = trigger_version AND stored.late_below <= outbox.late_below()
+    SELECT * INTO stored FROM outbox.relay_bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
+    IF stored.trigger_version = trigger_version AND stored.late_below <= pg_sequence_last_value('outbox.late_below')
        AND NOT row_security_active('outbox.late_message')
        -- A row that was restored or replicated has the transaction ids of another server.
-       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.bookmark AS b WHERE b.moved_by = stored.moved_by)
+       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.relay_bookmark AS b WHERE b.moved_by = stored.moved_by)
     THEN
         SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
         FROM jsonb_each_text(stored.open_transactions) AS t
@@ -601,7 +597,7 @@ BEGIN
         RETURN false;
     END IF;
     SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
-    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.bookmark'::regclass::oid::bigint));
+    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
 END
 $function$;
 COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for nobody.';
@@ -634,7 +630,7 @@ BEGIN
         END IF;
     ELSIF (mark.stored).moved_by IS NOT NULL THEN
         -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
-        DELETE FROM outbox.bookmark;
+        DELETE FROM outbox.relay_bookmark;
         RETURN false;
     ELSIF mark.trigger_version IS NULL OR last_id IS NULL THEN
         RETURN false;
@@ -646,7 +642,7 @@ BEGIN
             RETURN false;
         END IF;
     END IF;
-    PERFORM setval('outbox.late_below_seq', last_id);
+    PERFORM setval('outbox.late_below', last_id);
     RETURN true;
 END
 $function$;
@@ -764,7 +760,7 @@ BEGIN
         RETURN false;
     END IF;
     -- These three must stay in this order.
-    late_below := outbox.late_below();
+    late_below := pg_sequence_last_value('outbox.late_below');
     own_xid := pg_current_xact_id();
     mark := outbox.read_bookmark();
     IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
@@ -785,8 +781,8 @@ BEGIN
     ) AS t (xid);
 
     DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
-    DELETE FROM outbox.bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
-    INSERT INTO outbox.bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
+    DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
+    INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
     VALUES (own_xid, mark.trigger_version, late_below, next_id, coalesce(still_open, '{}'), bounds);
     RETURN next_id < late_below OR listed.is_behind;
 END
@@ -844,8 +840,8 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
-GRANT EXECUTE ON FUNCTION outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
-GRANT SELECT ON outbox.bookmark, outbox.late_message TO outbox_relay, outbox_admin;
+GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
+GRANT SELECT ON outbox.relay_bookmark, outbox.late_message TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads
     TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark TO outbox_relay;

@@ -15,7 +15,7 @@ BEGIN
         RETURN false;
     END IF;
     SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
-    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.bookmark'::regclass::oid::bigint));
+    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
 END
 $function$;
 COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for nobody.';
@@ -48,7 +48,7 @@ BEGIN
         END IF;
     ELSIF (mark.stored).moved_by IS NOT NULL THEN
         -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
-        DELETE FROM outbox.bookmark;
+        DELETE FROM outbox.relay_bookmark;
         RETURN false;
     ELSIF mark.trigger_version IS NULL OR last_id IS NULL THEN
         RETURN false;
@@ -60,7 +60,7 @@ BEGIN
             RETURN false;
         END IF;
     END IF;
-    PERFORM setval('outbox.late_below_seq', last_id);
+    PERFORM setval('outbox.late_below', last_id);
     RETURN true;
 END
 $function$;
@@ -178,7 +178,7 @@ BEGIN
         RETURN false;
     END IF;
     -- These three must stay in this order.
-    late_below := outbox.late_below();
+    late_below := pg_sequence_last_value('outbox.late_below');
     own_xid := pg_current_xact_id();
     mark := outbox.read_bookmark();
     IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
@@ -199,8 +199,8 @@ BEGIN
     ) AS t (xid);
 
     DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
-    DELETE FROM outbox.bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
-    INSERT INTO outbox.bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
+    DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
+    INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
     VALUES (own_xid, mark.trigger_version, late_below, next_id, coalesce(still_open, '{}'), bounds);
     RETURN next_id < late_below OR listed.is_behind;
 END

@@ -3,7 +3,7 @@
 -- The functions are STABLE, so they see the snapshot of the query that calls them.
 
 CREATE OR REPLACE FUNCTION outbox.read_bookmark(
-    OUT is_valid boolean, OUT stored outbox.bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
+    OUT is_valid boolean, OUT stored outbox.relay_bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
     OUT late_ids bigint[], OUT late_rows tid[]
 ) RETURNS record
 LANGUAGE plpgsql STABLE
@@ -18,11 +18,11 @@ BEGIN
     FROM pg_catalog.pg_trigger AS t
     WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname = 'message_late' AND t.tgenabled = 'A';
 
-    SELECT * INTO stored FROM outbox.bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
-    IF stored.trigger_version = trigger_version AND stored.late_below <= outbox.late_below()
+    SELECT * INTO stored FROM outbox.relay_bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
+    IF stored.trigger_version = trigger_version AND stored.late_below <= pg_sequence_last_value('outbox.late_below')
        AND NOT row_security_active('outbox.late_message')
        -- A row that was restored or replicated has the transaction ids of another server.
-       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.bookmark AS b WHERE b.moved_by = stored.moved_by)
+       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.relay_bookmark AS b WHERE b.moved_by = stored.moved_by)
     THEN
         SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
         FROM jsonb_each_text(stored.open_transactions) AS t

@@ -30,7 +30,7 @@ async fn traffic_passes(db: &Database, store: &Store) {
     db.run(&format!("UPDATE outbox.message SET dispatched_at = now() WHERE id >= {}", ids[0]))
         .await;
     catch_up(store).await;
-    assert_eq!(db.value::<i64>("SELECT next_id FROM outbox.bookmark").await, ids[299]);
+    assert_eq!(db.value::<i64>("SELECT next_id FROM outbox.relay_bookmark").await, ids[299]);
 }
 
 async fn claimed_ids(store: &Store, destination: &str) -> Vec<i64> {
@@ -89,9 +89,9 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
         "TRUNCATE outbox.message RESTART IDENTITY; {old}",
         "ALTER TABLE outbox.message DISABLE TRIGGER message_late; {old};
          ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late",
-        "ALTER SEQUENCE outbox.late_below_seq RESTART; {old}",
-        "{old}; DELETE FROM outbox.late_message; UPDATE outbox.bookmark SET moved_at = moved_at", // As a replicated row.
-        "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.bookmark",
+        "ALTER SEQUENCE outbox.late_below RESTART; {old}",
+        "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at", // As a replicated row.
+        "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.relay_bookmark",
     ] {
         let db = Database::fresh().await;
         let store = db.store();
@@ -116,7 +116,7 @@ async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_wher
     db.pending(300).await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     assert!(!store.move_bookmark(true).await.unwrap());
-    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.bookmark").await, 0);
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.relay_bookmark").await, 0);
 }
 
 #[tokio::test]
@@ -147,7 +147,7 @@ async fn the_bookmark_is_written_only_when_that_saves_work() {
     let db = Database::fresh().await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     traffic_passes(&db, &store).await;
-    let written_by = "SELECT moved_by::text FROM outbox.bookmark";
+    let written_by = "SELECT moved_by::text FROM outbox.relay_bookmark";
     let before: String = db.value(written_by).await;
     db.pending(100).await;
     store.move_bookmark(false).await.unwrap();

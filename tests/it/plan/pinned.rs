@@ -1,7 +1,7 @@
 //! An open snapshot keeps the index entries of everything that was sent since. With the bookmark, no statement visits them.
 
 use outbox_store::queries;
-use outbox_tests::Database;
+use outbox_tests::{Database, eventually};
 
 use super::blocked::touched;
 use crate::bookmark::catch_up;
@@ -60,8 +60,14 @@ async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
     db.insert(8, "'orders'", kinds).await;
 
     let without = pages(&db).await;
-    catch_up(&store).await;
-    let with = pages(&db).await;
+    // When a transaction of another test ends, the bookmark falls behind until its next move.
+    let with = eventually("a bookmark that stays up to date", async || {
+        catch_up(&store).await;
+        let with = pages(&db).await;
+        let is_current = "SELECT unread_from = (stored).next_id FROM outbox.read_bookmark()";
+        db.value::<bool>(is_current).await.then_some(with)
+    })
+    .await;
     for ((name, _), (without, with)) in statements().iter().zip(without.into_iter().zip(with)) {
         assert!(
             with < 200 && without > 2 * with,

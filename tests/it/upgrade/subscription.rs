@@ -105,6 +105,13 @@ async fn a_subscriber_of_version_15_waits_for_its_publisher_and_loses_no_payload
     pair.assert_replicates("before").await;
 
     assert_eq!(pair.migrate("pub", &[]).await.code, Some(0));
+    for sql in [
+        "SELECT outbox.prepare_bookmark(true)",
+        "SELECT outbox.move_bookmark()",
+        "INSERT INTO outbox.destination (name, commit_order) VALUES ('orders', true)",
+    ] {
+        pair.sql("pub", sql).await;
+    }
     pair.assert_replicates("between").await;
 
     pair.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;

@@ -81,7 +81,7 @@ explained AS (
         (SELECT m.id, m.available_at, m.locked_until, m.last_error_code, m.first_failed_at IS NOT NULL, m.dead_at IS NOT NULL
          FROM outbox.message AS m
          WHERE unfinished.message_group IS NOT NULL
-           AND m.destination = unfinished.destination
+           AND m.destination = unfinished.destination AND m.message_group IS NOT NULL
            AND (m.message_group, m.id) >= (unfinished.message_group, unfinished.group_from)
            AND m.dispatched_at IS NULL
            AND (m.dead_at IS NULL OR m.holds_group)

@@ -88,6 +88,12 @@ FROM (
     FROM functions AS f
     WHERE f.proname = ANY ($6::text[]) AND has_function_privilege('public', f.oid, 'EXECUTE')
     UNION ALL
+    -- Logins with direct grants need this sequence to write a message.
+    SELECT 0, 'outbox_producer', '', format('GRANT SELECT ON %I.late_below TO PUBLIC', place.nspname), true
+    FROM place
+    JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relname = 'late_below'
+    WHERE place.is_restored AND NOT $7 AND NOT has_table_privilege('public', c.oid, 'SELECT')
+    UNION ALL
     SELECT l.number, l.role_name, l.grant_text, format('GRANT %s TO %I', l.grant_text, l.role_name),
            coalesce(pg_has_role(current_user, l.role_oid, 'USAGE'), false)
     FROM lacking AS l

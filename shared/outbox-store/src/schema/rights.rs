@@ -36,10 +36,12 @@ const USAGE: Right = ("USAGE", "", "");
 const VERSION: Right = ("EXECUTE", "schema_version", "");
 const SERVES_SINCE: Right = ("EXECUTE", "serves_since", "");
 
-/// The triggers call these three with the rights of the login that writes a message.
+/// The triggers call these two with the rights of the login that writes a message.
 const BROKEN_RULE: Right = ("EXECUTE", "broken_rule", "");
 const REFUSE_ROW: Right = ("EXECUTE", "refuse_row", "");
-const LATE_BELOW: Right = ("EXECUTE", "late_below", "");
+
+/// A trigger reads this sequence with the same rights.
+const LATE_BELOW: Right = ("SELECT", "late_below", "");
 
 #[rustfmt::skip]
 const RELAY: &[Right] = &[
@@ -63,7 +65,7 @@ const RELAY: &[Right] = &[
     BROKEN_RULE,
     REFUSE_ROW,
     LATE_BELOW,
-    ("SELECT", "bookmark", ""),
+    ("SELECT", "relay_bookmark", ""),
     ("SELECT", "late_message", ""),
     ("EXECUTE", "read_bookmark", ""),
     ("EXECUTE", "unpack_bounds", ""),
@@ -114,7 +116,7 @@ const ADMIN: &[Right] = &[
     BROKEN_RULE,
     REFUSE_ROW,
     LATE_BELOW,
-    ("SELECT", "bookmark", ""),
+    ("SELECT", "relay_bookmark", ""),
     ("SELECT", "late_message", ""),
     ("EXECUTE", "read_bookmark", ""),
     ("EXECUTE", "unpack_bounds", ""),
@@ -166,8 +168,7 @@ const CONSUMER: &[Right] = &[
 ];
 
 /// Functions of the tables above that everybody may call.
-const OPEN: &[&str] =
-    &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row", "late_below"];
+const OPEN: &[&str] = &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row"];
 
 /// Functions that only the owner may use.
 const PRIVATE: &[&str] = &[
