@@ -7,7 +7,7 @@
 --
 --   1. Within the bookmark's bounds.
 --   2. At an id that the bookmark has not read yet: next_id or higher.
---   3. In outbox.late_message. A trigger notes each message that is inserted or changed with an id below outbox.late_below.
+--   3. In outbox.late_message. Triggers note each message that is inserted or changed with an id below outbox.late_below.
 --   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
 --      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
 --
@@ -27,7 +27,7 @@ CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
 COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
 COMMENT ON COLUMN outbox.relay_bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
 COMMENT ON COLUMN outbox.relay_bookmark.moved_at IS 'When it was written; for people.';
-COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog row of the trigger message_late. If the trigger was disabled since, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog rows of the two triggers that fill outbox.late_message. If one was disabled since, it differs and the bookmark is ignored.';
 COMMENT ON COLUMN outbox.relay_bookmark.late_below IS 'The value of the sequence outbox.late_below when it was written.';
 COMMENT ON COLUMN outbox.relay_bookmark.next_id IS 'The first id that it has not read.';
 COMMENT ON COLUMN outbox.relay_bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
@@ -46,24 +46,33 @@ COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a 
 
 -- A sequence, because every transaction sees its new value at once, whatever its isolation level.
 CREATE SEQUENCE outbox.late_below MINVALUE -9223372036854775808 OWNED BY outbox.relay_bookmark.late_below;
-COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It numbers nothing, and has no value until a relay has run.';
+COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It numbers nothing.';
+DO $start$ BEGIN PERFORM setval('outbox.late_below', -9223372036854775808); END $start$;
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
-    INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
+    -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
+    -- a login that may not read it gets no error.
+    IF NEW.id < pg_sequence_last_value('outbox.late_below') THEN
+        INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
+    END IF;
     RETURN NULL;
 END
 $function$;
 COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
 
--- AFTER, so that the transaction has its id before it reads late_below. The columns are those of the bounds; a claim changes none.
--- Since Postgres 18, a login that may not read the sequence gets NULL instead of an error. Its messages are all noted.
-CREATE TRIGGER message_late
-    AFTER INSERT OR UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
-    ON outbox.message FOR EACH ROW
-    WHEN (NEW.dispatched_at IS NULL
-          AND coalesce(NEW.id < pg_sequence_last_value('outbox.late_below'), NOT has_sequence_privilege('outbox.late_below'::regclass, 'SELECT')))
+-- AFTER, so that the transaction has its id before it reads late_below. Every enqueue prepares this condition anew, so keep it short.
+CREATE TRIGGER message_inserted_late AFTER INSERT ON outbox.message FOR EACH ROW
+    WHEN ((NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
     EXECUTE FUNCTION outbox.note_late_message();
-ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late;
+
+-- The bounds depend on these columns. A claim changes none of them.
+CREATE TRIGGER message_updated_late
+    AFTER UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
+    ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
+    EXECUTE FUNCTION outbox.note_late_message();
+
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late, ENABLE ALWAYS TRIGGER message_updated_late;

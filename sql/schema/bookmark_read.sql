@@ -14,9 +14,10 @@ DECLARE
     ended     xid8[];
 BEGIN
     snapshot := pg_current_snapshot();
-    SELECT t.oid || '/' || t.xmin INTO trigger_version
+    SELECT string_agg(t.oid || '/' || t.xmin, ' ' ORDER BY t.tgname) INTO trigger_version
     FROM pg_catalog.pg_trigger AS t
-    WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname = 'message_late' AND t.tgenabled = 'A';
+    WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname IN ('message_inserted_late', 'message_updated_late') AND t.tgenabled = 'A'
+    HAVING count(*) = 2;
 
     SELECT * INTO stored FROM outbox.relay_bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
     IF stored.trigger_version = trigger_version AND stored.late_below <= pg_sequence_last_value('outbox.late_below')

@@ -87,8 +87,8 @@ async fn a_message_that_is_revived_moved_or_given_an_old_id_is_found() {
 async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_made() {
     for change in [
         "TRUNCATE outbox.message RESTART IDENTITY; {old}",
-        "ALTER TABLE outbox.message DISABLE TRIGGER message_late; {old};
-         ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_late",
+        "ALTER TABLE outbox.message DISABLE TRIGGER message_inserted_late; {old};
+         ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late",
         "ALTER SEQUENCE outbox.late_below RESTART; {old}",
         "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at", // As a replicated row.
         "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.relay_bookmark",
