@@ -33,6 +33,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time for all attempts of one call, so that `publish` (a call, and at worst one more beside it for each
 /// entry) ends within 50 seconds: under half the default lease of 120. The first lookup of a bus adds one call.
+/// Entries of one group are resent in turn, which can take longer. The engine stops waiting before the lease ends.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Publishes to SQS, SNS and event buses. Cheap to clone; build it once, at cold start, for its connections and
@@ -234,12 +235,15 @@ impl AwsPublisher {
         )
     }
 
-    /// Each entry in a request of its own, so that one that can't be sent does not take its neighbours
-    /// along, on this attempt and on every later one. All at once: one after the other, ten slow answers
-    /// would outlast the lease. The order within a group is safe, for a request holds one of each at most.
+    /// Sends each entry in a request of its own, so that one that can't be sent does not take its neighbours
+    /// along. Entries of one group, which stand together in a request, go in turn. All others go at once, because
+    /// ten slow answers in a row could outlast the lease.
     async fn send_one_by_one(&self, destination: &Destination, request: &[Entry]) -> Vec<Outcome> {
-        let calls = request.chunks(1).map(|alone| self.send(destination, alone));
-        let answers = future::join_all(calls).await;
+        let groups = request.chunk_by(|a, b| {
+            a.message.message_group.is_some() && a.message.message_group == b.message.message_group
+        });
+        let calls = groups.map(|group| self.send_in_turn(destination, group));
+        let answers: Vec<_> = future::join_all(calls).await.into_iter().flatten().collect();
         let is_accepted = |outcome: &Outcome| matches!(outcome, Outcome::Accepted { .. });
         let took_a_neighbour = answers.iter().flatten().flatten().any(is_accepted);
         let outcomes = answers.into_iter().map(|answer| match answer {
@@ -247,6 +251,26 @@ impl AwsPublisher {
             Err(error) => vec![error.into_outcome_of_one(took_a_neighbour)],
         });
         outcomes.flatten().collect()
+    }
+
+    /// Sends entries alone, one after the other. If a request fails for a reason other than its entry, the rest is not
+    /// sent and fails with the same error.
+    async fn send_in_turn(
+        &self,
+        destination: &Destination,
+        entries: &[Entry],
+    ) -> Vec<Result<Vec<Outcome>, RequestError>> {
+        let mut answers = Vec::with_capacity(entries.len());
+        for alone in entries.chunks(1) {
+            match self.send(destination, alone).await {
+                Err(error) if !error.may_be_one_entrys_fault() => {
+                    answers.resize(entries.len(), Err(error));
+                    break;
+                }
+                answer => answers.push(answer),
+            }
+        }
+        answers
     }
 }
 

@@ -15,7 +15,7 @@ use outbox_s3::error_text;
 use crate::classify::{bare, class_of, failure};
 
 /// Why a whole request failed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RequestError {
     failure: Failure,
     may_be_one_entrys_fault: bool,

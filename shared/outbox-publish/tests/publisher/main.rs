@@ -250,6 +250,35 @@ async fn a_refused_request_is_sent_again_one_by_one_and_at_most_once() {
     }
 }
 
+/// Entries that were sent at once would all reach the stub before the one that hangs has failed.
+#[tokio::test(start_paused = true)]
+async fn a_refused_group_is_resent_in_turn_and_stops_where_the_destination_fails() {
+    let stub = Stub::new(|body| {
+        assert!(
+            body.contains("body-0") || !body.contains("body-4"),
+            "sent past the one that hangs"
+        );
+        if body.contains("body-1") {
+            Reply::Http(400, r#"{"__type": "InvalidMessageContents"}"#.to_owned())
+        } else if body.contains("body-3") {
+            Reply::Silence
+        } else {
+            Reply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned())
+        }
+    });
+    let destination = destination(QUEUE);
+    let in_group = |(index, group): (usize, &str)| {
+        let mut entry = entry(&format!("body-{index}"), &destination);
+        entry.message.message_group = Some(group.to_owned());
+        entry
+    };
+    let groups = ["g", "g", "g", "g", "g", "h"];
+    let request: Vec<_> = groups.into_iter().enumerate().map(in_group).collect();
+    let outcomes = AwsPublisher::new(&stub.sdk_config()).publish(&destination, &request).await;
+    assert_eq!(words(&outcomes), ["b", "InvalidMessageContents", "b", "timeout", "timeout", "b"]);
+    assert!(failure(&outcomes[4]).gives_attempt_back());
+}
+
 #[tokio::test]
 async fn a_request_of_one_is_not_sent_again_when_refused() {
     let stub = sqs(400, r#"{"__type": "InvalidMessageContents", "message": "a character"}"#);
