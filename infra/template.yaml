@@ -1509,6 +1509,7 @@ Resources:
               ["${MetricsNamespace}", "outbox.retried.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "wait for another attempt"}],
               ["${MetricsNamespace}", "outbox.dead.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "dead"}],
               ["${MetricsNamespace}", "outbox.released.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "handed back unsent"}],
+              ["${MetricsNamespace}", "outbox.overtaken.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "overtaken in their group"}],
               ["${MetricsNamespace}", "outbox.lease.lost", "service", "${RelayFunction}", {"stat": "Sum", "label": "lease lost"}]
             ]
           } },

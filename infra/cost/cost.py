@@ -44,13 +44,16 @@ IDLE_METRICS, TRAFFIC_METRICS = 3, 2
 AURORA_ACU = 0.5
 AURORA_AWAKE_SECONDS = 15 + 60 + 300
 
+# These metrics are written, and so billed, only when something fails.
+ONLY_ON_FAILURE = ["`outbox.wake.failed`", "`outbox.overtaken.messages`"]
+
 RATES = [1, 100, 1_000, 10_000]
 
 
 def relay_metrics():
     """How many metrics a relay with one destination writes, by the table of docs/metrics.md."""
     rows = [line.split("|") for line in METRICS.read_text().splitlines() if line.startswith("|`outbox.")]
-    rows = [row for row in rows if row[1] != "`outbox.wake.failed`"]  # Written only on failure.
+    rows = [row for row in rows if row[1] not in ONLY_ON_FAILURE]
     of_relay = [dimensions for _, _, _, dimensions, written_by, *_ in rows if "relay" in written_by]
     return sum(len(dimensions.split(";")) for dimensions in of_relay)
 

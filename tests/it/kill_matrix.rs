@@ -109,7 +109,7 @@ impl Scene {
         let mut command = set_up("relay", &self.db.url(), &self.endpoint);
         let mut url = Url::parse(&self.db.url()).unwrap();
         url.set_port(Some(self.to_database.port)).unwrap();
-        let mut destination = json!({ "target": self.endpoint.queue_url("orders") });
+        let mut destination = json!({ "target": self.endpoint.queue_url("orders.fifo") });
         if self.load == Load::Large {
             destination["claim_check"] = json!("s3://my-bucket");
             destination["claim_check_above"] = json!(0);
@@ -228,7 +228,7 @@ async fn kill_at(moment: Moment) -> (Standing, Standing) {
     scene.db.sessions_end().await;
     let then = scene.standing().await;
 
-    let to = destinations([queue_at("orders", &scene.endpoint.queue_url("orders"))]);
+    let to = destinations([queue_at("orders", &scene.endpoint.queue_url("orders.fifo"))]);
     let policy = RunPolicy { concurrency: 1, ..RunPolicy::default() };
     let other = relay(&scene.db, &scene.endpoint.sdk_config(), to, policy);
     let finish = async || {

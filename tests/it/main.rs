@@ -6,6 +6,7 @@ mod archive;
 mod bookmark;
 mod breaker;
 mod bus;
+mod busy_group;
 mod chaos;
 mod claim;
 mod claim_check;

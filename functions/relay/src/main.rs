@@ -145,7 +145,7 @@ impl Function {
             // If a send fails, `WakeUps::send` logs it.
             _ = self.pass_on(wakes, deadline).await;
         }
-        let measured = measured(&report.counts, &self.destinations);
+        let measured = measured(&report, &self.destinations);
         match result {
             Ok(()) => metrics.relayed(&measured),
             Err(_) => metrics.relay_failed(&measured),

@@ -3,12 +3,13 @@
 //! The age of the whole backlog includes destinations that the settings don't have. Only configured destinations get a
 //! metric of their own, because `CloudWatch` charges for each.
 
-use outbox_engine::RunReport;
+use outbox_engine::FullReport;
 use outbox_runtime::{DestinationMetrics, RunMetrics};
 
 /// The metrics of a run. A configured destination with nothing due has the age 0. If the run could not query the backlog,
 /// all figures about it are left out.
-pub(crate) fn measured(report: &RunReport, destinations: &[String]) -> RunMetrics {
+pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RunMetrics {
+    let report = &full.counts;
     let is_known = report.oldest_due_seconds.is_some();
     let due = || report.destinations.iter();
     let ages = destinations.iter().map(|name| {
@@ -22,6 +23,7 @@ pub(crate) fn measured(report: &RunReport, destinations: &[String]) -> RunMetric
         dead: report.dead,
         lease_lost: report.fenced,
         released: report.released,
+        overtaken: full.overtaken,
         oldest_due_seconds: report.oldest_due_seconds,
         held_groups: is_known.then(|| due().map(|due| due.held_groups.unsigned_abs()).sum()),
         open_breakers: is_known.then(|| due().filter(|due| due.breaker.is_open()).count() as u64),

@@ -146,7 +146,7 @@ impl DestinationState {
         Some(Request { token: batch.token, until: batch.cutoff.answer, entries })
     }
 
-    /// Turns the outcomes of a request into marks. A group goes on only if its message was accepted.
+    /// Turns the outcomes of a request into marks. A group goes on only if all its messages were accepted.
     pub(crate) fn answered(
         &mut self,
         token: ClaimToken,

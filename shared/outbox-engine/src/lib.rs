@@ -10,6 +10,7 @@
 //!     run/bookmark.rs  when to move the bookmark, which keeps queries fast during a long transaction
 //!     run/suspects.rs  the phase for messages whose relays died
 //!   sender.rs          starts requests, uploads and marks, and handles their results
+//!     overtaken.rs     logs and counts messages that lost their place in a FIFO group
 //!   destinations.rs    divides a claim among the destinations
 //!     destination.rs   all that a run knows of one destination
 //!   calls.rs, mark.rs  the network calls, each with its time limit (cutoff.rs)
@@ -31,6 +32,7 @@ mod engine;
 mod error;
 mod logs;
 mod mark;
+mod overtaken;
 mod pace;
 mod relay;
 mod report;

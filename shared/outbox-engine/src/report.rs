@@ -36,13 +36,16 @@ pub struct RunReport {
     pub destinations: Vec<DueDestination>,
 }
 
-/// A [`RunReport`], and what the run found wrong with the relay's settings.
+/// A [`RunReport`], with further counts and what the run found wrong with the relay's settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct FullReport {
     /// What the run did.
     #[serde(flatten)]
     pub counts: RunReport,
+    /// Messages that failed, or may have, while a later one of their group in the same request was accepted. Only FIFO
+    /// targets with the option `batch_groups` have any.
+    pub overtaken: u64,
     /// The first ten destinations, by name, that have due messages but are not in this relay's settings.
     pub unknown_destinations: Vec<String>,
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
@@ -91,6 +94,7 @@ impl FullReport {
             dead = self.counts.dead,
             fenced = self.counts.fenced,
             released = self.counts.released,
+            overtaken = self.overtaken,
             drained = self.counts.drained,
             oldest_due_seconds = self.counts.oldest_due_seconds,
             unknown_destinations = unknown,

@@ -24,6 +24,7 @@ use crate::destination::{Batch, Request, Upload};
 use crate::destinations::DestinationStates;
 use crate::error::Error;
 use crate::mark::{self, Written};
+use crate::overtaken;
 use crate::report::FullReport;
 use crate::store::RelayStore;
 
@@ -149,6 +150,9 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             let (mut batch, marks) =
                 Batch::new(messages, &state.settings, &self.calls.policy, claim.token, open.cutoff);
             batch.is_probe = claim.probes.contains(&state.settings.name);
+            if self.calls.destinations.batches_groups(&state.settings.name) {
+                batch.packer.batch_groups();
+            }
             open.add(marks);
             if state.queue.is_empty() {
                 self.turns.push_back(to);
@@ -200,7 +204,10 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         match event {
             Event::Answered { to, token, entries, outcomes } => {
                 self.n_requests -= 1;
-                let marks = self.destinations.all[to].answered(token, entries, outcomes, policy);
+                let state = &mut self.destinations.all[to];
+                self.report.overtaken +=
+                    overtaken::log_and_count(&state.settings, &entries, &outcomes);
+                let marks = state.answered(token, entries, outcomes, policy);
                 self.collect(to, token, marks);
             }
             Event::Uploaded { to, upload, result } => {

@@ -7,6 +7,7 @@ mod claims;
 mod logs;
 mod marks;
 mod memory_store;
+mod overtaken;
 mod queue;
 mod report;
 mod rig;

@@ -16,11 +16,11 @@ use crate::envelope::Envelope;
 use crate::json::problem_in;
 
 pub use error::DestinationError;
-use given::read;
+use given::{Configured, read};
 
 /// All destinations that a relay knows, by logical name.
 #[derive(Clone, Debug, Default)]
-pub struct Destinations(BTreeMap<String, Arc<Destination>>);
+pub struct Destinations(BTreeMap<String, Configured>);
 
 impl Destinations {
     /// Reads the JSON object of the setting `OUTBOX_DESTINATIONS`.
@@ -37,8 +37,7 @@ impl Destinations {
         }
         let mut destinations = BTreeMap::new();
         for (name, value) in &given {
-            let destination = read(name.clone(), value)?;
-            if destinations.insert(name.clone(), Arc::new(destination)).is_some() {
+            if destinations.insert(name.clone(), read(name.clone(), value)?).is_some() {
                 return Err(DestinationError::Twice { name: name.clone() });
             }
         }
@@ -47,7 +46,7 @@ impl Destinations {
             if !destinations.contains_key(name.trim())
                 && let Ok(trimmed) = read(name.trim().to_owned(), value)
             {
-                destinations.insert(trimmed.name.clone(), Arc::new(trimmed));
+                destinations.insert(trimmed.destination.name.clone(), trimmed);
             }
         }
         Ok(Self(destinations))
@@ -55,7 +54,15 @@ impl Destinations {
 
     /// The destination of that logical name.
     pub fn get(&self, name: &str) -> Option<&Arc<Destination>> {
-        self.0.get(name)
+        self.0.get(name).map(|it| &it.destination)
+    }
+
+    /// Whether a request to that destination may carry several messages of one group.
+    ///
+    /// That is so if its target keeps no order and its groups are not held at a dead message, or if it has the option
+    /// `batch_groups`. Only [`from_json`](Self::from_json) sets that option, and a [`Destination`] does not carry it.
+    pub fn batches_groups(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|it| it.batches_groups)
     }
 
     /// Whether messages of any of them are sent in an envelope.
@@ -65,13 +72,13 @@ impl Destinations {
 
     /// All destinations in order of their names.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Destination>> {
-        self.0.values()
+        self.0.values().map(|it| &it.destination)
     }
 }
 
 impl FromIterator<Destination> for Destinations {
     fn from_iter<I: IntoIterator<Item = Destination>>(destinations: I) -> Self {
-        Self(destinations.into_iter().map(|d| (d.name.clone(), Arc::new(d))).collect())
+        Self(destinations.into_iter().map(|d| (d.name.clone(), Configured::from(d))).collect())
     }
 }
 

@@ -1,8 +1,10 @@
 //! Packs claimed messages into requests, and keeps each message group in order on the wire.
 //!
-//! SQS may accept an entry of a request after refusing an earlier one. So a request carries one message per group, and
-//! the next waits until that one is accepted. After a failure, the rest of the group stays unsent. The database's half
-//! of the order is `claim_groups.sql`.
+//! A group has one request in flight at a time, and goes on when all its messages in that request are accepted. After a
+//! failure, the rest of the group stays unsent. The database's half of the order is `claim_groups.sql`.
+//!
+//! SQS may accept an entry of a request after refusing an earlier one. So a request carries one message per group,
+//! unless [`Packer::batch_groups`] allows more.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -20,14 +22,55 @@ const MAX_ENTRIES: usize = 10;
 #[derive(Debug)]
 pub struct Packer {
     max_bytes: usize,
+    batches_groups: bool,
+    /// Messages without a group, and the first message of each group that may go on.
     ready: VecDeque<Entry>,
     /// Whose bodies must be in S3 before they are ready.
     to_store: VecDeque<Entry>,
     /// How many of them were handed out, and nobody said yet what became of them.
     n_storing: usize,
-    /// The later messages of each group whose earlier one is ready or in flight.
-    behind: HashMap<String, VecDeque<Entry>>,
+    groups: HashMap<String, Group>,
     stopped: Vec<Entry>,
+}
+
+/// A group whose first message is ready, on its way to S3 or in flight.
+#[derive(Debug, Default)]
+struct Group {
+    /// Its later messages.
+    behind: VecDeque<Entry>,
+    /// How many of its messages were put into a request and are not accepted yet.
+    n_unaccepted: usize,
+}
+
+/// A request that is being filled.
+struct Request {
+    entries: Vec<Entry>,
+    bytes_left: usize,
+}
+
+impl Request {
+    fn has_room_for(&self, entry: &Entry) -> bool {
+        // The first entry always goes: it is within the limit, or it would be no entry.
+        self.entries.is_empty()
+            || (self.entries.len() < MAX_ENTRIES && entry.bytes <= self.bytes_left)
+    }
+
+    fn push(&mut self, entry: Entry) {
+        self.bytes_left = self.bytes_left.saturating_sub(entry.bytes);
+        self.entries.push(entry);
+    }
+}
+
+impl Group {
+    /// Adds the group's next messages to the request. It stops at one that does not fit, or whose body must go to S3 first.
+    fn fill(&mut self, request: &mut Request) {
+        while let Some(next) =
+            self.behind.pop_front_if(|next| next.to_store.is_none() && request.has_room_for(next))
+        {
+            self.n_unaccepted += 1;
+            request.push(next);
+        }
+    }
 }
 
 impl Packer {
@@ -62,10 +105,11 @@ impl Packer {
     pub fn new(max_bytes: usize, entries: impl IntoIterator<Item = Entry>) -> Self {
         let mut packer = Self {
             max_bytes,
+            batches_groups: false,
             ready: VecDeque::new(),
             to_store: VecDeque::new(),
             n_storing: 0,
-            behind: HashMap::new(),
+            groups: HashMap::new(),
             stopped: Vec::new(),
         };
         for entry in entries {
@@ -74,14 +118,20 @@ impl Packer {
         packer
     }
 
+    /// Lets a request carry several messages of one group, in order of their ids. If one of them fails, the later ones may
+    /// overtake it. [`Destinations::batches_groups`](crate::Destinations::batches_groups) says which destinations allow that.
+    pub fn batch_groups(&mut self) {
+        self.batches_groups = true;
+    }
+
     fn add(&mut self, entry: Entry) {
-        let Some(group) = &entry.message.message_group else {
+        let Some(name) = &entry.message.message_group else {
             return self.queue(entry);
         };
-        if let Some(behind) = self.behind.get_mut(group) {
-            behind.push_back(entry);
+        if let Some(group) = self.groups.get_mut(name) {
+            group.behind.push_back(entry);
         } else {
-            self.behind.insert(group.clone(), VecDeque::new());
+            self.groups.insert(name.clone(), Group::default());
             self.queue(entry);
         }
     }
@@ -133,29 +183,36 @@ impl Packer {
     /// on its way to S3, what may stand behind it.
     pub fn n_waiting(&self) -> usize {
         let is_storing = self.n_storing > 0 || !self.to_store.is_empty();
-        let behind = self.behind.values().map(VecDeque::len).sum::<usize>();
+        let behind = self.groups.values().map(|group| group.behind.len()).sum::<usize>();
         self.ready.len() + if is_storing { 0 } else { behind }
     }
 
-    /// The next request: at most ten entries within the byte limit, all of different groups. `None` while
-    /// nothing is ready, which may change when an entry in flight is accepted.
+    /// The next request: at most ten entries within the byte limit, all of different groups unless groups are batched.
+    /// `None` while nothing is ready, which may change when an entry in flight is accepted.
     pub fn next_request(&mut self) -> Option<Vec<Entry>> {
-        let mut request = Vec::with_capacity(self.ready.len().min(MAX_ENTRIES));
-        let mut bytes = 0;
-        while let Some(entry) = self.ready.front() {
-            bytes += entry.bytes;
-            // The first entry always goes: it is within the limit, or it would be no entry.
-            if request.len() == MAX_ENTRIES || (bytes > self.max_bytes && !request.is_empty()) {
-                break;
+        let entries = Vec::with_capacity(self.ready.len().min(MAX_ENTRIES));
+        let mut request = Request { entries, bytes_left: self.max_bytes };
+        while let Some(entry) = self.ready.pop_front_if(|entry| request.has_room_for(entry)) {
+            let name = entry.message.message_group.as_ref();
+            let group = name.and_then(|name| self.groups.get_mut(name));
+            request.push(entry);
+            if let Some(group) = group {
+                group.n_unaccepted = 1;
+                if self.batches_groups {
+                    group.fill(&mut request);
+                }
             }
-            request.extend(self.ready.pop_front());
         }
-        (!request.is_empty()).then_some(request)
+        (!request.entries.is_empty()).then_some(request.entries)
     }
 
-    /// Tells that an entry of this group was accepted: the group's next message is ready.
+    /// Reports that an entry of this group was accepted. After the last one of its request, the group's next message is ready.
     pub fn accepted(&mut self, group: &str) {
-        if let Some(next) = self.behind.get_mut(group).and_then(VecDeque::pop_front) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        group.n_unaccepted = group.n_unaccepted.saturating_sub(1);
+        if group.n_unaccepted == 0
+            && let Some(next) = group.behind.pop_front()
+        {
             self.queue(next);
         }
     }
@@ -164,15 +221,16 @@ impl Packer {
     /// the failure was permanent. Were the followers sent and the dead mark then fenced off, they would
     /// have overtaken it.
     pub fn stopped(&mut self, group: &str) {
-        if let Some(behind) = self.behind.get_mut(group) {
-            self.stopped.extend(behind.drain(..));
+        if let Some(group) = self.groups.get_mut(group) {
+            self.stopped.extend(group.behind.drain(..));
         }
     }
 
     /// Everything that was never handed out.
     pub fn into_unsent(self) -> impl Iterator<Item = Entry> {
         let ready = self.ready.into_iter().chain(self.to_store);
-        ready.chain(self.behind.into_values().flatten()).chain(self.stopped)
+        let behind = self.groups.into_values().flat_map(|group| group.behind);
+        ready.chain(behind).chain(self.stopped)
     }
 }
 

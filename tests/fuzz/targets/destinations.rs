@@ -8,11 +8,12 @@ use serde_json::Value;
 
 const SECRET: &str = "S3cr3tC4n4ry";
 
-const MAPS: [&str; 9] = [
+const MAPS: [&str; 10] = [
     r#"{"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}"#,
     r#"{"orders": "https://sqs.eu-west-1.amazonaws.com/123456789012/orders.fifo", "a": "arn:aws:sns:us-east-1:1:t"}"#,
     r#"{"events": {"target": "arn:aws:sns:eu-west-1:1:events.fifo", "max_bytes": 2048, "fair": true, "on_dead": "hold"}}"#,
     r#"{"e": {"target": "http://localhost:4566/000000000000/q", "envelope": "raw", "max_bytes": 1048576}}"#,
+    r#"{"prices": {"target": "arn:aws:sqs:eu-west-1:1:prices.fifo", "batch_groups": true}}"#,
     r#"{"e": {"target": "https://eu-west-1.queue.amazonaws.com/1/q/", "on_dead": "continue", "fair": false}}"#,
     r#"{"e": {"target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "cloudevents", "source": "https://shop.example/a%20b"}}"#,
     r#"{"e": {"target": "arn:aws:sqs:eu-west-1:1:q", "claim_check": "s3://my-bucket/outbox", "claim_check_above": 262144}}"#,

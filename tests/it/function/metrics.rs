@@ -107,6 +107,30 @@ async fn each_relay_run_writes_its_metrics_an_empty_one_too() {
     assert!(of_destinations.iter().all(|line| line["destination"] == "orders"));
 }
 
+#[tokio::test]
+async fn an_overtaken_message_is_logged_and_counted_and_a_run_without_one_writes_no_such_metric() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let orders = json!({ "target": endpoint.queue_url("orders.fifo"), "batch_groups": true });
+    let destinations = json!({ "orders": orders }).to_string();
+    let relay = relay(&db.url(), &endpoint, &[("OUTBOX_DESTINATIONS", &destinations)]).await;
+    let message = |_| NewMessage::new("orders", "t", "s3cret payload").in_group("g");
+    let ids = db.enqueue((0..3).map(message)).await;
+    endpoint.answer_next([Answer::fail(["1"], "InternalError")]);
+    assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["overtaken"], 1);
+    db.everything_is_due().await;
+    assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["overtaken"], 0);
+
+    let mut lines = metric_lines(&relay).await;
+    lines.retain(|line| line["destination"].is_null());
+    let counts: Vec<_> = lines.iter().map(|line| line.get("outbox.overtaken.messages")).collect();
+    assert_eq!(counts, [Some(&json!(1)), None]);
+    let logged = relay.process.logged("message was overtaken by a later one of its group").unwrap();
+    let fields = ["outbox.message.id", "outbox.overtaken_by", "error.type"];
+    assert_eq!(values(&logged, fields), [json!(ids[1]), json!(ids[2]), json!("InternalError")]);
+    assert!(!relay.process.output().contains("s3cret"));
+}
+
 /// The ages of the overall lines, or of those of a destination: whether each run found something to be delivered.
 fn is_something_due(lines: &[Value]) -> Vec<bool> {
     lines.iter().map(|line| line["outbox.backlog.age"].as_f64().unwrap() > 0.0).collect()

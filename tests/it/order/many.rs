@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use outbox::{NewMessage, RunPolicy};
+use outbox::{Destination, NewMessage, OnDead, RunPolicy};
 use outbox_store::GroupsFrom;
 use outbox_tests::endpoint::{Endpoint, Received};
 use outbox_tests::{Database, destinations, queue_at, relay};
@@ -50,7 +50,9 @@ async fn a_group_of_any_name_is_found_and_its_messages_keep_their_order() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     insert_three_of_each(&db).await;
-    let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
+    // A FIFO queue would refuse most of the names. A standard one keeps groups in order if it holds them.
+    let orders = queue_at("orders", &endpoint.queue_url("orders"));
+    let to = destinations([Destination { on_dead: OnDead::Hold, ..orders }]);
     let relay = relay(&db, &endpoint.sdk_config(), to, RunPolicy::default());
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     assert_eq!(report.dispatched, 3 * names().len() as u64);

@@ -173,6 +173,7 @@ fn add(sum: &mut FullReport, report: &FullReport) {
     sum.counts.dead += report.counts.dead;
     sum.counts.fenced += report.counts.fenced;
     sum.counts.released += report.counts.released;
+    sum.overtaken += report.overtaken;
     sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
@@ -193,6 +194,9 @@ fn text(Drained { sum, left, rows_hidden, .. }: &Drained) -> String {
     if sum.counts.retried > 0 {
         let n_attempts = sum.counts.retried;
         lines.push(format!("failed attempts: {n_attempts}; see outbox show ID for the cause"));
+    }
+    if sum.overtaken > 0 {
+        lines.push(format!("overtaken: {}; the log has the ids", messages(sum.overtaken)));
     }
     if sum.counts.dead > 0 {
         lines.push(format!("dead: {}; see outbox list --status dead", messages(sum.counts.dead)));

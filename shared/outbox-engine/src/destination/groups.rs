@@ -91,7 +91,7 @@ impl Groups {
         self.paused_until = (!self.has_found).then(|| now + pause.min(longest_pause));
     }
 
-    /// Spreads the messages over as many groups as possible, because a request takes only one message of each group.
+    /// Spreads the messages over as many groups as possible, because a group has only one request in flight.
     pub(crate) fn take_free(&mut self, destination: &str, n_messages: u32) -> Vec<GroupQuota> {
         let shares = even_parts(n_messages, self.free.len().min(n_messages as usize));
         let groups = shares.zip(self.free.extract_if(|_| true));

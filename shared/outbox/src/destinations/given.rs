@@ -1,5 +1,7 @@
 //! One entry of the map as it was given: a target alone, or an object with limits and more.
 
+use std::sync::Arc;
+
 use serde::Deserialize;
 use serde::de::Error as _;
 use serde_json::value::RawValue;
@@ -10,6 +12,21 @@ use crate::destination::{Destination, OnDead};
 use crate::envelope::{Envelope, Source};
 use crate::json::problem_in;
 use crate::target::{Target, TargetError};
+
+/// A destination, and the options that have no field in the released [`Destination`].
+#[derive(Clone, Debug)]
+pub(super) struct Configured {
+    pub(super) destination: Arc<Destination>,
+    pub(super) batches_groups: bool,
+}
+
+impl From<Destination> for Configured {
+    /// By default, groups are batched wherever nothing depends on their order.
+    fn from(destination: Destination) -> Self {
+        let keeps_order = destination.target.is_fifo() || destination.on_dead == OnDead::Hold;
+        Self { destination: Arc::new(destination), batches_groups: !keeps_order }
+    }
+}
 
 /// The object form.
 #[derive(Deserialize)]
@@ -25,6 +42,7 @@ struct Given {
     detail_type: Option<String>,
     claim_check: Option<String>,
     claim_check_above: Option<u64>,
+    batch_groups: Option<bool>,
     #[serde(default)]
     on_dead: OnDead,
 }
@@ -38,7 +56,7 @@ enum EnvelopeName {
 }
 
 /// Reads one entry.
-pub(super) fn read(name: String, value: &RawValue) -> Result<Destination, DestinationError> {
+pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, DestinationError> {
     // A row of outbox.destination called `*` stands for all.
     if name.is_empty() || name == "*" || name.chars().count() > 128 {
         return Err(DestinationError::Name { name });
@@ -46,15 +64,19 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Destination, Destin
     let given = Given::read(value).map_err(|error| DestinationError::Malformed {
         problem: format!("destination {name:?}: {}", problem_in(value.get(), &error)),
     })?;
-    let target = given
-        .target(&name)
-        .map_err(|source| DestinationError::Target { name: name.clone(), source })?;
+    let of_target = |source| DestinationError::Target { name: name.clone(), source };
+    let target = given.target(&name).map_err(of_target)?;
+    given.check_batch_groups(&target).map_err(of_target)?;
     let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
     let destination = Destination::new(name, target);
     let max_bytes = given.max_bytes(&destination)?;
     let claim_check = given.claim_check(&destination.name, max_bytes)?;
     let Given { fair, on_dead, .. } = given;
-    Ok(Destination { max_bytes, fair, envelope, claim_check, on_dead, ..destination })
+    let destination =
+        Destination { max_bytes, fair, envelope, claim_check, on_dead, ..destination };
+    let mut configured = Configured::from(destination);
+    configured.batches_groups |= given.batch_groups == Some(true);
+    Ok(configured)
 }
 
 impl Given {
@@ -77,6 +99,7 @@ impl Given {
             detail_type: None,
             claim_check: None,
             claim_check_above: None,
+            batch_groups: None,
             on_dead: OnDead::Continue,
         }
     }
@@ -103,6 +126,22 @@ impl Given {
                        {\"target\": \"arn:aws:events:eu-west-1:123456789012:event-bus/shop\", \
                        \"source\": \"shop.orders\"}";
         Err(TargetError::new(given, problem, allowed))
+    }
+
+    /// Refuses a `batch_groups` that the relay would not follow.
+    fn check_batch_groups(&self, target: &Target) -> Result<(), TargetError> {
+        let (problem, allowed) = match (self.batch_groups, self.on_dead) {
+            (Some(true), OnDead::Hold) => (
+                "set to hold a group at a dead message, but batch_groups would let later messages pass it",
+                "only one of the two, for example \"on_dead\": \"hold\" without batch_groups",
+            ),
+            (Some(false), OnDead::Continue) if !target.is_fifo() => (
+                "not FIFO, so its groups are batched and batch_groups can't turn that off",
+                "no batch_groups, or for example \"on_dead\": \"hold\", which sends one message of a group at a time",
+            ),
+            _ => return Ok(()),
+        };
+        Err(TargetError::new(self.target.trim(), problem, allowed))
     }
 
     fn max_bytes(&self, destination: &Destination) -> Result<usize, DestinationError> {

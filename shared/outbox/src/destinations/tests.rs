@@ -77,6 +77,30 @@ fn large_bodies_go_to_a_place_above_the_destinations_limit_or_one_of_its_own() {
 }
 
 #[test]
+fn groups_are_batched_where_no_order_is_kept_or_the_option_allows_it() {
+    let queue = "arn:aws:sqs:eu-west-1:1:q";
+    let fifo = "arn:aws:sqs:eu-west-1:1:q.fifo";
+    for (target, options, is_batched) in [
+        (queue, "", true),
+        (queue, r#", "fair": true"#, true),
+        (queue, r#", "batch_groups": true"#, true),
+        ("arn:aws:sns:eu-west-1:1:t", "", true),
+        ("arn:aws:events:eu-west-1:1:event-bus/b.fifo", "", true),
+        (queue, r#", "on_dead": "hold""#, false),
+        (queue, r#", "on_dead": "hold", "batch_groups": false"#, false),
+        (fifo, "", false),
+        (fifo, r#", "batch_groups": false"#, false),
+        (fifo, r#", "batch_groups": true"#, true),
+        ("arn:aws:sns:eu-west-1:1:t.fifo", r#", "batch_groups": true"#, true),
+    ] {
+        let text = format!(r#"{{" a ": {{"target": "{target}"{options}}}}}"#);
+        let destinations = Destinations::from_json(&text).unwrap();
+        let found = [" a ", "a", "unknown"].map(|name| destinations.batches_groups(name));
+        assert_eq!(found, [is_batched, is_batched, false], "{text}");
+    }
+}
+
+#[test]
 fn a_bad_map_is_refused_with_name_value_allowed_range_and_example() {
     for (text, named) in [
         ("{", "line 1"),
@@ -119,6 +143,11 @@ fn a_bad_map_is_refused_with_name_value_allowed_range_and_example() {
                       "claim_check_above": 2049}}"#,
             "0 to max_bytes (2048)",
         ),
+        (
+            r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q.fifo", "batch_groups": true, "on_dead": "hold"}}"#,
+            "batch_groups would let later messages pass",
+        ),
+        (r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "batch_groups": false}}"#, "not FIFO"),
         (r#"{"*": "arn:aws:sqs:eu-west-1:1:q"}"#, "not \"*\""),
         (
             r#"{"a": "arn:aws:sqs:eu-west-1:1:q", "a": "arn:aws:sqs:eu-west-1:1:r"}"#,

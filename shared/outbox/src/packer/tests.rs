@@ -91,6 +91,56 @@ fn a_groups_run_ends_at_the_first_message_that_was_not_accepted() {
     assert_eq!(packer.into_unsent().map(|e| e.message.id).collect::<Vec<_>>(), [2, 3]);
 }
 
+fn batching(max_bytes: usize, entries: impl IntoIterator<Item = Entry>) -> Packer {
+    let mut packer = Packer::new(max_bytes, entries);
+    packer.batch_groups();
+    packer
+}
+
+#[test]
+fn a_batched_group_fills_a_request_and_goes_on_when_all_of_it_is_accepted() {
+    let mut packer = batching(1_048_576, (1..=13).map(|id| entry(id, Some("g"), 10)));
+    assert_eq!(ids(&packer.next_request().unwrap()), (1..=10).collect::<Vec<_>>());
+    for _ in 0..10 {
+        assert!(packer.next_request().is_none());
+        packer.accepted("g");
+    }
+    assert_eq!(ids(&packer.next_request().unwrap()), [11, 12, 13]);
+}
+
+#[test]
+fn a_batched_group_stops_wherever_in_the_request_a_message_failed() {
+    for failed in 1..=10 {
+        let mut packer = batching(1_048_576, (1..=12).map(|id| entry(id, Some("g"), 10)));
+        for id in ids(&packer.next_request().unwrap()) {
+            if id == failed { packer.stopped("g") } else { packer.accepted("g") }
+        }
+        assert!(packer.next_request().is_none());
+        assert_eq!(packer.into_unsent().map(|e| e.message.id).collect::<Vec<_>>(), [11, 12]);
+    }
+}
+
+#[test]
+fn a_batched_group_does_not_skip_a_message_that_does_not_fit() {
+    let entries = [(1, "g", 3_000), (2, "g", 3_000), (3, "g", 10), (4, "h", 10)];
+    let mut packer = batching(5_000, entries.map(|(id, g, bytes)| entry(id, Some(g), bytes)));
+    assert_eq!(ids(&packer.next_request().unwrap()), [1, 4]);
+    packer.accepted("g");
+    assert_eq!(ids(&packer.next_request().unwrap()), [2, 3]);
+}
+
+#[test]
+fn a_body_for_s3_starts_a_batched_groups_next_request() {
+    let entries = [(1, 10), (2, WHOLE), (3, 10)].map(|(id, bytes)| entry(id, Some("g"), bytes));
+    let mut packer = batching(1_048_576, entries);
+    assert_eq!(ids(&packer.next_request().unwrap()), [1]);
+    packer.accepted("g");
+    let large = packer.next_to_store().unwrap();
+    assert!(packer.next_request().is_none());
+    packer.stored(large);
+    assert_eq!(ids(&packer.next_request().unwrap()), [2, 3]);
+}
+
 /// A request that is in flight, of a model that knows nothing of how the packer keeps its entries.
 type InFlight = Vec<(i64, Option<String>)>;
 
@@ -100,6 +150,13 @@ fn n_left(all: &[(i64, Option<String>)], sent: &HashSet<i64>, stopped: &HashSet<
     all.iter().filter(|(id, group)| !sent.contains(id) && may_follow(group)).count()
 }
 
+/// The first message of that entry's group that was not handed out.
+fn first_unsent(all: &InFlight, sent: &HashSet<i64>, entry: &Entry) -> Option<i64> {
+    let name = entry.message.message_group.as_ref()?;
+    let of_group = all.iter().filter(|(_, group)| group.as_ref() == Some(name));
+    of_group.map(|(id, _)| *id).find(|id| !sent.contains(id))
+}
+
 proptest! {
     /// As the relay does it: several requests on their way at once, answered in any order.
     #[test]
@@ -107,6 +164,7 @@ proptest! {
         shape in prop::collection::vec((0_u8..6, prop_oneof![1_usize..60, 1_000_usize..4_000]), 0..80),
         max_bytes in 4_200_usize..20_000,
         concurrency in 1_usize..5,
+        batches_groups: bool,
         answers in prop::collection::vec((any::<prop::sample::Index>(), 0_u8..8), 80),
     ) {
         let group_of = |g: u8| (g > 0).then(|| format!("g{g}"));
@@ -118,6 +176,9 @@ proptest! {
         let mut stopped = HashSet::new();
         let mut in_flight: Vec<InFlight> = Vec::new();
         let mut packer = Packer::new(max_bytes, entries);
+        if batches_groups {
+            packer.batch_groups();
+        }
         let mut answers = answers.into_iter().cycle();
         loop {
             while in_flight.len() < concurrency && packer.is_ready() {
@@ -129,10 +190,24 @@ proptest! {
                 prop_assert!(!next_bytes.is_some_and(has_room), "the next one had had room");
                 for entry in &request {
                     prop_assert_eq!(bytes_of[&entry.message.id], entry.bytes);
+                    if entry.message.message_group.is_some() {
+                        prop_assert_eq!(first_unsent(&all, &sent, entry), Some(entry.message.id));
+                    }
                     prop_assert!(sent.insert(entry.message.id), "twice");
                 }
+                if batches_groups {
+                    let followers = request.iter().filter_map(|entry| first_unsent(&all, &sent, entry));
+                    prop_assert!(!followers.map(|id| bytes_of[&id]).any(has_room), "a follower had room");
+                }
                 in_flight.push(request.into_iter().map(|e| (e.message.id, e.message.message_group)).collect());
-                let groups: Vec<_> = in_flight.iter().flatten().filter_map(|(_, group)| group.as_ref()).collect();
+                let mut groups = Vec::new();
+                for request in &in_flight {
+                    let mut of_request: Vec<_> = request.iter().filter_map(|(_, group)| group.as_ref()).collect();
+                    if batches_groups {
+                        of_request.dedup();
+                    }
+                    groups.extend(of_request);
+                }
                 prop_assert_eq!(groups.iter().collect::<HashSet<_>>().len(), groups.len(), "twice on its way");
                 prop_assert_eq!(packer.n_waiting(), n_left(&all, &sent, &stopped));
             }

@@ -90,6 +90,12 @@ pub(super) const LOST_LEASES: Metric = count(
 pub(super) const RELEASED: Metric =
     count("outbox.released.messages", RELAY, "Messages released unsent.");
 
+pub(super) const OVERTAKEN: Metric = count(
+    "outbox.overtaken.messages",
+    RELAY,
+    "Messages that a later one of their group overtook, on a FIFO target with `batch_groups`. Absent if there were none.",
+);
+
 pub(super) const BACKLOG_AGE: Metric = Metric {
     name: "outbox.backlog.age",
     unit: Unit::Seconds,
@@ -126,6 +132,7 @@ pub const ALL: &[&Metric] = &[
     &DEAD,
     &LOST_LEASES,
     &RELEASED,
+    &OVERTAKEN,
     &BACKLOG_AGE,
     &HELD_GROUPS,
     &OPEN_BREAKERS,
