@@ -178,6 +178,7 @@ Groups:
             max_bytes         = optional(number)
             fair              = optional(bool)
             on_dead           = optional(string)
+            batch_groups      = optional(bool)
             envelope          = optional(string)
             source            = optional(string)
             detail_type       = optional(string)

@@ -55,6 +55,11 @@ class Deploy(unittest.TestCase):
         self.assert_refused("only TOML")
         self.assertFalse(self.config.exists())
 
+    def test_batch_groups_is_passed_on(self) -> None:
+        destinations = {"a": {"target": f"{QUEUE}.fifo", "batch_groups": True}}
+        self.config.write_text(filled(destinations))
+        self.assertEqual(json.loads(self.deployed()["Destinations"]), destinations)
+
     def test_each_target_is_granted_once_and_the_json_survives(self) -> None:
         destinations = {"a": QUEUE, "b": f" {QUEUE} ", "c": {"target": TOPIC}, "é": {"target": BUS, "detail_type": 'it\'s "A=b" \\ \\'}}
         self.config.write_text(filled(destinations))

@@ -107,8 +107,9 @@ function claimCheckLocation({ destinations = {}, claimCheckLocation: given }: Ou
 
 /** The settings under the names that the relay knows. */
 function inJson(settings: DestinationSettings): Record<string, unknown> {
-  const { maxBytes, fair, envelope, source, detailType, claimCheck, claimCheckAbove, onDead } = settings;
+  const { maxBytes, fair, envelope, source, detailType, claimCheck, claimCheckAbove, onDead, batchGroups } = settings;
   const claim = { claim_check: claimCheck, claim_check_above: claimCheckAbove };
-  const named = { max_bytes: maxBytes, fair, envelope, source, detail_type: detailType, ...claim, on_dead: onDead };
+  const groups = { on_dead: onDead, batch_groups: batchGroups };
+  const named = { max_bytes: maxBytes, fair, envelope, source, detail_type: detailType, ...claim, ...groups };
   return Object.fromEntries(Object.entries(named).filter(([, value]) => value !== undefined));
 }

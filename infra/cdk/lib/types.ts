@@ -25,6 +25,8 @@ export interface DestinationSettings {
   readonly claimCheckAbove?: number;
   /** Whether a dead message holds back its group. */
   readonly onDead?: 'continue' | 'hold';
+  /** For a FIFO target, whether a request may carry several messages of one group. Later ones can then overtake one that fails. */
+  readonly batchGroups?: boolean;
 }
 
 /** The zip of each function. */

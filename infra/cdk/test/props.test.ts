@@ -87,7 +87,7 @@ test('queues and topics of the app are destinations, with their keys, and their 
   const key = new Key(stack, 'Key');
   const orders = new Queue(stack, 'Orders', { encryption: QueueEncryption.KMS, encryptionMasterKey: key });
   const events = new Topic(stack, 'Events');
-  const destinations = { orders: { target: orders, maxBytes: 262_144, fair: true, onDead: 'hold' as const }, events };
+  const destinations = { orders: { target: orders, maxBytes: 262_144, fair: true, onDead: 'hold' as const, batchGroups: false }, events };
   new OutboxRelay(stack, 'Outbox', { ...LEAST, destinations, queueArns: undefined });
   const template = app.synth().getStackByName('outbox').template as Template;
 
@@ -101,7 +101,7 @@ test('queues and topics of the app are destinations, with their keys, and their 
   assert.deepEqual(statements.EncryptForDestinations?.Resource, [arn(key)]);
   const written = variablesOf(template, 'Relay').OUTBOX_DESTINATIONS as { 'Fn::Join': [string, Value[]] };
   const json = written['Fn::Join'][1].map((part) => (typeof part === 'string' ? part : 'ARN')).join('');
-  const settings = { target: 'ARN', max_bytes: 262_144, fair: true, on_dead: 'hold' };
+  const settings = { target: 'ARN', max_bytes: 262_144, fair: true, on_dead: 'hold', batch_groups: false };
   assert.deepEqual(JSON.parse(json), { orders: settings, events: 'ARN' });
 });
 

@@ -31,6 +31,7 @@ const cases = Object.entries({
         max_bytes: 262144,
         fair: true,
         on_dead: 'hold',
+        batch_groups: false,
         envelope: 'cloudevents',
         source: '/shop',
         detail_type: 'order',
