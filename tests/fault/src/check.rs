@@ -1,9 +1,10 @@
-//! The verdict over a campaign. Every count but that of the copies must be 0, and of those that nothing explains.
+//! The verdict over a campaign. [`Findings::violations`] lists the counts that must be 0.
 
 mod copies;
 mod delivery;
 mod journal;
 mod order;
+mod requests;
 #[cfg(test)]
 mod tests;
 
@@ -12,7 +13,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use anyhow::ensure;
 use serde::Serialize;
 
-use crate::history::{Change, ChangeKind, Ended, History, Message, Receipt, Transaction};
+use crate::history::{Change, ChangeKind, Ended, History, Message, Receipt, Request, Transaction};
 
 /// How many examples are told of each finding.
 const EXAMPLES: usize = 5;
@@ -44,6 +45,16 @@ pub struct Findings {
     pub misrouted: usize,
     /// First received before a message that its group owed first.
     pub reordered: usize,
+    /// First received before an earlier message of its group that the same request failed, as `batch_groups` allows.
+    pub overtaking: usize,
+    /// Transactions that began before the previous one of their group had committed, where commit order is on.
+    pub contended: usize,
+    /// Requests with several messages of one group, to a destination that keeps its groups in order.
+    pub overfilled: usize,
+    /// Requests that had room for the next claimed message of a group, to a destination that batches its groups.
+    pub underfilled: usize,
+    /// Requests with ten messages of one group, for each destination that batches groups and was sent any.
+    pub full_requests: BTreeMap<String, usize>,
     /// Received again.
     pub copies: usize,
     /// The same, by the window that explains them.
@@ -71,13 +82,15 @@ impl Findings {
     }
 
     /// What must be 0, by the name that it has in summary.json.
-    pub fn violations(&self) -> [(&'static str, usize); 10] {
+    pub fn violations(&self) -> [(&'static str, usize); 12] {
         [
             ("lost", self.lost),
             ("phantom", self.phantom),
             ("altered", self.altered),
             ("misrouted", self.misrouted),
             ("reordered", self.reordered),
+            ("overfilled", self.overfilled),
+            ("underfilled", self.underfilled),
             ("copies_unexplained", self.copies_unexplained),
             ("stale_marks", self.stale_marks),
             ("stuck", self.stuck),
@@ -100,6 +113,8 @@ struct Traces<'a> {
     is_committed: bool,
     /// With their places in the order of acceptance.
     receipts: Vec<(usize, &'a Receipt)>,
+    /// The requests that carried it, in order of arrival.
+    requests: Vec<&'a Request>,
     changes: Vec<&'a Change>,
     status: Option<&'a str>,
 }
@@ -127,7 +142,7 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
     }
     findings.fault_kinds = findings.faults_by_kind.len();
     let came_to_nothing = |(number, transaction): &(&u64, &Transaction)| {
-        transaction.ended != Ended::BrokenOff && !history.bookings.contains(number)
+        transaction.ended != Ended::BrokenOff && !history.bookings.contains_key(number)
     };
     findings.rolled_back = history.transactions.iter().filter(came_to_nothing).count();
     let marks = history.journal.iter().filter(|change| change.kind == ChangeKind::Dispatched);
@@ -141,6 +156,7 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
 
     delivery::check(history, &traces, &mut findings);
     order::check(history, &traces, &mut findings);
+    requests::check(history, &traces, &mut findings);
     journal::check(&traces, &mut findings);
     copies::check(history, &traces, &mut findings);
     Ok(findings)
@@ -149,7 +165,7 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
 /// The traces of each message, by its id.
 fn traces(history: &History) -> anyhow::Result<HashMap<&str, Traces<'_>>> {
     for (number, transaction) in &history.transactions {
-        let is_booked = history.bookings.contains(number);
+        let is_booked = history.bookings.contains_key(number);
         let is_possible = match transaction.ended {
             Ended::Committed => is_booked,
             Ended::RolledBack | Ended::BrokenOff => !is_booked,
@@ -163,14 +179,21 @@ fn traces(history: &History) -> anyhow::Result<HashMap<&str, Traces<'_>>> {
     }
     let mut traces: HashMap<&str, Traces<'_>> = HashMap::with_capacity(history.messages.len());
     for message in &history.messages {
-        let is_committed = history.bookings.contains(&message.transaction);
-        let (receipts, changes) = (Vec::new(), Vec::new());
-        let of_it = Traces { message, is_committed, receipts, changes, status: None };
+        let is_committed = history.bookings.contains_key(&message.transaction);
+        let (receipts, requests, changes) = (Vec::new(), Vec::new(), Vec::new());
+        let of_it = Traces { message, is_committed, receipts, requests, changes, status: None };
         traces.insert(&message.message_id, of_it);
     }
     for (place, receipt) in history.receipts.iter().enumerate() {
         if let Some(of_it) = traces.get_mut(receipt.message_id.as_str()) {
             of_it.receipts.push((place, receipt));
+        }
+    }
+    for request in &history.requests {
+        for id in &request.message_ids {
+            if let Some(of_it) = traces.get_mut(id.as_str()) {
+                of_it.requests.push(request);
+            }
         }
     }
     for change in &history.journal {

@@ -77,6 +77,22 @@ pub struct Receipt {
     pub is_answered: bool,
 }
 
+/// A request that reached the endpoint, whatever it answered. `requests.tsv`, in order of arrival: moment, target, sender,
+/// the message ids of all entries, and those of the refused ones. `LocalStack` reports none.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// When it arrived.
+    pub at: i64,
+    /// The last part of the queue's URL or the topic's ARN.
+    pub target: String,
+    /// Which relay sent it.
+    pub sender: String,
+    /// The message ids of its entries, in order.
+    pub message_ids: Vec<String>,
+    /// Those that the endpoint did not accept.
+    pub refused: Vec<String>,
+}
+
 /// Something that was done to the system. `faults.tsv`: kind, whom it hit, from, until.
 #[derive(Clone, Debug)]
 pub struct Fault {
@@ -91,7 +107,8 @@ pub struct Fault {
 }
 
 /// A change of a row, as a trigger saw it. `journal.tsv`, in order: moment, message id, destination, change, who, whether the
-/// lease before still ran, whether the row is leased after, the broker's id, the code of the last failure, what was left of the lease.
+/// lease before still ran, whether the row is leased after, the broker's id, the code of the last failure, what was left of the lease,
+/// the claim's token. The changes of one statement are in order of the rows' ids.
 #[derive(Clone, Debug)]
 pub struct Change {
     /// When it was made.
@@ -114,6 +131,8 @@ pub struct Change {
     pub error_code: String,
     /// Microseconds that were left of the lease before; none, or fewer, if there was none or it had ended.
     pub lease_left: i64,
+    /// The token of the last claim in the row after it, or nothing.
+    pub claim_token: String,
 }
 
 /// What was done to a row.
@@ -157,6 +176,8 @@ pub struct History {
     pub messages: Vec<Message>,
     /// In order of acceptance.
     pub receipts: Vec<Receipt>,
+    /// In order of arrival.
+    pub requests: Vec<Request>,
     /// In no order.
     pub faults: Vec<Fault>,
     /// When each invocation of a relay was to end, by its login: `deadlines.tsv`: login, moment.
@@ -167,14 +188,15 @@ pub struct History {
     pub journal: Vec<Change>,
     /// The table at the end.
     pub table: Vec<Row>,
-    /// Transactions whose business row is there: `bookings.tsv`.
-    pub bookings: std::collections::HashSet<u64>,
-    /// What targets and rules the destinations have: `destinations.tsv`: name, target, whether FIFO, whether a dead one holds its group.
+    /// Transactions whose business row is there, with Postgres's own time of their commit. `bookings.tsv`: number, moment.
+    pub bookings: HashMap<u64, i64>,
+    /// By name. `destinations.tsv`: name, then the fields in their order.
     pub destinations: HashMap<String, Destination>,
 }
 
 /// A destination of the campaign.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
 pub struct Destination {
     /// The last part of its URL or ARN.
     pub target: String,
@@ -182,4 +204,15 @@ pub struct Destination {
     pub is_fifo: bool,
     /// `on_dead: hold`.
     pub holds_group: bool,
+    /// The option `batch_groups`.
+    pub has_batch_groups: bool,
+    /// Whether commit order is on.
+    pub has_commit_order: bool,
+}
+
+impl Destination {
+    /// Whether guarantee 4 applies in full, so that a request may carry only one message of a group.
+    pub fn keeps_order(&self) -> bool {
+        self.holds_group || (self.is_fifo && !self.has_batch_groups)
+    }
 }

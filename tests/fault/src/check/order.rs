@@ -1,14 +1,20 @@
-//! Whether each message group went out in order.
+//! Whether each message group went out in the order that guarantee 4 promises.
 //!
-//! Where the producer locked the aggregate's row, the order is that of its transactions, and within one that of its INSERTs.
-//! Where it did not, a message owes precedence only to what was known to be committed before it was enqueued: the one
-//! exception that docs/guarantees.md states. A message that was ever dead goes out late, by its rule, unless its destination
-//! holds the group for it.
+//! The checker never looks at row ids. A message must come after these messages of its group:
+//!
+//! - those that its own transaction enqueued before it;
+//! - those that were known to be committed before it was enqueued;
+//! - those whose transaction had the lock on the aggregate's row before, if producers take that lock;
+//! - those that Postgres committed before it, if the destination has commit order.
+//!
+//! That holds for FIFO targets, and for destinations that hold a group at a dead message. There are two exceptions. A message
+//! that was ever dead may be late, unless its group is held. With `batch_groups`, a message may pass one that stood before it
+//! in the same request and was refused there.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use super::{Findings, Traces};
-use crate::history::{ChangeKind, Ended, History};
+use crate::history::{ChangeKind, Destination, Ended, History};
 
 pub(super) fn check(
     history: &History,
@@ -18,59 +24,109 @@ pub(super) fn check(
     let mut groups: HashMap<(&str, &str), Vec<&Traces<'_>>> = HashMap::new();
     for of_it in traces.values() {
         let message = of_it.message;
-        let holds = history.destinations.get(&message.destination).is_some_and(|d| d.holds_group);
-        let is_late = of_it.has(ChangeKind::Dead) && !holds;
-        if of_it.is_committed && !message.group.is_empty() && !is_late {
-            let group = (message.destination.as_str(), message.group.as_str());
-            groups.entry(group).or_default().push(of_it);
+        if of_it.is_committed && !message.group.is_empty() && of_it.first_receipt().is_some() {
+            groups.entry((&message.destination, &message.group)).or_default().push(of_it);
         }
     }
-    for ((destination, group), mut members) in groups {
-        members.retain(|of_it| of_it.first_receipt().is_some());
-        for late in late_in(history, &mut members) {
+    for ((name, group), mut members) in groups {
+        let destination = history.destinations.get(name);
+        let Some(destination) = destination.filter(|it| it.is_fifo || it.holds_group) else {
+            continue;
+        };
+        members.retain(|of_it| destination.holds_group || !of_it.has(ChangeKind::Dead));
+        members.sort_by_key(|of_it| of_it.first_receipt());
+        let early = Early::in_group(history, destination, &members);
+        findings.overtaking += early.allowed.len();
+        for id in early.forbidden {
             findings.reordered += 1;
-            findings.example("reordered", format!("{late} of {group} at {destination}"));
+            findings.example("reordered", format!("{id} of {group} at {name}"));
+        }
+        if destination.has_commit_order {
+            findings.contended += n_contended(history, members);
         }
     }
 }
 
-/// The messages that were received before one that should have come before them.
-fn late_in<'a>(history: &History, members: &mut [&Traces<'a>]) -> Vec<&'a str> {
-    let mut found = Vec::new();
-    // By the order that the locks gave.
-    members.sort_by_key(|of_it| (of_it.message.sequence, of_it.message.place));
-    let locked = members.iter().filter(|of_it| of_it.message.sequence.is_some());
-    let mut highest = None;
-    for of_it in locked {
-        let place = of_it.first_receipt();
-        if place < highest {
-            found.push(of_it.message.message_id.as_str());
+/// The messages of a group that were received before one that should have come first.
+#[derive(Default)]
+struct Early<'a> {
+    may_overtake: bool,
+    allowed: BTreeSet<&'a str>,
+    forbidden: BTreeSet<&'a str>,
+}
+
+impl<'a> Early<'a> {
+    /// Takes the members in order of their first receipts.
+    fn in_group(history: &History, destination: &Destination, members: &[&Traces<'a>]) -> Self {
+        let mut early = Self { may_overtake: !destination.keeps_order(), ..Self::default() };
+
+        let mut transactions: HashMap<u64, Vec<&Traces<'a>>> = HashMap::new();
+        for of_it in members {
+            transactions.entry(of_it.message.transaction).or_default().push(of_it);
         }
-        highest = highest.max(place);
-    }
-    // By what was known to be committed. Walking back from the last that was received: who is still to come, and was
-    // committed before this one was enqueued?
-    members.sort_by_key(|of_it| of_it.first_receipt());
-    let mut earliest_end = i64::MAX;
-    for of_it in members.iter().rev() {
-        if earliest_end < of_it.message.enqueued_at {
-            found.push(of_it.message.message_id.as_str());
+        let place = |of_it: &Traces<'_>| Some(of_it.message.place);
+        for of_transaction in transactions.values() {
+            early.find(of_transaction, place, place);
         }
-        let transaction = history.transactions.get(&of_it.message.transaction);
-        let known = transaction.filter(|transaction| transaction.ended == Ended::Committed);
-        earliest_end = earliest_end.min(known.map_or(i64::MAX, |known| known.ended_at));
+
+        let known_committed_at = |of_it: &Traces<'_>| {
+            let transaction = history.transactions.get(&of_it.message.transaction)?;
+            (transaction.ended == Ended::Committed).then_some(transaction.ended_at)
+        };
+        early.find(members, known_committed_at, |of_it| Some(of_it.message.enqueued_at));
+
+        let sequence = |of_it: &Traces<'_>| of_it.message.sequence;
+        early.find(members, sequence, sequence);
+
+        if destination.has_commit_order {
+            let committed_at = |of_it: &Traces<'_>| Some(committed_at(history, of_it));
+            early.find(members, committed_at, committed_at);
+        }
+        early
     }
-    // Of one transaction, in the order of its INSERTs.
-    members.sort_by_key(|of_it| (of_it.message.transaction, of_it.message.place));
-    for pair in members.windows(2) {
-        let [before, after] = pair else { continue };
-        if before.message.transaction == after.message.transaction
-            && before.first_receipt() > after.first_receipt()
-        {
-            found.push(after.message.message_id.as_str());
+
+    /// Applies one rule: a message must come after each one whose `rank` is below its own `bound`.
+    fn find<K: Ord + Copy>(
+        &mut self,
+        members: &[&Traces<'a>],
+        rank: impl Fn(&Traces<'_>) -> Option<K>,
+        bound: impl Fn(&Traces<'_>) -> Option<K>,
+    ) {
+        // Walking back from the last receipt, these are the ranks and places of the messages received later.
+        let mut later: BTreeSet<(K, usize)> = BTreeSet::new();
+        for (place, of_it) in members.iter().enumerate().rev() {
+            let owed = bound(of_it).into_iter().flat_map(|bound| later.range(..(bound, 0)));
+            for &(_, passed) in owed {
+                if !(self.may_overtake && was_refused_before(members[passed], of_it)) {
+                    self.forbidden.insert(&of_it.message.message_id);
+                    break;
+                }
+                self.allowed.insert(&of_it.message.message_id);
+            }
+            later.extend(rank(of_it).map(|rank| (rank, place)));
         }
     }
-    found.sort_unstable();
-    found.dedup();
-    found
+}
+
+/// Whether the request in which `early` was first accepted had `passed` before it, and refused it.
+fn was_refused_before(passed: &Traces<'_>, early: &Traces<'_>) -> bool {
+    let (passed_id, early_id) = (&passed.message.message_id, &early.message.message_id);
+    let first = early.requests.iter().find(|request| !request.refused.contains(early_id));
+    first.is_some_and(|request| {
+        let mut before = request.message_ids.iter().take_while(|id| *id != early_id);
+        before.any(|id| id == passed_id) && request.refused.contains(passed_id)
+    })
+}
+
+fn committed_at(history: &History, of_it: &Traces<'_>) -> i64 {
+    history.bookings[&of_it.message.transaction]
+}
+
+/// Counts the transactions that began before the previous one of their group had committed. Only these test commit order.
+fn n_contended(history: &History, mut members: Vec<&Traces<'_>>) -> usize {
+    members.sort_by_key(|of_it| committed_at(history, of_it));
+    members.dedup_by_key(|of_it| of_it.message.transaction);
+    let overlaps =
+        |pair: &&[&Traces<'_>]| pair[1].message.enqueued_at < committed_at(history, pair[0]);
+    members.windows(2).filter(overlaps).count()
 }

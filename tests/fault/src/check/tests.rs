@@ -1,5 +1,7 @@
 //! Each promise, broken by hand in a history that is whole otherwise: the checker finds it, and nothing else.
 
+mod groups;
+
 use std::collections::HashMap;
 
 use super::*;
@@ -8,16 +10,17 @@ use crate::history::{Destination, Fault, Row, Transaction};
 /// Two messages of one group at a FIFO queue, each in its own transaction, both delivered.
 fn whole() -> History {
     let destination =
-        Destination { target: "orders.fifo".into(), is_fifo: true, holds_group: false };
+        Destination { target: "orders.fifo".into(), is_fifo: true, ..Destination::default() };
     let transaction = |ended_at| Transaction { ended: Ended::Committed, ended_at };
     History {
         transactions: [(1, transaction(110)), (2, transaction(210))].into(),
         messages: vec![message("a", 1, 100), message("b", 2, 200)],
         receipts: vec![receipt("a", 300), receipt("b", 310)],
+        requests: vec![request(300, &["a"], &[]), request(310, &["b"], &[])],
         faults: Vec::new(),
         journal: ["a", "b"].into_iter().flat_map(delivered).collect(),
         table: [row("a", "dispatched"), row("b", "dispatched")].into(),
-        bookings: [1, 2].into(),
+        bookings: [(1, 105), (2, 205)].into(),
         deadlines: HashMap::new(),
         pulse: Vec::new(),
         destinations: HashMap::from([("orders".to_owned(), destination)]),
@@ -52,6 +55,17 @@ fn receipt(id: &str, at: i64) -> Receipt {
     }
 }
 
+fn request(at: i64, ids: &[&str], refused: &[&str]) -> Request {
+    let owned = |ids: &[&str]| ids.iter().map(|&id| id.to_owned()).collect();
+    Request {
+        at,
+        target: "orders.fifo".into(),
+        sender: "relay_1".into(),
+        message_ids: owned(ids),
+        refused: owned(refused),
+    }
+}
+
 fn change(id: &str, at: i64, kind: ChangeKind, who: &str) -> Change {
     Change {
         at,
@@ -64,6 +78,7 @@ fn change(id: &str, at: i64, kind: ChangeKind, who: &str) -> Change {
         broker_message_id: format!("broker {id}"),
         error_code: String::new(),
         lease_left: 9_000_000,
+        claim_token: format!("claim of {who} at {at}"),
     }
 }
 
@@ -227,7 +242,7 @@ fn a_copy_is_explained_by_what_befell_its_sender_in_between_and_by_nothing_else(
     assert_eq!(copied(true, Some(("backend_terminated", "relay_1", 100, 200)), again), 1, "before");
     assert_eq!(copied(true, Some(("restarted", "*", 100, 320)), again), 0);
     assert_eq!(copied(true, Some(("throttled", "relay_1", 350, 350)), again), 1);
-    assert_eq!(copied(true, Some(("snapshot_pinned", "*", 0, 9000)), again), 1);
+    assert_eq!(copied(true, Some(("long_snapshot", "*", 0, 9000)), again), 1);
     assert_eq!(copied(true, Some(("stalled", "relay_2", 400, 700)), again), 0);
 }
 

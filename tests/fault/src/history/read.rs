@@ -7,7 +7,8 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 
 use super::{
-    Change, ChangeKind, Destination, Ended, Fault, History, Message, Receipt, Row, Transaction,
+    Change, ChangeKind, Destination, Ended, Fault, History, Message, Receipt, Request, Row,
+    Transaction,
 };
 
 /// The fields of a line.
@@ -28,6 +29,10 @@ impl<'a> Fields<'a> {
 
     fn owned(&mut self) -> anyhow::Result<String> {
         Ok(self.text()?.to_owned())
+    }
+
+    fn list(&mut self) -> anyhow::Result<Vec<String>> {
+        Ok(self.text()?.split_whitespace().map(str::to_owned).collect())
     }
 
     fn number<T: std::str::FromStr>(&mut self) -> anyhow::Result<T> {
@@ -56,10 +61,23 @@ impl<'a> Fields<'a> {
 /// If a file is missing or a line of it is not as [`history`](super) says.
 pub fn read(directory: &Path) -> anyhow::Result<History> {
     let mut history = History::default();
+    read_producers(directory, &mut history)?;
+    read_endpoint(directory, &mut history)?;
+    read_machine(directory, &mut history)?;
+    read_database(directory, &mut history)?;
+    Ok(history)
+}
+
+fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()> {
     each(directory, "destinations.tsv", |f| {
         let name = f.owned()?;
-        let destination =
-            Destination { target: f.owned()?, is_fifo: f.flag()?, holds_group: f.flag()? };
+        let destination = Destination {
+            target: f.owned()?,
+            is_fifo: f.flag()?,
+            holds_group: f.flag()?,
+            has_batch_groups: f.flag()?,
+            has_commit_order: f.flag()?,
+        };
         history.destinations.insert(name, destination);
         Ok(())
     })?;
@@ -91,6 +109,19 @@ pub fn read(directory: &Path) -> anyhow::Result<History> {
             digest: f.owned()?,
         });
         Ok(())
+    })
+}
+
+fn read_endpoint(directory: &Path, history: &mut History) -> anyhow::Result<()> {
+    each(directory, "requests.tsv", |f| {
+        history.requests.push(Request {
+            at: f.number()?,
+            target: f.owned()?,
+            sender: f.owned()?,
+            message_ids: f.list()?,
+            refused: f.list()?,
+        });
+        Ok(())
     })?;
     each(directory, "receipts.tsv", |f| {
         history.receipts.push(Receipt {
@@ -105,7 +136,10 @@ pub fn read(directory: &Path) -> anyhow::Result<History> {
             is_answered: f.flag()?,
         });
         Ok(())
-    })?;
+    })
+}
+
+fn read_machine(directory: &Path, history: &mut History) -> anyhow::Result<()> {
     each(directory, "faults.tsv", |f| {
         let (kind, whom) = (f.owned()?, f.owned()?);
         history.faults.push(Fault { kind, whom, from: f.number()?, until: f.number()? });
@@ -119,7 +153,10 @@ pub fn read(directory: &Path) -> anyhow::Result<History> {
     each(directory, "pulse.tsv", |f| {
         history.pulse.push(f.number()?);
         Ok(())
-    })?;
+    })
+}
+
+fn read_database(directory: &Path, history: &mut History) -> anyhow::Result<()> {
     each(directory, "journal.tsv", |f| {
         history.journal.push(Change {
             at: f.number()?,
@@ -132,6 +169,7 @@ pub fn read(directory: &Path) -> anyhow::Result<History> {
             broker_message_id: f.owned()?,
             error_code: f.owned()?,
             lease_left: f.number()?,
+            claim_token: f.owned()?,
         });
         Ok(())
     })?;
@@ -140,10 +178,9 @@ pub fn read(directory: &Path) -> anyhow::Result<History> {
         Ok(())
     })?;
     each(directory, "bookings.tsv", |f| {
-        history.bookings.insert(f.number()?);
+        history.bookings.insert(f.number()?, f.number()?);
         Ok(())
-    })?;
-    Ok(history)
+    })
 }
 
 fn change_kind(text: &str) -> anyhow::Result<ChangeKind> {

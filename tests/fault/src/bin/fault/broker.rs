@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
-use outbox_tests::endpoint::{Answer, Endpoint, Protocol, Request};
+use outbox_tests::endpoint::{Answer, Endpoint, Protocol, Received, Request};
 
 use crate::destination::{Destination, Kind, last_part};
 use crate::local::Local;
@@ -114,9 +114,8 @@ impl Moods {
         }
         drop(down);
         let cured = self.cured.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_poison = |entry: &&outbox_tests::endpoint::Received| {
-            entry.body.contains(POISON) && !cured.contains(entry.message_id())
-        };
+        let is_poison =
+            |entry: &&Received| entry.body.contains(POISON) && !cured.contains(entry.message_id());
         let refused: Vec<&str> =
             request.entries.iter().filter(is_poison).map(|entry| entry.id.as_str()).collect();
         if !refused.is_empty() {
@@ -139,11 +138,7 @@ impl Moods {
                     [(500, "InternalFailure"), (503, "ServiceUnavailable")][rng.usize(..2)];
                 Answer::error(status, code, "for now")
             }
-            200..560 => {
-                let failing = request.ids().into_iter().filter(|_| rng.bool());
-                let failing: Vec<&str> = failing.collect();
-                Answer::fail(failing, ["InternalError", "ServiceUnavailable"][rng.usize(..2)])
-            }
+            200..560 => fail_some(request, rng),
             560..640 => Answer::Drop,
             640..700 => {
                 let (status, body) = [
@@ -160,6 +155,8 @@ impl Moods {
             }
             760..860 => Answer::Accept.after(slow(rng)),
             860..880 if self.may_hang() => Answer::Hang,
+            // Few requests can show a message being overtaken, so these fail more often.
+            880..3000 if repeats_a_group(request) => fail_some(request, rng),
             _ => Answer::Accept,
         }
     }
@@ -173,7 +170,7 @@ impl Moods {
         may
     }
 
-    /// Writes down what is accepted, and what went wrong.
+    /// Writes down the request, what is accepted, and what went wrong.
     fn note(&self, request: &Request, answer: &Answer, log: &Log) {
         let at = now();
         let whom = &request.access_key;
@@ -185,6 +182,10 @@ impl Moods {
         if let Some(kind) = kind_of(answer) {
             log.fault(kind, whom, at, at);
         }
+        let all: Vec<_> = request.entries.iter().map(Received::message_id).collect();
+        let refused = request.entries.iter().filter(|entry| !answer.accepts(&entry.id));
+        let refused: Vec<_> = refused.map(Received::message_id).collect();
+        log.request(&[&at, &last_part(&request.target), whom, &all.join(" "), &refused.join(" ")]);
         for entry in request.entries.iter().filter(|entry| answer.accepts(&entry.id)) {
             self.n_accepted.fetch_add(1, Ordering::Relaxed);
             let attributes = entry.attributes.iter().filter(|(name, _)| *name != "message_id");
@@ -203,6 +204,18 @@ impl Moods {
             ]);
         }
     }
+}
+
+/// Fails each entry by the toss of a coin.
+fn fail_some(request: &Request, rng: &mut Rng) -> Answer {
+    let failing: Vec<&str> = request.ids().into_iter().filter(|_| rng.bool()).collect();
+    Answer::fail(failing, ["InternalError", "ServiceUnavailable"][rng.usize(..2)])
+}
+
+/// Whether a request has two entries with the same group id, which only FIFO targets are sent.
+fn repeats_a_group(request: &Request) -> bool {
+    let mut seen = HashSet::new();
+    request.entries.iter().filter_map(|entry| entry.group_id.as_ref()).any(|id| !seen.insert(id))
 }
 
 /// What the fault is called. Poison is no fault of the endpoint, and an outage is written down as one, not for each request.

@@ -15,20 +15,22 @@ use tokio_postgres::{Client, NoTls};
 use crate::log::now;
 
 /// Most connections that are no superuser's.
-pub(crate) const CONNECTIONS: usize = 60;
+pub(crate) const CONNECTIONS: usize = 80;
 
 /// Commits are durable for as long as the machine lives, which is all that a campaign takes away from a server: its
 /// processes are killed, and their memory with them. Checkpoints keep a restart short.
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 10] = [
     "listen_addresses=127.0.0.1",
     "fsync=off",
     "full_page_writes=off",
-    "max_connections=68",
+    "max_connections=88",
     "superuser_reserved_connections=8",
     "shared_buffers=512MB",
     "max_wal_size=512MB",
     "checkpoint_timeout=60s",
     "log_min_messages=fatal",
+    // The checker gets the order of commits from this.
+    "track_commit_timestamp=on",
 ];
 
 /// A running server; it is stopped and its data removed when dropped.

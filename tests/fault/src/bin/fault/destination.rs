@@ -10,8 +10,7 @@ pub(crate) struct Destination {
     pub(crate) kind: Kind,
     /// How many message groups it has; none: its messages have no group.
     pub(crate) n_groups: u32,
-    /// `on_dead: hold`.
-    pub(crate) holds_group: bool,
+    pub(crate) order: Order,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,36 +19,65 @@ pub(crate) enum Kind {
     Topic,
 }
 
-const fn destination(
-    name: &'static str,
-    kind: Kind,
-    n_groups: u32,
-    holds_group: bool,
-) -> Destination {
-    Destination { name, kind, n_groups, holds_group }
+/// The kind of target and the settings that decide on a group's order.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    Standard,
+    /// A standard target with `on_dead: hold`.
+    StandardHeld,
+    Fifo,
+    /// A FIFO target with `on_dead: hold`.
+    FifoHeld,
+    /// A FIFO target with `batch_groups`.
+    FifoBatched,
+    /// A FIFO target with commit order. It has producers of its own, which lock nothing.
+    FifoByCommit,
 }
 
-/// Those of a campaign on the scripted endpoint.
-pub(crate) const ALL: [Destination; 6] = [
-    destination("orders", Kind::Queue, 160, false),
-    destination("events", Kind::Topic, 120, false),
-    destination("payments", Kind::Queue, 80, true),
-    destination("stock", Kind::Queue, 60, false),
-    destination("mail", Kind::Queue, 0, false),
-    destination("news", Kind::Topic, 0, false),
+const fn destination(name: &'static str, kind: Kind, n_groups: u32, order: Order) -> Destination {
+    Destination { name, kind, n_groups, order }
+}
+
+/// Those of a campaign on the scripted endpoint. `stock` and `prices` have few groups, so that each is busy.
+pub(crate) const ALL: [Destination; 9] = [
+    destination("orders", Kind::Queue, 160, Order::Fifo),
+    destination("events", Kind::Topic, 120, Order::Fifo),
+    destination("payments", Kind::Queue, 80, Order::FifoHeld),
+    destination("invoices", Kind::Queue, 60, Order::StandardHeld),
+    destination("stock", Kind::Queue, 9, Order::Standard),
+    destination("prices", Kind::Queue, 9, Order::FifoBatched),
+    destination("ledger", Kind::Queue, 8, Order::FifoByCommit),
+    destination("mail", Kind::Queue, 0, Order::Standard),
+    destination("news", Kind::Topic, 0, Order::Standard),
 ];
 
 /// Those of one on `LocalStack`: of a standard queue nobody can tell in which order it took what.
 pub(crate) const LOCAL: [Destination; 3] = [
-    destination("orders", Kind::Queue, 40, false),
-    destination("payments", Kind::Queue, 20, true),
-    destination("mail", Kind::Queue, 0, false),
+    destination("orders", Kind::Queue, 40, Order::Fifo),
+    destination("payments", Kind::Queue, 20, Order::FifoHeld),
+    destination("mail", Kind::Queue, 0, Order::Standard),
 ];
 
 impl Destination {
-    /// `stock` is a standard queue whose messages have groups all the same.
     pub(crate) fn is_fifo(&self) -> bool {
-        self.n_groups > 0 && self.name != "stock"
+        !matches!(self.order, Order::Standard | Order::StandardHeld)
+    }
+
+    fn holds_group(&self) -> bool {
+        matches!(self.order, Order::StandardHeld | Order::FifoHeld)
+    }
+
+    fn has_batch_groups(&self) -> bool {
+        self.order == Order::FifoBatched
+    }
+
+    /// Whether it has groups, and a request may carry several messages of one.
+    pub(crate) fn batches_groups(&self) -> bool {
+        self.n_groups > 0 && matches!(self.order, Order::Standard | Order::FifoBatched)
+    }
+
+    pub(crate) fn has_commit_order(&self) -> bool {
+        self.order == Order::FifoByCommit
     }
 
     /// The name of its queue or topic.
@@ -64,8 +92,11 @@ pub(crate) fn setting(
     target: impl Fn(&Destination) -> String,
 ) -> String {
     let of_each = destinations.iter().map(|destination| {
-        let on_dead = if destination.holds_group { "hold" } else { "continue" };
-        let object = json!({ "target": target(destination), "on_dead": on_dead });
+        let on_dead = if destination.holds_group() { "hold" } else { "continue" };
+        let mut object = json!({ "target": target(destination), "on_dead": on_dead });
+        if destination.has_batch_groups() {
+            object["batch_groups"] = json!(true);
+        }
         (destination.name.to_owned(), object)
     });
     Value::Object(of_each.collect::<Map<_, _>>()).to_string()
@@ -80,8 +111,10 @@ pub(crate) fn write(
     let lines = destinations.iter().map(|destination| {
         let (name, target) = (destination.name, target(destination));
         let target = last_part(&target);
-        let (is_fifo, holds) = (flag(destination.is_fifo()), flag(destination.holds_group));
-        format!("{name}\t{target}\t{is_fifo}\t{holds}\n")
+        let (is_fifo, holds) = (flag(destination.is_fifo()), flag(destination.holds_group()));
+        let batches = flag(destination.has_batch_groups());
+        let by_commit = flag(destination.has_commit_order());
+        format!("{name}\t{target}\t{is_fifo}\t{holds}\t{batches}\t{by_commit}\n")
     });
     Ok(std::fs::write(log.directory.join("destinations.tsv"), lines.collect::<String>())?)
 }
@@ -93,6 +126,14 @@ pub(crate) fn aggregates(destinations: &[Destination]) -> String {
         format!("INSERT INTO fault.aggregate (name) SELECT '{name}/group-' || i FROM generate_series(0, {last}) AS i;")
     });
     of_each.collect()
+}
+
+/// The statements that turn commit order on.
+pub(crate) fn commit_order(destinations: &[Destination]) -> String {
+    let turn_on = |Destination { name, .. }: &Destination| {
+        format!("INSERT INTO outbox.destination (name, commit_order) VALUES ('{name}', true);")
+    };
+    destinations.iter().filter(|it| it.has_commit_order()).map(turn_on).collect()
 }
 
 /// The name at the end of a queue's URL or a topic's ARN.

@@ -1,6 +1,7 @@
 //! The schedule of faults: which kind comes next, whom it hits and when is drawn from the seed.
 
 mod database;
+mod long;
 mod network;
 mod process;
 
@@ -15,6 +16,8 @@ use crate::operator::outbox;
 use crate::relays::Slot;
 use crate::world::World;
 
+pub(crate) use long::Long;
+
 /// What may be done, beside what the endpoint does by itself (`broker.rs`), the operator and the purge (`operator.rs`).
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -28,7 +31,6 @@ enum Kind {
     Restart,
     ReadOnly,
     ExhaustConnections,
-    PinSnapshot,
     LockRows,
     CutDatabase,
     SilenceDatabase,
@@ -42,7 +44,7 @@ enum Kind {
 }
 
 /// How often each is drawn, of all together.
-const WEIGHTS: [(Kind, u32); 21] = [
+const WEIGHTS: [(Kind, u32); 20] = [
     (Kind::Kill, 50),
     (Kind::KillAtStep, 90),
     (Kind::Stall, 30),
@@ -53,7 +55,6 @@ const WEIGHTS: [(Kind, u32); 21] = [
     (Kind::Restart, 4),
     (Kind::ReadOnly, 6),
     (Kind::ExhaustConnections, 8),
-    (Kind::PinSnapshot, 10),
     (Kind::LockRows, 20),
     (Kind::CutDatabase, 60),
     (Kind::SilenceDatabase, 10),
@@ -77,6 +78,9 @@ const CALM: Duration = Duration::from_secs(15);
 pub(crate) async fn inject(world: Arc<World>) {
     let mut rng = world.rng("faults");
     let mut under_way = JoinSet::new();
+    for long in Long::ALL {
+        under_way.spawn(long.repeat(Arc::clone(&world)));
+    }
     let mut calmed = Instant::now();
     loop {
         if calmed.elapsed() > BETWEEN_CALMS {
@@ -139,7 +143,6 @@ async fn happen(world: Arc<World>, kind: Kind, slot: Arc<Slot>, mut rng: Rng) {
         Kind::ExhaustConnections => {
             database::exhaust_connections(world, seconds(rng, 0.5, 3.0)).await;
         }
-        Kind::PinSnapshot => database::pin_snapshot(world, seconds(rng, 2.0, 12.0)).await,
         Kind::LockRows => database::lock_rows(world, seconds(rng, 0.3, 3.5)).await,
         Kind::CutDatabase => network::cut(world, slot, network::Side::Database).await,
         Kind::SilenceDatabase => {

@@ -18,6 +18,7 @@ pub(crate) struct Log {
     pub(crate) directory: PathBuf,
     transactions: Sheet,
     messages: Sheet,
+    requests: Sheet,
     receipts: Sheet,
     faults: Sheet,
     deadlines: Sheet,
@@ -40,6 +41,7 @@ impl Log {
             directory: directory.to_owned(),
             transactions: sheet("transactions")?,
             messages: sheet("messages")?,
+            requests: sheet("requests")?,
             receipts: sheet("receipts")?,
             faults: sheet("faults")?,
             deadlines: sheet("deadlines")?,
@@ -54,6 +56,10 @@ impl Log {
 
     pub(crate) fn message(&self, fields: &[&dyn Display]) {
         self.messages.line(fields);
+    }
+
+    pub(crate) fn request(&self, fields: &[&dyn Display]) {
+        self.requests.line(fields);
     }
 
     pub(crate) fn receipt(&self, fields: &[&dyn Display]) {
@@ -86,7 +92,7 @@ impl Log {
 
     /// Everything is in the files when this returns.
     pub(crate) fn flush(&self) -> anyhow::Result<()> {
-        let of_work = [&self.transactions, &self.messages, &self.receipts];
+        let of_work = [&self.transactions, &self.messages, &self.requests, &self.receipts];
         let of_machine = [&self.faults, &self.deadlines, &self.pulse];
         for sheet in of_work.into_iter().chain(of_machine) {
             sheet.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?;

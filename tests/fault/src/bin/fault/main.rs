@@ -40,6 +40,7 @@ use crate::broker::{Broker, Taker};
 use crate::cluster::Cluster;
 use crate::destination::Destination;
 use crate::log::Log;
+use crate::producer::Work;
 use crate::relays::Slot;
 use crate::summary::Summary;
 use crate::wakes::WakeQueue;
@@ -47,6 +48,8 @@ use crate::world::World;
 
 /// Every other one is the function, the others processes.
 const RELAYS: usize = 4;
+
+/// Of the ordinary mix, and again for each destination with commit order.
 const PRODUCERS: u32 = 16;
 
 /// How long after the last fault everything must be sent. A breaker probes once a minute at the least.
@@ -126,7 +129,11 @@ async fn main() -> anyhow::Result<ExitCode> {
 fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
     summary.write(&args.to)?;
     summary.print();
-    summary.ensure_enough(args.messages.is_some() || args.seconds >= summary::ENOUGH_SECONDS)?;
+    let is_long = args.messages.is_some() || args.seconds >= summary::ENOUGH_SECONDS;
+    summary.ensure_enough(is_long)?;
+    if is_long && args.stack == Stack::Endpoint {
+        summary.ensure_busy_groups()?;
+    }
     if args.page.is_some() {
         println!("no page is written: the figures are in {}/summary.json", args.to.display());
     }
@@ -147,6 +154,7 @@ async fn begin(seed: u64, args: &Args) -> anyhow::Result<Arc<World>> {
     };
     destination::write(destinations, |d| broker.target(d), &log)?;
     cluster.run(&destination::aggregates(destinations)).await?;
+    cluster.run(&destination::commit_order(destinations)).await?;
     let mut slots = Vec::new();
     for number in 0..RELAYS {
         let is_function = number % 2 == 1;
@@ -190,7 +198,10 @@ async fn run(world: &Arc<World>, args: &Args, began: Instant) -> anyhow::Result<
     parts.spawn(operator::look_after_the_dead(Arc::clone(world)));
     parts.spawn(operator::purge(Arc::clone(world)));
     for number in 0..PRODUCERS {
-        ending.spawn(producer::produce(Arc::clone(world), number));
+        ending.spawn(producer::produce(Arc::clone(world), number, Work::Mixed));
+        for destination in world.destinations.iter().filter(|it| it.has_commit_order()) {
+            ending.spawn(producer::produce(Arc::clone(world), number, Work::Racing(destination)));
+        }
     }
     ending.spawn(faults::inject(Arc::clone(world)));
 
@@ -273,16 +284,16 @@ async fn write(world: &World) -> anyhow::Result<()> {
     world.log.flush()?;
     let journal = "SELECT (extract(epoch FROM at) * 1000000)::bigint, message_id, destination, change, who, was_leased,
                           is_leased, coalesce(broker_message_id, ''), coalesce(error_code, ''),
-                          coalesce((extract(epoch FROM lease_left) * 1000000)::bigint, 0)
+                          coalesce((extract(epoch FROM lease_left) * 1000000)::bigint, 0),
+                          coalesce(claim_token::text, '')
                    FROM fault.journal ORDER BY number";
     let table =
         "SELECT s.message_id, CASE WHEN m.payload IS NULL THEN 'no_payload' ELSE s.status END
                  FROM outbox.message_status AS s JOIN outbox.message AS m USING (id)";
-    for (name, sql) in [
-        ("journal", journal),
-        ("table", table),
-        ("bookings", "SELECT transaction FROM fault.booking"),
-    ] {
+    let bookings =
+        "SELECT transaction, (extract(epoch FROM pg_xact_commit_timestamp(xmin)) * 1000000)::bigint
+                    FROM fault.booking";
+    for (name, sql) in [("journal", journal), ("table", table), ("bookings", bookings)] {
         summary::copy(&world.cluster, sql, &world.log.directory.join(name).with_extension("tsv"))
             .await?;
     }

@@ -17,6 +17,15 @@ use crate::world::World;
 /// One message of a thousand is refused by the endpoint for good.
 const POISONOUS: u32 = 1000;
 
+/// What a producer does.
+#[derive(Clone, Copy)]
+pub(crate) enum Work {
+    /// Transactions of every kind, for all destinations without commit order.
+    Mixed,
+    /// Transactions for this destination that lock nothing and stay open for a random time, so that they overlap.
+    Racing(&'static Destination),
+}
+
 /// What a transaction is going to be.
 struct Plan {
     destination: &'static Destination,
@@ -49,8 +58,11 @@ enum Ending {
 }
 
 /// Produces until there is enough.
-pub(crate) async fn produce(world: Arc<World>, number: u32) {
-    let mut rng = world.rng(&format!("producer {number}"));
+pub(crate) async fn produce(world: Arc<World>, number: u32, work: Work) {
+    let mut rng = match work {
+        Work::Mixed => world.rng(&format!("producer {number}")),
+        Work::Racing(to) => world.rng(&format!("producer {number} of {}", to.name)),
+    };
     let mut connection = None;
     while !world.enough.is_cancelled() {
         if world.backlog.load(Ordering::Relaxed) > world.most_waiting {
@@ -65,19 +77,51 @@ pub(crate) async fn produce(world: Arc<World>, number: u32) {
             continue;
         };
         let transaction = world.n_transactions.fetch_add(1, Ordering::Relaxed);
-        let plan = Plan::draw(&world, &mut rng, transaction);
-        let is_lost = carry_out(&world, client, transaction, &plan).await;
-        if is_lost || client.is_closed() {
+        let plan = match work {
+            Work::Mixed => Plan::mixed(&world, &mut rng, transaction),
+            Work::Racing(destination) => {
+                // Its few groups go out one message at a time, and must not take up the whole backlog.
+                tokio::time::sleep(Duration::from_millis(rng.u64(..400))).await;
+                Plan::racing(&world, &mut rng, transaction, destination)
+            }
+        };
+        let done = carry_out(&world, client, transaction, &plan).await;
+        if done.is_lost || client.is_closed() {
             connection = None;
         }
     }
 }
 
-/// Carries out a transaction and writes down what came of it. Returns whether the connection must not be used again.
-async fn carry_out(world: &World, client: &mut Client, number: u64, plan: &Plan) -> bool {
+/// Enqueues in a transaction that stays open for that time, or until there is enough. Returns whether it committed.
+///
+/// It takes no lock that other producers wait for, so they go on and their messages get higher ids.
+pub(crate) async fn commit_late(
+    world: &World,
+    rng: &mut Rng,
+    is_grouped: bool,
+    lingers: Duration,
+) -> bool {
+    let Ok(mut client) = world.cluster.connect("batch_job").await else { return false };
+    let transaction = world.n_transactions.fetch_add(1, Ordering::Relaxed);
+    let plan = Plan::draw(world, rng, transaction, is_grouped);
+    let plan = Plan { locks: false, ending: Ending::Commit, lingers, ..plan };
+    carry_out(world, &mut client, transaction, &plan).await.is_committed
+}
+
+/// What came of a transaction.
+struct Done {
+    is_committed: bool,
+    /// Whether the connection must not be used again.
+    is_lost: bool,
+}
+
+/// Carries out a transaction and writes down what came of it.
+async fn carry_out(world: &World, client: &mut Client, number: u64, plan: &Plan) -> Done {
     let enqueued_at = now();
     let begun = book_and_enqueue(client, number, plan).await;
-    tokio::time::sleep(plan.lingers).await;
+    if begun.is_ok() {
+        world.enough.run_until_cancelled(tokio::time::sleep(plan.lingers)).await;
+    }
     let mut is_lost = begun.is_err();
     let (sequence, ended) = match (begun, plan.ending) {
         (Ok(sequence), Ending::Commit) => {
@@ -106,7 +150,7 @@ async fn carry_out(world: &World, client: &mut Client, number: u64, plan: &Plan)
         world.wakes.committed.notify_one();
     }
     write_down(world, number, plan, enqueued_at, sequence, ended);
-    is_lost
+    Done { is_committed: ended == "committed", is_lost }
 }
 
 /// A COMMIT that the server answers with an error is none; one that is not answered may be one.
@@ -223,19 +267,32 @@ async fn insert(client: &Client, plan: &Plan) -> Result<(), Error> {
 }
 
 impl Plan {
-    fn draw(world: &World, rng: &mut Rng, transaction: u64) -> Self {
+    fn mixed(world: &World, rng: &mut Rng, transaction: u64) -> Self {
         let is_grouped = rng.u32(..100) < 65;
+        Self::draw(world, rng, transaction, is_grouped)
+    }
+
+    fn racing(
+        world: &World,
+        rng: &mut Rng,
+        transaction: u64,
+        destination: &'static Destination,
+    ) -> Self {
+        Self {
+            destination,
+            group: Some(format!("group-{}", rng.u32(..destination.n_groups))),
+            locks: false,
+            messages: Draft::draw_many(world, rng, transaction, 2),
+            ending: Ending::draw(rng),
+            lingers: Duration::from_millis(rng.u64(..80)),
+        }
+    }
+
+    fn draw(world: &World, rng: &mut Rng, transaction: u64, is_grouped: bool) -> Self {
         let fits = world.destinations.iter().filter(|d| (d.n_groups > 0) == is_grouped);
-        let fits: Vec<_> = fits.collect();
+        let fits: Vec<_> = fits.filter(|d| !d.has_commit_order()).collect();
         let destination = fits[rng.usize(..fits.len())];
         let number = is_grouped.then(|| rng.u32(..destination.n_groups));
-        let n_messages = if is_grouped { rng.u32(1..=4) } else { rng.u32(1..=50) };
-        let ending = match rng.u32(..100) {
-            0..15 => Ending::RollBack,
-            15..19 => Ending::Fail,
-            19..21 => Ending::Vanish,
-            _ => Ending::Commit,
-        };
         let lingers = match rng.u32(..100) {
             0..2 => Duration::from_millis(rng.u64(100..1500)),
             2..10 => Duration::from_millis(rng.u64(1..30)),
@@ -246,16 +303,29 @@ impl Plan {
             group: number.map(|number| format!("group-{number}")),
             // Two of three groups belong to aggregates whose row is locked.
             locks: number.is_some_and(|number| number % 3 != 0),
-            messages: (0..n_messages)
-                .map(|place| Draft::draw(world, rng, transaction, place))
-                .collect(),
-            ending,
+            messages: Draft::draw_many(world, rng, transaction, if is_grouped { 4 } else { 50 }),
+            ending: Ending::draw(rng),
             lingers,
         }
     }
 }
 
+impl Ending {
+    fn draw(rng: &mut Rng) -> Self {
+        match rng.u32(..100) {
+            0..15 => Self::RollBack,
+            15..19 => Self::Fail,
+            19..21 => Self::Vanish,
+            _ => Self::Commit,
+        }
+    }
+}
+
 impl Draft {
+    fn draw_many(world: &World, rng: &mut Rng, transaction: u64, most: u32) -> Vec<Self> {
+        (0..rng.u32(1..=most)).map(|place| Self::draw(world, rng, transaction, place)).collect()
+    }
+
     fn draw(world: &World, rng: &mut Rng, transaction: u64, place: u32) -> Self {
         let is_poison = rng.u32(..POISONOUS) == 0 && world.broker.knows_poison();
         let text: String = (0..rng.usize(..300)).map(|_| rng.alphanumeric()).collect();

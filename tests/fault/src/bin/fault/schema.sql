@@ -16,7 +16,8 @@ CREATE TABLE fault.journal (
     is_leased         boolean NOT NULL,
     broker_message_id text,
     error_code        text,             -- why it was not accepted, as its relay has it
-    lease_left        interval          -- what was left of the lease, where there was one
+    lease_left        interval,         -- what was left of the lease, where there was one
+    claim_token       uuid
 );
 
 -- Statement triggers, so that a campaign writes as fast as the relay does: one INSERT a statement.
@@ -25,7 +26,7 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
     INSERT INTO fault.journal (at, message_id, destination, change, who, was_leased, is_leased, broker_message_id,
-                               error_code, lease_left)
+                               error_code, lease_left, claim_token)
     SELECT clock_timestamp(), after.message_id, after.destination,
            CASE
                WHEN before.dispatched_at IS NOT NULL AND after.dispatched_at IS NULL THEN 'undispatched'
@@ -40,7 +41,8 @@ BEGIN
            after.locked_until IS NOT NULL,
            after.broker_message_id,
            after.last_error_code,
-           before.locked_until - clock_timestamp()
+           before.locked_until - clock_timestamp(),
+           after.claim_token
     FROM updated_after AS after
     JOIN updated_before AS before USING (id)
     ORDER BY after.id;
@@ -74,6 +76,7 @@ CREATE TRIGGER note_deletes AFTER DELETE ON outbox.message
     FOR EACH STATEMENT EXECUTE FUNCTION fault.note_deletes();
 
 CREATE ROLE producer LOGIN IN ROLE outbox_producer;
+CREATE ROLE batch_job LOGIN IN ROLE producer;
 CREATE ROLE operator LOGIN IN ROLE outbox_admin;
 CREATE ROLE purge LOGIN IN ROLE outbox_admin;
 CREATE ROLE hog LOGIN;

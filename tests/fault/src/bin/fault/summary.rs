@@ -13,14 +13,18 @@ use serde_json::{Map, Value, json};
 
 use crate::RELAYS;
 use crate::cluster::Cluster;
+use crate::destination;
+use crate::faults::Long;
 
 /// What must be 0.
-const VIOLATIONS: [&str; 10] = [
+const VIOLATIONS: [&str; 12] = [
     "lost",
     "phantom",
     "altered",
     "misrouted",
     "reordered",
+    "overfilled",
+    "underfilled",
     "copies_unexplained",
     "stale_marks",
     "stuck",
@@ -87,12 +91,26 @@ impl Summary {
                 "no relay was {kind}: are steps known?"
             );
         }
+        for kind in Long::ALL.map(Long::name) {
+            ensure!(!self.0["faults_by_kind"][kind].is_null(), "no {kind} lasted to its end");
+        }
         // `--again` may read a summary from before wakes existed.
         if let Some(wakes) = self.0.get("wakes") {
             for name in ["invocations_succeeded", "producer_lost", "relay_delayed_lost"] {
                 ensure!(!wakes[name].is_null(), "too few wakes: {name} is 0");
             }
         }
+        Ok(())
+    }
+
+    /// The rules for busy groups and commit order prove nothing unless their cases occurred.
+    pub(crate) fn ensure_busy_groups(&self) -> anyhow::Result<()> {
+        for destination in destination::ALL.iter().filter(|it| it.batches_groups()) {
+            let n_full = self.0["full_requests"][destination.name].as_u64();
+            ensure!(n_full > Some(0), "no group of {} filled a request", destination.name);
+        }
+        ensure!(self.number("overtaking") > 0, "no message overtook a failed one");
+        ensure!(self.number("contended") > 0, "no transactions of one group overlapped");
         Ok(())
     }
 
@@ -112,6 +130,8 @@ impl Summary {
             "groups",
             "faults",
             "standstills",
+            "overtaking",
+            "contended",
         ];
         for name in facts {
             println!("{name:>20}  {}", self.number(name));
@@ -119,6 +139,7 @@ impl Summary {
         for (title, name) in [
             ("faults by kind", "faults_by_kind"),
             ("wakes", "wakes"),
+            ("requests with ten messages of one group", "full_requests"),
             ("copies by window", "copies_by_window"),
         ] {
             println!("{title}");

@@ -1,5 +1,4 @@
-//! Faults of the database: sessions ended, server crashed, fail-over, no connection left, rows locked, a snapshot that pins
-//! what was there.
+//! Faults of the database: sessions ended, server crashed, fail-over, no connection left, rows locked.
 
 use std::time::Duration;
 
@@ -9,8 +8,8 @@ use crate::cluster::CONNECTIONS;
 use crate::log::now;
 use crate::world::World;
 
-/// Sessions of everybody but the superuser, of whom these faults themselves come.
-const OTHERS: &str = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename <> 'postgres' AND usename <> 'hog'";
+/// Sessions of everybody but the superuser, of whom these faults themselves come, and the long transactions.
+const OTHERS: &str = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename NOT IN ('postgres', 'hog', 'batch_job')";
 
 /// What a relay does after its session is gone takes a moment, in which it holds what it cannot mark.
 const AFTERMATH_US: i64 = 2_000_000;
@@ -74,16 +73,6 @@ pub(super) async fn exhaust_connections(world: &World, time: Duration) {
     tokio::time::sleep(time).await;
     drop(hogs);
     world.log.fault("connections_exhausted", "*", from, now() + AFTERMATH_US);
-}
-
-pub(super) async fn pin_snapshot(world: &World, time: Duration) {
-    let Ok(client) = world.cluster.superuser().await else { return };
-    let from = now();
-    let pin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM outbox.message LIMIT 1";
-    if client.batch_execute(pin).await.is_ok() {
-        tokio::time::sleep(time).await;
-        world.log.fault("snapshot_pinned", "*", from, now());
-    }
 }
 
 /// Somebody looks at rows with `FOR UPDATE` and goes for coffee.

@@ -1,0 +1,81 @@
+//! Whether each request had one message of a group where order is kept, and as many as it could take elsewhere.
+//!
+//! No message of a campaign is large. So a request with fewer than ten entries has room for the next claimed message of each
+//! of its groups. The journal shows whether there was one.
+
+use std::collections::{HashMap, HashSet};
+
+use super::{Findings, Traces};
+use crate::history::{ChangeKind, History, Request};
+
+/// Entries of a full request.
+const FULL: usize = 10;
+
+pub(super) fn check(
+    history: &History,
+    traces: &HashMap<&str, Traces<'_>>,
+    findings: &mut Findings,
+) {
+    let last_of_claims = last_of_claims(history, traces);
+    for request in &history.requests {
+        let Some((name, destination)) =
+            history.destinations.iter().find(|(_, it)| it.target == request.target)
+        else {
+            continue;
+        };
+        for (group, members) in groups_of(request, traces) {
+            let example = || {
+                let Request { at, sender, .. } = request;
+                format!("{} of {group} at {name}, from {sender} at {at}", members.len())
+            };
+            if destination.keeps_order() {
+                if members.len() > 1 {
+                    findings.overfilled += 1;
+                    findings.example("overfilled", example());
+                }
+                continue;
+            }
+            *findings.full_requests.entry(name.clone()).or_default() +=
+                usize::from(members.len() == FULL);
+            // A request may arrive late, so it can be from any earlier claim of its sender.
+            let mut claims = members.last().into_iter().flat_map(|last| &last.changes);
+            let had_no_follower = claims.any(|change| {
+                change.kind == ChangeKind::Claimed
+                    && change.who == request.sender
+                    && change.at <= request.at
+                    && last_of_claims.contains(&(&*change.claim_token, &*change.message_id))
+            });
+            if request.message_ids.len() < FULL && !had_no_follower {
+                findings.underfilled += 1;
+                findings.example("underfilled", example());
+            }
+        }
+    }
+}
+
+/// The messages of a request that have a group, by group and in the request's order.
+fn groups_of<'t, 'a>(
+    request: &Request,
+    traces: &'t HashMap<&str, Traces<'a>>,
+) -> HashMap<&'a str, Vec<&'t Traces<'a>>> {
+    let mut groups: HashMap<&str, Vec<_>> = HashMap::new();
+    let known = request.message_ids.iter().filter_map(|id| traces.get(id.as_str()));
+    for of_it in known.filter(|of_it| !of_it.message.group.is_empty()) {
+        groups.entry(&of_it.message.group).or_default().push(of_it);
+    }
+    groups
+}
+
+/// The last message of each group in each claim, as the claim's token and the message id.
+fn last_of_claims<'h>(
+    history: &'h History,
+    traces: &HashMap<&str, Traces<'_>>,
+) -> HashSet<(&'h str, &'h str)> {
+    let mut last = HashMap::new();
+    for change in history.journal.iter().filter(|change| change.kind == ChangeKind::Claimed) {
+        if let Some(Traces { message, .. }) = traces.get(change.message_id.as_str()) {
+            last.insert((&change.claim_token, &message.destination, &message.group), change);
+        }
+    }
+    last.into_values().map(|change| (&*change.claim_token, &*change.message_id)).collect()
+}
