@@ -157,24 +157,27 @@ defects: ## Plant known defects, one at a time, and see each caught by the campa
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
 		POSTGRES_BIN=$$(infra/local/postgres-bin); exec tests/defects/run $(ONLY)
 
-BENCH_BUILD := --release --package outbox-benches --package relay --package purge --package admin --bins
+BENCH_BUILD := --release --package outbox-benches --package outbox-admin --package relay --package purge --package admin --bins
+BENCH := POSTGRES_BIN=$$(infra/local/postgres-bin) "$${CARGO_TARGET_DIR:-target}/release/bench" --page docs/performance.md $(if $(QUICK),--quick)
 
-target/baseline/%/target/release/bench:
+target/baseline/%/target/release/outbox:
 	@mkdir -p target/baseline/$*
 	@git archive $* | tar --extract --directory target/baseline/$*
 	@cd target/baseline/$* && cargo build $(BENCH_BUILD) --target-dir target
 
 .PHONY: bench
-bench: $(if $(BASELINE),target/baseline/$(BASELINE)/target/release/bench) ## Measure the relay against its limits, on a Postgres of its own (QUICK=1: under ten minutes; ONLY=pinned,linger; BASELINE=COMMIT)
+bench: $(if $(BASELINE),target/baseline/$(BASELINE)/target/release/outbox) ## Measure the relay and its peers, on a Postgres of its own (QUICK=1: ten minutes; ONLY=day,pinned; BASELINE=COMMIT)
 	@cargo build $(BENCH_BUILD)
-	@POSTGRES_BIN=$$(infra/local/postgres-bin) "$${CARGO_TARGET_DIR:-target}/release/bench" \
-		$(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) \
-		--page docs/performance.md
+	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE))
+
+.PHONY: bench-hour
+bench-hour: ## Live traffic with a snapshot held open for an hour: 75 minutes (PEERS=1: as long again for each peer)
+	@cargo build $(BENCH_BUILD)
+	@$(BENCH) --only hour $(if $(PEERS),--hour-with-peers)
 
 .PHONY: bench-peers
-bench-peers: ## Install the systems that make bench compares the relay with (node, npm)
-	@npm ci --prefix benches/peers --no-audit --no-fund
-	@cargo build --release --manifest-path benches/peers/outbox-core/Cargo.toml
+bench-peers: ## Install the systems that make bench compares the relay with (needs apt-get, and Node 22 or micromamba)
+	@benches/peers/install
 
 .PHONY: package
 package: ## Zips of the functions with checksums and SBOMs, in target/package (ARCH=arm64 or x86_64)

@@ -1,27 +1,27 @@
-// What every peer needs: its arguments, a sender that gathers messages to requests of ten, and its figures.
+// What every peer needs: its arguments, a sender that gathers messages to requests of ten, and the start signal.
 import { readFileSync } from "node:fs";
+import { Agent } from "node:http";
 import process from "node:process";
 import { SQSClient, SendMessageBatchCommand } from "@aws-sdk/client-sqs";
 
-export const [databaseUrl, queueUrl, count] = process.argv.slice(2);
-export const messages = Number(count);
-
-/** SQL of a payload of 300 bytes that no compression makes smaller, as the relay's. */
-export const payload = "left(md5(i::text) || md5((-i)::text) || repeat(md5((i * 7)::text), 8), 300)";
+export const [databaseUrl, queueUrl, workload] = process.argv.slice(2);
+export const purgeSeconds = Number(process.argv[5]);
 
 const sqs = new SQSClient({
   region: "us-east-1",
   endpoint: new URL(queueUrl).origin,
   credentials: { accessKeyId: "bench", secretAccessKey: "bench" },
+  requestHandler: { httpAgent: new Agent({ keepAlive: true, maxSockets: 64 }) },
 });
 
 const text = (StringValue) => ({ DataType: "String", StringValue });
 
 /** Sends up to ten messages in one request, with the attributes of the relay's; every one must be accepted. */
 export async function sendBatch(messages) {
-  const Entries = messages.map(({ id, body }, index) => ({
+  const Entries = messages.map(({ id, body, group }, index) => ({
     Id: String(index),
     MessageBody: body,
+    ...(group && { MessageGroupId: group, MessageDeduplicationId: String(id) }),
     MessageAttributes: {
       message_id: text(String(id)),
       message_type: text("bench.made.v1"),
@@ -62,32 +62,9 @@ function flush() {
   );
 }
 
-/** Times `work`, which begins with all messages pending and ends when none is, and tells the figures as JSON. */
-export async function measure(name, settings, work) {
+/** Reports that the schema is installed, and calls `work` when the benchmark says start. */
+export function whenStarted(name, settings, work) {
   const { version } = JSON.parse(readFileSync(new URL(`node_modules/${name}/package.json`, import.meta.url)));
-  const [began, cpu] = [process.hrtime.bigint(), process.cpuUsage()];
-  await work();
-  const seconds = Number(process.hrtime.bigint() - began) / 1e9;
-  const used = process.cpuUsage(cpu);
-  console.log(
-    JSON.stringify({
-      name: `${name} ${version}`,
-      settings,
-      messages,
-      seconds,
-      cpu_seconds: (used.user + used.system) / 1e6,
-      peak_rss_mib: process.resourceUsage().maxRSS / 1024,
-    }),
-  );
-  // Pools and timers of a library may hold the process.
-  process.exit(0);
-}
-
-/** Asks again and again until the query's only value is zero. */
-export async function untilZero(client, sql) {
-  for (;;) {
-    const { rows } = await client.query({ text: sql, rowMode: "array" });
-    if (Number(rows[0][0]) === 0) return;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+  console.log(JSON.stringify({ name: `${name} ${version}`, settings }));
+  process.stdin.once("data", work).on("end", () => process.exit(0));
 }

@@ -2,7 +2,7 @@
 // Settings: its page on performance, worker.graphile.org/docs/performance.
 import pg from "pg";
 import { Logger, makeWorkerUtils, run } from "graphile-worker";
-import { databaseUrl, measure, messages, payload, send, untilZero } from "./common.mjs";
+import { databaseUrl, send, whenStarted, workload } from "./common.mjs";
 
 const logger = new Logger(() => () => {});
 const utils = await makeWorkerUtils({ connectionString: databaseUrl, logger });
@@ -11,23 +11,25 @@ await utils.release();
 
 const client = new pg.Client(databaseUrl);
 await client.connect();
-await client.query(
-  `SELECT count(*) FROM graphile_worker.add_jobs(ARRAY(
-     SELECT ROW('send', json_build_object('body', ${payload}), NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec
-     FROM generate_series(1, ${messages}) AS i))`,
-);
-await client.query("VACUUM ANALYZE");
+await client.query(`
+  CREATE FUNCTION bench_enqueue(body text, group_name text) RETURNS void LANGUAGE plpgsql AS $$
+  BEGIN
+      PERFORM graphile_worker.add_job('send', json_build_object('body', body, 'group', group_name), queue_name => group_name);
+  END $$`);
+await client.end();
 
+// A job waits for its request, so 64 full requests need 640 jobs. The local queue should be larger than that number.
+const [concurrentJobs, size] = workload === "instant" ? [100, 500] : [640, 641];
 const worker = {
   connectionString: databaseUrl,
-  concurrentJobs: 100,
+  concurrentJobs,
   maxPoolSize: 10,
   pollInterval: 200,
-  localQueue: { size: 500 },
+  localQueue: { size },
   completeJobBatchDelay: 0,
   failJobBatchDelay: 0,
 };
-await measure("graphile-worker", "concurrentJobs 100, localQueue 500, completeJobBatchDelay 0", async () => {
-  await run({ logger, preset: { worker }, taskList: { send: ({ body }, { job }) => send({ id: job.id, body }) } });
-  await untilZero(client, "SELECT count(*) FROM (SELECT FROM graphile_worker._private_jobs LIMIT 1) AS left_over");
-});
+const groups = workload === "groups" ? ", a named queue for each group" : "";
+whenStarted("graphile-worker", `concurrentJobs ${concurrentJobs}, localQueue ${size}, completeJobBatchDelay 0${groups}`, () =>
+  run({ logger, preset: { worker }, taskList: { send: ({ body, group }, { job }) => send({ id: job.id, body, group }) } }),
+);

@@ -1,34 +1,53 @@
 // pg-boss: jobs are fetched and completed in batches.
-// Settings: timgit.github.io/pg-boss, work() with a large batch and the shortest interval.
+// Settings: pgboss.io, work() with a large batch and the shortest interval. useListenNotify stays off, because NOTIFY
+// makes producers commit one at a time.
 import pg from "pg";
-import PgBoss from "pg-boss";
-import { databaseUrl, measure, messages, sendAll, untilZero } from "./common.mjs";
+import { PgBoss } from "pg-boss";
+import { databaseUrl, purgeSeconds, sendAll, whenStarted, workload } from "./common.mjs";
 
-const boss = new PgBoss({ connectionString: databaseUrl, supervise: false, schedule: false });
+const [isLive, hasGroups] = [workload !== "instant", workload === "groups"];
+const boss = new PgBoss({
+  connectionString: databaseUrl,
+  schedule: false,
+  supervise: isLive,
+  superviseIntervalSeconds: purgeSeconds,
+  maintenanceIntervalSeconds: purgeSeconds,
+});
 boss.on("error", (error) => console.error(error));
 await boss.start();
-await boss.createQueue("send");
+await boss.createQueue("send", { policy: hasGroups ? "key_strict_fifo" : "standard", deleteAfterSeconds: 1 });
 
-const body = "0123456789".repeat(30);
-for (let first = 0; first < messages; first += 1000) {
-  const n = Math.min(1000, messages - first);
-  await boss.insert(Array.from({ length: n }, () => ({ name: "send", data: { body } })));
-}
+// pg-boss has no SQL function for producers. So this records the statement of its send(), and wraps it in one.
+let statement;
+const recorder = {
+  async executeSql(sql) {
+    statement = sql;
+    return { rows: [] };
+  },
+};
+await boss.send("send", {}, { singletonKey: "any", db: recorder });
 const client = new pg.Client(databaseUrl);
 await client.connect();
-await client.query("VACUUM ANALYZE");
+await client.query(`
+  CREATE FUNCTION insert_jobs(jobs text) RETURNS SETOF uuid LANGUAGE plpgsql AS $$
+  BEGIN
+      RETURN QUERY ${statement};
+  END $$;
+  CREATE FUNCTION bench_enqueue(body text, group_name text) RETURNS void LANGUAGE plpgsql AS $$
+  BEGIN
+      PERFORM insert_jobs(json_build_array(json_build_object(
+          'data', json_build_object('body', body, 'group', group_name), 'singletonKey', group_name))::text);
+  END $$`);
+await client.end();
 
-await measure("pg-boss", "batchSize 500, pollingIntervalSeconds 0.5, four workers", async () => {
+const settings = ["batchSize 500", "four workers", isLive && "no pause after a batch", hasGroups && "key_strict_fifo for groups"];
+whenStarted("pg-boss", settings.filter(Boolean).join(", "), async () => {
   for (let worker = 0; worker < 4; worker++) {
-    const options = { batchSize: 500, pollingIntervalSeconds: 0.5 };
+    const options = { batchSize: 500, burstWhenBatchFull: true, pollingIntervalSeconds: 0.5 };
     const id = await boss.work("send", options, async (jobs) => {
-      await sendAll(jobs.map(({ id, data: { body } }) => ({ id, body })));
-      // Else a worker waits for its interval after each batch, however many jobs are there.
-      if (jobs.length === 500) boss.notifyWorker(id);
+      await sendAll(jobs.map(({ id, data: { body, group } }) => ({ id, body, group })));
+      // Else a worker waits for its interval after a short batch, although more jobs have come meanwhile.
+      if (isLive) boss.notifyWorker(id);
     });
   }
-  await untilZero(
-    client,
-    "SELECT count(*) FROM (SELECT FROM pgboss.job WHERE name = 'send' AND state < 'completed' LIMIT 1) AS left_over",
-  );
 });

@@ -10,16 +10,19 @@ use outbox_tests::server::{as_server, free_port, fresh_directory, output};
 use tokio::process::Child;
 use tokio_postgres::{Client, NoTls};
 
-/// Checkpoints come seldom, so that WAL figures hold no full page images and rounds are alike; all that makes a commit
-/// durable is as Postgres ships it.
-const SETTINGS: [&str; 6] = [
+/// All that makes a commit durable is as Postgres ships it.
+const SETTINGS: [&str; 4] = [
     "listen_addresses=127.0.0.1",
     "shared_buffers=4GB",
-    "checkpoint_timeout=1h",
-    "max_wal_size=40GB",
     "shared_preload_libraries=pg_stat_statements",
     "log_min_messages=fatal",
 ];
+
+/// No checkpoint during the first 3 GB of WAL, so that rounds are alike and WAL figures hold no full page images.
+pub(crate) const NO_CHECKPOINTS: &[&str] = &["checkpoint_timeout=1h", "max_wal_size=6GB"];
+
+/// For a server that is filled with millions of rows, whose WAL would take more disk than the rows.
+pub(crate) const LITTLE_WAL: &[&str] = &["checkpoint_timeout=1h", "max_wal_size=2GB"];
 
 /// A running server; it is stopped and its data removed when dropped.
 pub(crate) struct Cluster {
@@ -29,24 +32,15 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) async fn start(wal_level: &str) -> anyhow::Result<Self> {
+    pub(crate) async fn start(settings: &[&str]) -> anyhow::Result<Self> {
         let directory = fresh_directory("bench").await;
         let data = directory.join("data").display().to_string();
         let how = ["-D", &data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale"];
         output(&program("initdb"), &how).await;
         let port = free_port().await;
         let mut command = as_server(&program("postgres"));
-        command.args([
-            "-D",
-            &data,
-            "-p",
-            &port.to_string(),
-            "-k",
-            "",
-            "-c",
-            &format!("wal_level={wal_level}"),
-        ]);
-        command.args(SETTINGS.iter().flat_map(|setting| ["-c", setting]));
+        command.args(["-D", &data, "-p", &port.to_string(), "-k", ""]);
+        command.args(SETTINGS.iter().chain(settings).flat_map(|setting| ["-c", setting]));
         let process = command.stderr(Stdio::null()).kill_on_drop(true).spawn()?;
         let cluster = Self { directory, port, process };
         cluster.awaited().await?;
@@ -61,13 +55,6 @@ impl Cluster {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         anyhow::bail!("Postgres does not start")
-    }
-
-    /// Changes a setting of the server.
-    pub(crate) async fn set(&self, name: &str, value: &str) -> anyhow::Result<()> {
-        let server = self.client_of("postgres").await?;
-        server.batch_execute(&format!("ALTER SYSTEM SET {name} = {value}")).await?;
-        Ok(server.batch_execute("SELECT pg_reload_conf()").await?)
     }
 
     /// Keeps all later sessions on the first core.
@@ -97,17 +84,18 @@ impl Cluster {
     }
 
     pub(crate) async fn client_of(&self, database: &str) -> anyhow::Result<Client> {
-        let (client, connection) = tokio_postgres::connect(&self.url(database), NoTls).await?;
-        tokio::spawn(connection);
+        connect(&self.url(database)).await
+    }
+
+    /// Opens a transaction like that of a report or `pg_dump`. It ends when the client is dropped.
+    pub(crate) async fn hold_snapshot(&self, database: &str) -> anyhow::Result<Client> {
+        let client = self.client_of(database).await?;
+        client.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await?;
         Ok(client)
     }
 
     pub(crate) fn url(&self, database: &str) -> String {
         format!("postgres://postgres@127.0.0.1:{}/{database}", self.port)
-    }
-
-    pub(crate) fn port(&self) -> u16 {
-        self.port
     }
 }
 
@@ -125,6 +113,12 @@ impl Drop for Cluster {
         }
         _ = std::fs::remove_dir_all(&self.directory);
     }
+}
+
+pub(crate) async fn connect(url: &str) -> anyhow::Result<Client> {
+    let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
 }
 
 pub(crate) fn program(name: &str) -> String {

@@ -7,21 +7,22 @@ use serde::{Deserialize, Serialize};
 
 /// What a part has measured.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Results {
     pub(crate) title: String,
-    /// What was measured, and how: a page may have parts of several runs.
-    #[serde(default)]
     pub(crate) commit: String,
-    #[serde(default)]
+    pub(crate) machine: String,
     pub(crate) quick: bool,
-    /// Sentences below the table.
-    pub(crate) notes: Vec<String>,
+    /// Says what was measured, above the table.
+    pub(crate) about: String,
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
-    /// Of summary.json.
+    /// An SVG picture below the table.
+    pub(crate) plot: Option<String>,
+    /// Paragraphs at the end.
+    pub(crate) notes: Vec<String>,
+    /// The figures for summary.json.
     pub(crate) summary: BTreeMap<String, f64>,
-    /// Bars of the plot: what, and messages a second.
-    pub(crate) bars: Vec<(String, f64)>,
 }
 
 impl Results {
@@ -42,6 +43,11 @@ impl Results {
     pub(crate) fn figure(&mut self, name: &str, value: f64) {
         assert!(value.is_finite(), "{name} is {value}");
         self.summary.insert(name.to_owned(), round(value));
+    }
+
+    pub(crate) fn latency(&mut self, name: &str, latency: Latency) {
+        self.figure(&format!("{name}_p50_ms"), latency.p50_ms);
+        self.figure(&format!("{name}_p99_ms"), latency.p99_ms);
     }
 }
 
@@ -68,6 +74,27 @@ pub(crate) fn percentile_ms(times: &[Duration], percent: f64) -> f64 {
     let Some(last) = times.len().checked_sub(1) else { return 0.0 };
     let rank = (percent / 100.0 * last as f64).round() as usize;
     times[rank.min(last)].as_secs_f64() * 1e3
+}
+
+/// The latency of many messages.
+#[derive(Clone, Copy)]
+pub(crate) struct Latency {
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+}
+
+impl Latency {
+    pub(crate) fn of(times: &[Duration]) -> Self {
+        Self { p50_ms: percentile_ms(times, 50.0), p99_ms: percentile_ms(times, 99.0) }
+    }
+
+    pub(crate) fn worse(self, other: Self) -> Self {
+        Self { p50_ms: self.p50_ms.max(other.p50_ms), p99_ms: self.p99_ms.max(other.p99_ms) }
+    }
+
+    pub(crate) fn cell(self) -> String {
+        format!("{} / {}", count(self.p50_ms), count(self.p99_ms))
+    }
 }
 
 /// To three places.

@@ -1,6 +1,9 @@
 //! Messages to relay: by default with payloads of 300 bytes.
 
+use std::sync::LazyLock;
+
 use tokio_postgres::Client;
+use uuid::Uuid;
 
 /// What a payload has.
 pub(crate) const PAYLOAD_BYTES: usize = 300;
@@ -13,6 +16,76 @@ pub(crate) const DESTINATION: &str = "bench";
 
 /// Text of that many bytes, of hexadecimal digits; different in each row, as real payloads are.
 const PAYLOAD: &str = "left(md5(i::text) || md5((-i)::text) || repeat(md5((i * 7)::text), 8), 300)";
+
+/// How messages are spread over groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Groups {
+    None,
+    /// This many groups, which take turns.
+    InTurn(u64),
+    /// A new group for each message.
+    Each,
+}
+
+impl Groups {
+    pub(crate) const THOUSAND: Self = Self::InTurn(1_000);
+
+    pub(crate) fn of_message(self, number: u64) -> Option<String> {
+        match self {
+            Self::None => None,
+            Self::InTurn(n_groups) => Some(format!("group-{}", number % n_groups)),
+            Self::Each => Some(Uuid::new_v4().to_string()),
+        }
+    }
+
+    /// For the page.
+    pub(crate) fn label(self) -> String {
+        match self {
+            Self::None => "none".to_owned(),
+            Self::InTurn(n_groups) => crate::figures::count(n_groups as f64),
+            Self::Each => "one for each message".to_owned(),
+        }
+    }
+
+    /// For the name of a figure.
+    pub(crate) fn key(self) -> String {
+        match self {
+            Self::None => "no_groups".to_owned(),
+            Self::InTurn(n_groups) => format!("{n_groups}_groups"),
+            Self::Each => "group_each".to_owned(),
+        }
+    }
+}
+
+/// A body that starts with a number, by which the endpoint recognises the message.
+pub(crate) fn numbered_body(number: u64) -> String {
+    static FILLER: LazyLock<String> = LazyLock::new(|| incompressible(PAYLOAD_BYTES as u64));
+    let mut body = format!("#{number} {}", *FILLER);
+    body.truncate(PAYLOAD_BYTES);
+    body
+}
+
+pub(crate) fn number_of(body: &str) -> Option<usize> {
+    body.strip_prefix('#')?.split_once(' ')?.0.parse().ok()
+}
+
+/// Defines the function through which the benchmark enqueues. Each peer defines its own.
+pub(crate) async fn define_enqueue(client: &Client) -> anyhow::Result<()> {
+    Ok(client.batch_execute(include_str!("load.sql")).await?)
+}
+
+/// Enqueues the messages numbered 0 to `n - 1`, with `bench_enqueue`.
+pub(crate) async fn backlog(client: &Client, n: u64, groups: Groups) -> anyhow::Result<()> {
+    let sql =
+        "SELECT bench_enqueue(body, name) FROM unnest($1::text[], $2::text[]) AS m (body, name)";
+    let numbers: Vec<u64> = (0..n).collect();
+    for numbers in numbers.chunks(1_000) {
+        let bodies: Vec<_> = numbers.iter().map(|&number| numbered_body(number)).collect();
+        let names: Vec<_> = numbers.iter().map(|&number| groups.of_message(number)).collect();
+        client.execute(sql, &[&bodies, &names]).await?;
+    }
+    Ok(client.batch_execute("VACUUM ANALYZE").await?)
+}
 
 /// Inserts so many pending messages, without a group.
 pub(crate) async fn fill(client: &Client, n: u64) -> anyhow::Result<()> {
@@ -35,7 +108,7 @@ pub(crate) fn incompressible(size: u64) -> String {
 
 /// A group whose first message is refused each time, and so many behind it.
 pub(crate) async fn fill_blocked_group(client: &Client, n: u64) -> anyhow::Result<()> {
-    let head = format!("CASE i WHEN 1 THEN '{}' ELSE {PAYLOAD} END", crate::null::REFUSED);
+    let head = format!("CASE i WHEN 1 THEN '{}' ELSE {PAYLOAD} END", crate::endpoint::REFUSED);
     let columns = "destination, message_group, message_type, payload";
     let of = format!("'{DESTINATION}', 'blocked', 'bench.made.v1', {head}");
     insert(client, n + 1, &format!("outbox.message ({columns}) SELECT {of}")).await

@@ -1,12 +1,11 @@
-//! What the relay costs and how fast it is, against the limits of the database and of the wire, and against the design
-//! that most would write. All of it in one run on one machine, for only ratios mean something there.
+//! Measures the relay, and other systems that do its job, in one run on one machine. It writes docs/performance.md.
 //!
 //! ```text
-//! make bench            everything, some 45 minutes          QUICK=1   the same with less data
+//! make bench         every part but the hour      QUICK=1   the same with less data
+//! make bench-hour    an hour under one open snapshot
 //! ```
 //!
-//! Each part that is measured is a process of its own (`worker`), as is the endpoint (`null`), so that CPU and memory are
-//! told apart.
+//! The program that is measured is always a process of its own, so that its CPU time and memory can be read.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 #![allow(
@@ -18,18 +17,19 @@
 
 mod child;
 mod cluster;
+mod endpoint;
 mod figures;
 mod load;
-mod null;
 mod parts;
+mod peers;
 mod pgbench;
 mod plot;
 mod process;
 mod producer;
+mod programs;
 mod report;
+mod traffic;
 mod worker;
-
-use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 
@@ -38,21 +38,8 @@ use clap::{Parser, Subcommand};
 struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// The same shapes with less data: under ten minutes.
-    #[arg(long)]
-    quick: bool,
-    /// Only these parts, such as `throughput` or `pinned`; the figures of the others stay as they are.
-    #[arg(long, value_delimiter = ',', value_enum)]
-    only: Vec<parts::Part>,
-    /// Where the results and summary.json go.
-    #[arg(long, default_value = "target/bench")]
-    to: PathBuf,
-    /// The page whose tables are written from them, with a plot beside it.
-    #[arg(long)]
-    page: Option<PathBuf>,
-    /// A checkout of an earlier commit to compare with. Its `bench` must be built.
-    #[arg(long)]
-    baseline: Option<PathBuf>,
+    #[command(flatten)]
+    options: parts::Options,
 }
 
 #[derive(Subcommand)]
@@ -60,9 +47,9 @@ enum Command {
     /// A part that is measured; it tells its figures as JSON.
     #[command(hide = true)]
     Worker(worker::Args),
-    /// The endpoint: it prints its address and takes whatever it is sent.
+    /// The peer `PgQ`.
     #[command(hide = true)]
-    Null,
+    Pgq(peers::pgq::Args),
     /// Installs the schema for the part `wake`.
     #[command(hide = true)]
     Migrate,
@@ -79,10 +66,10 @@ enum Command {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let Args { command, quick, only, to, page, baseline } = Args::parse();
+    let Args { command, options } = Args::parse();
     match command {
         Some(Command::Worker(args)) => worker::run(args).await,
-        Some(Command::Null) => null::serve().await,
+        Some(Command::Pgq(args)) => peers::pgq::run(args).await,
         Some(Command::Migrate) => producer::migrate().await,
         Some(Command::Console { url }) => {
             let results = parts::console::measure(&url).await?;
@@ -94,6 +81,6 @@ async fn main() -> anyhow::Result<()> {
         Some(Command::Produce { seconds, wake_queue }) => {
             producer::produce(seconds, wake_queue).await
         }
-        None => parts::run(quick, &only, &to, page.as_deref(), baseline.as_deref()).await,
+        None => parts::run(&options).await,
     }
 }

@@ -1,86 +1,113 @@
-//! The parts of the bench: what is run in turns with what, and which ratios are made of it.
+//! The parts of the benchmark, and how they are run.
 
 mod baseline;
-mod blocked;
+mod busy_group;
+mod catch_up;
+mod commit_order;
 pub(crate) mod console;
+mod day;
 mod earlier;
 mod enqueue;
-mod history;
-mod linger;
-mod peers;
 mod pinned;
-mod purge;
-mod relays;
+mod slowdowns;
 mod start;
 mod storage;
+mod system;
 mod throughput;
 mod wake;
 
-use std::path::Path;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use clap::ValueEnum;
 
-use crate::child;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, LITTLE_WAL, NO_CHECKPOINTS};
+use crate::endpoint::Endpoint;
 use crate::figures::Results;
-use crate::report;
 use crate::worker::Figures;
+use crate::{child, report};
 
-/// A part, in the order in which they run and are told.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Part {
-    /// The relay, its two limits, pgbench, the naive design and the peers that are installed.
-    Throughput,
-    /// Disk and WAL per message, by payload size.
-    Storage,
-    /// Against an earlier commit, if one is given.
-    Baseline,
-    /// What `outbox.enqueue` adds to a transaction.
-    Enqueue,
-    /// Several relays at the same time.
-    Relays,
-    /// With a transaction that has been open all the while.
-    Pinned,
-    /// With many dispatched messages in the table.
-    History,
-    /// With a long group behind a message that fails.
-    Blocked,
-    /// Beside the purge.
-    Purge,
-    /// The console's commands on a large outbox.
-    Console,
-    /// How soon a message is out.
-    Linger,
-    /// How soon a message is out after a wake, with the template on an emulator.
-    Wake,
-    /// Cold start, size and memory of the function.
-    Start,
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Measure with less data, in about ten minutes.
+    #[arg(long)]
+    quick: bool,
+    /// Measure only these parts. The other parts' figures stay in summary.json.
+    #[arg(long, value_delimiter = ',', value_enum)]
+    only: Vec<Part>,
+    /// The folder for each part's results and summary.json.
+    #[arg(long, default_value = "target/bench")]
+    to: PathBuf,
+    /// Write the tables into this page, and the plots beside it.
+    #[arg(long)]
+    page: Option<PathBuf>,
+    /// A checkout of an earlier commit to compare with. Its `bench` and `outbox` must be built.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
+    /// Also take the peers through the hour, one after the other.
+    #[arg(long)]
+    hour_with_peers: bool,
 }
 
-/// What all parts share.
+/// The parts run in this order, which is also that of the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Part {
+    /// Live traffic before, during and after an open snapshot, for the relay and its peers.
+    Day,
+    /// How fast each of them clears a backlog.
+    CatchUp,
+    /// Millions of messages under one open snapshot.
+    Pinned,
+    /// One group with a backlog.
+    BusyGroup,
+    /// How soon a message is out after a wake, with the template on an emulator.
+    Wake,
+    /// The relay and its peers with an endpoint that answers at once.
+    Throughput,
+    /// A large table, a blocked group, the purge, and several relays.
+    Slowdowns,
+    /// What `outbox.enqueue` adds to a transaction.
+    Enqueue,
+    /// What commit order costs producers.
+    CommitOrder,
+    /// Disk and WAL per message, by payload size.
+    Storage,
+    /// Cold start, size and memory of the function.
+    Start,
+    /// The console's commands on a large outbox. Not on the page.
+    Console,
+    /// Throughput and storage against an earlier commit. Not on the page.
+    Baseline,
+    /// The day with a snapshot that is open for an hour. It runs only if it is named.
+    Hour,
+}
+
+impl Part {
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+}
+
+/// What a part works with.
 pub(crate) struct Bench {
-    pub(crate) quick: bool,
-    pub(crate) cluster: Cluster,
-    pub(crate) endpoint: child::Endpoint,
+    quick: bool,
+    baseline: Option<PathBuf>,
+    hour_with_peers: bool,
+    cluster: Cluster,
+    /// It answers at once.
+    endpoint: Endpoint,
 }
 
 impl Bench {
-    /// A number of messages: the whole one, or that of the quick bench.
-    pub(crate) fn size(&self, whole: u64, quick: u64) -> u64 {
+    /// A number of messages, rounds or seconds: that of the whole benchmark, or of the quick one.
+    fn size(&self, whole: u64, quick: u64) -> u64 {
         if self.quick { quick } else { whole }
     }
 
     /// Runs a worker on that database.
-    pub(crate) async fn worker(
-        &self,
-        kind: &str,
-        database: &str,
-        n_messages: u64,
-        further: &[&str],
-    ) -> anyhow::Result<Figures> {
-        let mut args = self.worker_args(kind, &self.cluster.url(database), n_messages);
-        args.extend(further.iter().map(|&arg| arg.to_owned()));
-        child::worker(None, &args).await
+    async fn worker(&self, kind: &str, database: &str, n_messages: u64) -> anyhow::Result<Figures> {
+        child::worker(None, &self.worker_args(kind, &self.cluster.url(database), n_messages)).await
     }
 
     fn worker_args(&self, kind: &str, url: &str, n_messages: u64) -> Vec<String> {
@@ -91,59 +118,77 @@ impl Bench {
     }
 }
 
-/// Runs the parts and writes what they measured. Of the parts that are left out, what they measured last is told.
-pub(crate) async fn run(
-    quick: bool,
-    only: &[Part],
-    to: &Path,
-    page: Option<&Path>,
-    baseline: Option<&Path>,
-) -> anyhow::Result<()> {
-    std::fs::create_dir_all(to)?;
-    let (cluster, endpoint) = (Cluster::start("replica").await?, child::Endpoint::start().await?);
-    let bench = Bench { quick, cluster, endpoint };
-    for &part in Part::value_variants().iter().filter(|part| only.is_empty() || only.contains(part))
-    {
-        eprintln!("bench: {part:?}");
-        let mut results = match part {
-            Part::Throughput => throughput::run(&bench).await?,
-            Part::Storage => storage::run(&bench).await?,
-            Part::Baseline => {
-                let Some(checkout) = baseline else {
-                    eprintln!("  skipped: pass BASELINE=COMMIT to make bench");
-                    continue;
-                };
-                baseline::run(&bench, checkout).await?
+/// Runs the parts and writes what they measured. A part that fails doesn't stop the others.
+pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
+    std::fs::create_dir_all(&options.to)?;
+    let (commit, machine) = (report::commit(), report::machine());
+    let parts = options.parts();
+    let mut failed = Vec::new();
+    for &part in &parts {
+        eprintln!("bench: {}", part.name());
+        let began = Instant::now();
+        report::forget(&options.to, part)?;
+        match Box::pin(measure(part, options)).await {
+            Ok(results) => {
+                for (name, value) in &results.summary {
+                    eprintln!("  {name} {value}");
+                }
+                let (commit, machine, quick) = (commit.clone(), machine.clone(), options.quick);
+                report::save(&options.to, part, &Results { commit, machine, quick, ..results })?;
             }
-            Part::Enqueue => enqueue::run(&bench, baseline).await?,
-            Part::Relays => relays::run(&bench).await?,
-            Part::Pinned => pinned::run(&bench).await?,
-            Part::History => history::run(&bench).await?,
-            Part::Blocked => blocked::run(&bench).await?,
-            Part::Purge => purge::run(&bench).await?,
-            Part::Console => console::run(&bench).await?,
-            Part::Linger => linger::run(&bench).await?,
-            Part::Wake => wake::run(&bench).await?,
-            Part::Start => start::run(&bench).await?,
-        };
-        (results.commit, results.quick) = (report::commit(), quick);
-        for (name, value) in &results.summary {
-            eprintln!("  {name} {value}");
+            Err(error) => {
+                eprintln!("  failed: {error:#}");
+                failed.push(part.name());
+            }
         }
-        std::fs::write(file(to, part), serde_json::to_vec_pretty(&results)?)?;
+        eprintln!("  took {} s", began.elapsed().as_secs());
     }
-    let measured =
-        Part::value_variants().iter().filter_map(|&part| std::fs::read(file(to, part)).ok());
-    let results = measured
-        .map(|text| serde_json::from_slice::<Results>(&text))
-        .collect::<Result<Vec<_>, _>>()?;
-    report::summarize(to, &results)?;
-    match page {
-        Some(page) => report::write_page(page, &results),
-        None => Ok(()),
+    if let Some(page) = &options.page {
+        report::write_page(page, &options.to, &parts, &commit)?;
+    }
+    anyhow::ensure!(failed.is_empty(), "these parts failed: {}", failed.join(", "));
+    Ok(())
+}
+
+impl Options {
+    fn parts(&self) -> Vec<Part> {
+        let is_wanted = |part: &Part| match part {
+            _ if !self.only.is_empty() => self.only.contains(part),
+            Part::Hour => false,
+            Part::Baseline => self.baseline.is_some(),
+            _ => true,
+        };
+        Part::value_variants().iter().copied().filter(is_wanted).collect()
     }
 }
 
-fn file(to: &Path, part: Part) -> std::path::PathBuf {
-    to.join(format!("{part:?}.json").to_lowercase())
+/// Each part has a new server, so that the disk never holds the data of two.
+async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
+    let is_large = matches!(part, Part::Pinned | Part::Slowdowns | Part::Console);
+    let bench = &Bench {
+        quick: options.quick,
+        baseline: options.baseline.clone(),
+        hour_with_peers: options.hour_with_peers,
+        cluster: Cluster::start(if is_large { LITTLE_WAL } else { NO_CHECKPOINTS }).await?,
+        endpoint: Endpoint::start(Duration::ZERO)?,
+    };
+    match part {
+        Part::Day => day::short(bench).await,
+        Part::CatchUp => catch_up::run(bench).await,
+        Part::Pinned => pinned::run(bench).await,
+        Part::BusyGroup => busy_group::run(bench).await,
+        Part::Wake => wake::run(bench).await,
+        Part::Throughput => throughput::run(bench).await,
+        Part::Slowdowns => slowdowns::run(bench).await,
+        Part::Enqueue => enqueue::run(bench).await,
+        Part::CommitOrder => commit_order::run(bench).await,
+        Part::Storage => storage::run(bench).await,
+        Part::Start => start::run(bench).await,
+        Part::Console => console::run(bench).await,
+        Part::Baseline => {
+            let checkout = bench.baseline.as_deref().context("pass BASELINE=COMMIT")?;
+            baseline::run(bench, checkout).await
+        }
+        Part::Hour => day::hour(bench).await,
+    }
 }

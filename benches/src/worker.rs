@@ -2,11 +2,10 @@
 
 mod claims;
 mod database;
-mod linger;
 pub(crate) mod naive;
 mod purge;
 mod relay;
-mod wire;
+pub(crate) mod wire;
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -19,6 +18,9 @@ use crate::process;
 
 /// Requests in flight of every part that sends: the relay's default.
 const CONCURRENCY: usize = 16;
+
+/// Messages of a claim: the relay's default.
+const BATCH: u32 = 500;
 
 /// A worker's task.
 #[derive(clap::Args, Debug)]
@@ -33,15 +35,6 @@ pub(crate) struct Args {
     /// Messages to get through; those before them, which warm up, are more.
     #[arg(long, default_value_t = 100_000)]
     messages: u64,
-    /// Messages of a claim.
-    #[arg(long, default_value_t = 500)]
-    batch: u32,
-    /// Claimers at the same time (database and naive).
-    #[arg(long, default_value_t = 1)]
-    claimers: u32,
-    /// Seconds to stay after the last message (linger).
-    #[arg(long, default_value_t = 3)]
-    stay: u64,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -54,12 +47,8 @@ enum Kind {
     Relay,
     /// The relay without a warm-up, until nothing is left.
     Drain,
-    /// The naive design, claim and mark alone.
-    NaiveDatabase,
     /// The naive design with the SDK.
     Naive,
-    /// The relay that lingers: how long messages take that come one by one.
-    Linger,
     /// The purge.
     Purge,
 }
@@ -72,10 +61,6 @@ pub(crate) struct Figures {
     /// Of this process.
     pub(crate) cpu_seconds: f64,
     pub(crate) claim_p50_ms: f64,
-    pub(crate) claim_p99_ms: f64,
-    /// From before a message's insert to its acceptance; of a lingering relay.
-    pub(crate) latency_p50_ms: f64,
-    pub(crate) latency_p99_ms: f64,
     /// WAL of the whole server meanwhile.
     pub(crate) wal_bytes: f64,
     pub(crate) peak_rss_mib: f64,
@@ -101,9 +86,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         Kind::Wire => wire::run(&args).await?,
         Kind::Relay => relay::run(&args).await?,
         Kind::Drain => relay::drain(&args).await?,
-        Kind::NaiveDatabase => naive::database(&args).await?,
-        Kind::Naive => naive::whole(&args).await?,
-        Kind::Linger => linger::run(&args).await?,
+        Kind::Naive => naive::run(&args).await?,
         Kind::Purge => purge::run(&args).await?,
     };
     figures.peak_rss_mib = process::peak_rss_mib("self")?;
@@ -122,9 +105,7 @@ struct Watch {
 impl Watch {
     /// Of this process, and of the database's WAL.
     async fn start(args: &Args) -> anyhow::Result<Self> {
-        let (client, connection) =
-            tokio_postgres::connect(&args.database, tokio_postgres::NoTls).await?;
-        tokio::spawn(connection);
+        let client = crate::cluster::connect(&args.database).await?;
         let wal = crate::cluster::wal_bytes(&client).await?;
         Ok(Self { client: Some(client), wal, ..Self::without_database() })
     }
@@ -145,7 +126,6 @@ impl Watch {
             seconds: seconds.as_secs_f64(),
             cpu_seconds: cpu.as_secs_f64(),
             claim_p50_ms: crate::figures::percentile_ms(claims, 50.0),
-            claim_p99_ms: crate::figures::percentile_ms(claims, 99.0),
             wal_bytes: wal,
             ..Figures::default()
         })
@@ -155,12 +135,10 @@ impl Watch {
 /// The settings of a relay function with that database and queue.
 fn settings(args: &Args) -> anyhow::Result<Settings> {
     let destinations = serde_json::json!({ crate::load::DESTINATION: args.queue }).to_string();
-    let linger_seconds = if matches!(args.kind, Kind::Linger) { "850" } else { "0" };
     let vars = HashMap::from([
-        ("OUTBOX_LINGER_SECONDS", linger_seconds.to_owned()),
         ("OUTBOX_DATABASE_URL", format!("{}?sslmode=disable", args.database)),
         ("OUTBOX_DESTINATIONS", destinations),
-        ("OUTBOX_BATCH_SIZE", args.batch.to_string()),
+        ("OUTBOX_BATCH_SIZE", BATCH.to_string()),
         ("OUTBOX_CONCURRENCY", CONCURRENCY.to_string()),
     ]);
     Ok(Settings::from_vars(Program::Relay, vars)?)
@@ -173,12 +151,12 @@ fn store(settings: &Settings) -> anyhow::Result<Store> {
 }
 
 /// A configuration of clients that looks at no environment.
-fn aws(args: &Args) -> aws_config::SdkConfig {
+fn aws(queue: &str) -> aws_config::SdkConfig {
     use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
     let credentials = Credentials::new("bench", "bench", None, None, "bench");
     aws_config::SdkConfig::builder()
         .behavior_version(aws_config::BehaviorVersion::latest())
-        .endpoint_url(args.queue.split("/000000000000").next().unwrap_or(&args.queue))
+        .endpoint_url(queue.split("/000000000000").next().unwrap_or(queue))
         .region(aws_config::Region::from_static("us-east-1"))
         .credentials_provider(SharedCredentialsProvider::new(credentials))
         .build()

@@ -1,39 +1,28 @@
-//! This relay against that of an earlier commit, each on its own schema.
+//! This relay against that of an earlier commit, each on its own schema. The figures go only into summary.json.
 
 use std::path::Path;
 
-use super::earlier::{commit, database, program};
+use super::earlier::{database, program};
 use super::{Bench, storage};
-use crate::figures::{Results, count, median, median_ratio};
+use crate::figures::{Results, median_ratio};
 use crate::{child, load};
 
 /// `checkout` is a folder that is named after its commit, and has a release build of `bench`.
 pub(super) async fn run(bench: &Bench, checkout: &Path) -> anyhow::Result<Results> {
-    let commit = commit(checkout);
-    let head =
-        ["payload", "messages/s then", "messages/s now", "ratio", "disk", "WAL", "WAL, logical"];
-    let mut results = Results::new(&format!("Against commit {commit}"), &head);
+    let mut results = Results::default();
     let servers = storage::Servers::start().await?;
-    let n_rounds = bench.size(15, 5);
+    let n_rounds = bench.size(9, 3);
     for size in storage::PAYLOAD_BYTES {
         let (then, now) = rates(bench, checkout, size, n_rounds).await?;
         let rate = median_ratio(&now, &then, |rate| *rate);
         results.figure(&format!("relay_over_baseline_{size}"), rate);
-        let mut row =
-            vec![count(size as f64), count(median(then)), count(median(now)), format!("{rate:.2}")];
 
         let then = servers.measure(bench, Some(checkout), size, 1).await?;
         let now = servers.measure(bench, None, size, 1).await?;
         for ((name, then), (_, now)) in then.into_iter().zip(now) {
             results.figure(&format!("{name}_over_baseline_{size}"), now / then);
-            row.push(format!("{:.2}", now / then));
         }
-        results.row(&row);
     }
-    results.note(format!(
-        "Run with `BASELINE={commit}`. The rates are medians of {n_rounds} alternating rounds. The last three columns are today's bytes \
-         per message divided by that commit's, measured as above."
-    ));
     Ok(results)
 }
 

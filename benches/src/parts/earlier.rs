@@ -1,4 +1,4 @@
-//! A checkout of an earlier commit: its name, its program and its schema.
+//! A checkout of an earlier commit: its program and its schema.
 
 use std::path::{Path, PathBuf};
 
@@ -6,10 +6,6 @@ use outbox_store::{Schema, migrations};
 use tokio_postgres::Client;
 
 use crate::cluster::Cluster;
-
-pub(super) fn commit(checkout: &Path) -> String {
-    checkout.file_name().unwrap_or_default().to_string_lossy().into_owned()
-}
 
 /// The program whose workers are that commit's.
 pub(super) fn program(checkout: &Path) -> PathBuf {

@@ -1,119 +1,245 @@
-//! A transaction that stays open keeps every dead index entry where it is: what does that cost a claim, and how soon is a
-//! message found whose transaction commits late?
+//! Millions of messages go by while one snapshot stays open, so Postgres keeps their dead rows and index entries. Does that slow the
+//! service, a single run or `outbox status`? And is a message still found whose transaction was open all that time?
 
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
+use futures_util::future::try_join_all;
+use outbox_tests::Function;
+use serde_json::{Value, json};
 use tokio_postgres::Client;
 
 use super::Bench;
-use crate::cluster::number;
-use crate::figures::{Results, count, median, median_ratio};
-use crate::load;
-use crate::worker::{self, Figures};
+use crate::endpoint::Endpoint;
+use crate::figures::{Latency, Results, count, median};
+use crate::load::{self, Groups};
+use crate::programs::Programs;
+use crate::traffic::Producers;
+
+const DATABASE: &str = "pinned";
+const PER_SECOND: u64 = 300;
+
+/// Short, so that the endpoint hides little of the relay's own time.
+const ENDPOINT_DELAY: Duration = Duration::from_millis(5);
+
+/// Messages that go by in one transaction.
+const CHUNK: u64 = 25_000;
+
+/// Messages that wait for a single run.
+const SINGLE_RUN_MESSAGES: u64 = 30;
+
+const PATIENCE: Duration = Duration::from_mins(2);
+
+struct Measured {
+    before: Latency,
+    /// With the snapshot open, and also a transaction that has enqueued a message.
+    with_writer: Latency,
+    /// After that transaction's commit.
+    with_snapshot: Latency,
+    /// Before and after.
+    status_ms: [f64; 2],
+    single_run_ms: [f64; 2],
+    late_commit: Duration,
+}
+
+impl Measured {
+    fn after(&self) -> Latency {
+        self.with_writer.worse(self.with_snapshot)
+    }
+}
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
-    let n = bench.size(500_000, 100_000);
-    // One run says little: what the load before it has left to be written out is in it.
-    let (mut free, mut pinned) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        free.push(measured(bench, "free", n, false).await?);
-        pinned.push(measured(bench, "pinned", n, true).await?);
-    }
-
-    let head = ["", "messages/s", "claim p50 ms", "claim p99 ms"];
-    let mut results = Results::new("A long open transaction", &head);
-    for (name, rounds) in [("without", &free), ("with", &pinned)] {
-        let of = |figure: fn(&Figures) -> f64| median(rounds.iter().map(|it| figure(&it.figures)));
-        let (p50, p99) = (of(|it| it.claim_p50_ms), of(|it| it.claim_p99_ms));
-        let rate = count(of(Figures::per_second));
-        results.row(&[name.to_owned(), rate, format!("{p50:.1}"), format!("{p99:.1}")]);
-    }
-    let n_naive = bench.size(100_000, 30_000);
-    let naive_free = naive(bench, n_naive, false).await?;
-    let naive_pinned = naive(bench, n_naive, true).await?;
-    for (name, of) in [("naive, without", &naive_free), ("naive, with", &naive_pinned)] {
-        let (p50, p99) = (of.claim_p50_ms, of.claim_p99_ms);
-        let rate = count(of.per_second());
-        results.row(&[name.to_owned(), rate, format!("{p50:.1}"), format!("{p99:.1}")]);
-    }
-    results.figure(
-        "naive_pinned_throughput_ratio",
-        naive_pinned.per_second() / naive_free.per_second(),
+    let n = bench.size(3_000_000, 100_000);
+    let head = [
+        "groups",
+        "latency before",
+        "latency after",
+        "single run, ms",
+        "`outbox status`, ms",
+        "late commit, ms",
+    ];
+    let mut results = Results::new("Many messages under one snapshot", &head);
+    results.about = format!(
+        "A snapshot stays open while {} small messages are inserted and marked as sent by SQL. Before and after that, `outbox relay` sends \
+         {PER_SECOND} live messages a second to an endpoint that answers in {} ms.",
+        count(n as f64),
+        ENDPOINT_DELAY.as_millis(),
     );
-    results.figure(
-        "naive_pinned_claim_p50_ratio",
-        naive_pinned.claim_p50_ms / naive_free.claim_p50_ms,
-    );
-    let rate = median_ratio(&pinned, &free, |it| it.figures.per_second());
-    let claim = median_ratio(&pinned, &free, |it| it.figures.claim_p50_ms);
-    let late = pinned.iter().map(|it| it.late.as_secs_f64()).fold(0.0, f64::max);
-    results.figure("pinned_throughput_ratio", rate);
-    results.figure("pinned_claim_p50_ratio", claim);
-    results.figure("late_commit_seconds", late);
+    let mut all = Vec::new();
+    for groups in [Groups::None, Groups::THOUSAND, Groups::Each] {
+        eprintln!("  {}", groups.key());
+        let measured = Case::new(bench, groups).await?.measure(n).await?;
+        add_case(&mut results, groups, &measured);
+        all.push(measured);
+    }
+    let worst = |figure: fn(&Measured) -> f64| all.iter().map(figure).fold(0.0, f64::max);
+    results.figure("pinned_messages", n as f64);
+    results.figure("pinned_p50_ratio", worst(|it| it.after().p50_ms / it.before.p50_ms));
+    results.figure("pinned_p50_ms", worst(|it| it.after().p50_ms));
+    results.figure("pinned_p99_ms", worst(|it| it.after().p99_ms));
+    results.figure("pinned_status_ms", worst(|it| it.status_ms[1]));
+    results.figure("pinned_single_run_ms", worst(|it| it.single_run_ms[1]));
+    results.figure("late_commit_seconds", worst(|it| it.late_commit.as_secs_f64()));
     results.note(format!(
-        "The relay sends {} messages while a repeatable-read transaction is open, in {ROUNDS} alternating rounds. A message that \
-         commits late with a low id is sent within {late:.1} s. The naive design sends {} messages in one round.",
-        count(n as f64), count(n_naive as f64),
+        "A second transaction enqueues a message at the start and commits only at the end. \"Late commit\" is the time from that \
+         commit to the endpoint. \"Latency after\" is measured before and after that commit, and the table has the worse figures. A \
+         single run is a new relay function that finds {SINGLE_RUN_MESSAGES} messages, as after a timer or a wake."
     ));
     Ok(results)
 }
 
-const ROUNDS: u32 = 3;
-
-struct Measured {
-    figures: Figures,
-    /// From a late commit to its mark.
-    late: Duration,
+fn add_case(results: &mut Results, groups: Groups, measured: &Measured) {
+    let name = format!("pinned_{}", groups.key());
+    let after = measured.after();
+    results.latency(&name, after);
+    results.latency(&format!("{name}_before"), measured.before);
+    results.latency(&format!("{name}_with_writer"), measured.with_writer);
+    results.latency(&format!("{name}_with_snapshot"), measured.with_snapshot);
+    results.figure(&format!("{name}_p50_ratio"), after.p50_ms / measured.before.p50_ms);
+    let mut row = vec![groups.label(), measured.before.cell(), after.cell()];
+    for (figure, [before, after]) in
+        [("single_run", measured.single_run_ms), ("status", measured.status_ms)]
+    {
+        results.figure(&format!("{name}_{figure}_before_ms"), before);
+        results.figure(&format!("{name}_{figure}_ms"), after);
+        row.push(format!("{} before, {} after", count(before), count(after)));
+    }
+    let late_seconds = measured.late_commit.as_secs_f64();
+    results.figure(&format!("{name}_late_commit_seconds"), late_seconds);
+    row.push(count(late_seconds * 1e3));
+    results.row(&row);
 }
 
-async fn measured(bench: &Bench, name: &str, n: u64, is_pinned: bool) -> anyhow::Result<Measured> {
-    let client = bench.cluster.fresh(name).await?;
-    // The lowest id of all, in a transaction that commits when half of the others are out.
-    let mut late = bench.cluster.client_of(name).await?;
-    let transaction = late.transaction().await?;
-    let insert = "INSERT INTO outbox.message (destination, message_type, payload)
-                  VALUES ('bench', 'late', '{}') RETURNING id";
-    let id: i64 = transaction.query_one(insert, &[]).await?.get(0);
-    load::fill(&client, n + 20_000).await?;
-    client.batch_execute("VACUUM ANALYZE outbox.message").await?;
-    let pin = bench.cluster.client_of(name).await?;
-    if is_pinned {
-        pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await?;
+/// An outbox whose messages have one kind of groups.
+struct Case<'a> {
+    bench: &'a Bench,
+    groups: Groups,
+    client: Client,
+    endpoint: Endpoint,
+    programs: Programs,
+}
+
+impl<'a> Case<'a> {
+    async fn new(bench: &'a Bench, groups: Groups) -> anyhow::Result<Self> {
+        let client = bench.cluster.fresh(DATABASE).await?;
+        load::define_enqueue(&client).await?;
+        client.batch_execute(include_str!("pinned.sql")).await?;
+        let endpoint = Endpoint::start(ENDPOINT_DELAY)?;
+        let queue =
+            if groups == Groups::None { endpoint.queue_url() } else { endpoint.fifo_queue_url() };
+        let programs = Programs::new(&bench.cluster.url(DATABASE), &endpoint, &queue);
+        Ok(Self { bench, groups, client, endpoint, programs })
     }
-    let found = async {
-        let half = "SELECT count(*)::float8 FROM outbox.message WHERE dispatched_at IS NOT NULL";
-        while number(&client, half).await? < n as f64 / 2.0 {
-            tokio::time::sleep(Duration::from_millis(500)).await;
+
+    async fn measure(&self, n: u64) -> anyhow::Result<Measured> {
+        let single_run_before = self.single_run_ms().await?;
+        let service = self.programs.service()?;
+        let before = self.live_latency().await?;
+        let status_before = self.status_ms().await?;
+
+        let snapshot = self.bench.cluster.hold_snapshot(DATABASE).await?;
+        let writer = self.bench.cluster.client_of(DATABASE).await?;
+        writer.batch_execute("BEGIN").await?;
+        self.enqueue(&writer, 1).await?;
+        self.let_go_by(n).await?;
+        let with_writer = self.live_latency().await?;
+        let status_after = self.status_ms().await?;
+        service.stop().await?;
+        let single_run_after = self.single_run_ms().await?;
+
+        let service = self.programs.service()?;
+        // The late commit must meet a relay that is already past its first scan.
+        self.enqueue(&self.client, 1).await?;
+        self.wait_for(1).await?;
+        let committed = Instant::now();
+        writer.batch_execute("COMMIT").await?;
+        self.wait_for(1).await.context("the late commit")?;
+        let late_commit = committed.elapsed();
+        let with_snapshot = self.live_latency().await?;
+        service.stop().await?;
+        snapshot.batch_execute("COMMIT").await?;
+        Ok(Measured {
+            before,
+            with_writer,
+            with_snapshot,
+            status_ms: [status_before, status_after],
+            single_run_ms: [single_run_before, single_run_after],
+            late_commit,
+        })
+    }
+
+    async fn let_go_by(&self, n: u64) -> anyhow::Result<()> {
+        let n_groups = match self.groups {
+            Groups::None => None,
+            Groups::InTurn(n_groups) => Some(n_groups.cast_signed()),
+            Groups::Each => Some(0),
+        };
+        let half = async || {
+            let client = self.bench.cluster.client_of(DATABASE).await?;
+            for _ in 0..n / 2 / CHUNK {
+                let sql = "SELECT bench_go_by($1, $2)";
+                client.execute(sql, &[&CHUNK.cast_signed(), &n_groups]).await?;
+            }
+            anyhow::Ok(())
+        };
+        try_join_all([half(), half()]).await?;
+        // Otherwise the bulk load is still being written out during the live traffic.
+        Ok(self.client.batch_execute("CHECKPOINT").await?)
+    }
+
+    /// The first second doesn't count, because the producers and the relay are still connecting.
+    async fn live_latency(&self) -> anyhow::Result<Latency> {
+        let seconds = 1 + self.bench.size(15, 2);
+        let url = self.bench.cluster.url(DATABASE);
+        let producers = Producers::connect(&url, PER_SECOND, self.groups).await?;
+        let deliveries = producers.run(Instant::now(), seconds, &self.endpoint).await?;
+        // Stragglers would be taken for messages of the next measurement.
+        self.wait_for(deliveries.n_missing() as u64).await?;
+        Ok(deliveries.latency(1..seconds))
+    }
+
+    /// The median of three invocations, each of a new process.
+    async fn single_run_ms(&self) -> anyhow::Result<f64> {
+        let mut times = Vec::new();
+        for _ in 0..3 {
+            self.enqueue(&self.client, SINGLE_RUN_MESSAGES).await?;
+            let function = Function::start(self.programs.command("relay")?).await;
+            let began = Instant::now();
+            let report = function.invoke(&json!({}), PATIENCE).await;
+            times.push(began.elapsed().as_secs_f64() * 1e3);
+            let report = report.map_err(|error| anyhow::anyhow!("a single run failed: {error}"))?;
+            let sent_all = report["dispatched"] == SINGLE_RUN_MESSAGES;
+            anyhow::ensure!(sent_all, "a single run left messages behind: {report}");
+            self.wait_for(SINGLE_RUN_MESSAGES).await?;
         }
-        transaction.commit().await?;
-        dispatched(&client, id).await
-    };
-    let (figures, late) = tokio::try_join!(bench.worker("relay", name, n, &[]), found)?;
-    Ok(Measured { figures, late })
-}
-
-/// The naive design in batches, which reads each dead entry of its index with each claim.
-async fn naive(bench: &Bench, n: u64, is_pinned: bool) -> anyhow::Result<Figures> {
-    let client = bench.cluster.fresh("naive").await?;
-    client.batch_execute(worker::naive::TABLE).await?;
-    load::fill_naive(&client, n + 20_000).await?;
-    client.batch_execute("VACUUM ANALYZE").await?;
-    let pin = bench.cluster.client_of("naive").await?;
-    if is_pinned {
-        pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await?;
+        Ok(median(times))
     }
-    bench.worker("naive", "naive", n, &[]).await
-}
 
-/// How long it takes from now until that message is marked.
-async fn dispatched(client: &Client, id: i64) -> anyhow::Result<Duration> {
-    let committed = Instant::now();
-    while committed.elapsed() < Duration::from_mins(2) {
-        let marked = "SELECT dispatched_at IS NOT NULL FROM outbox.message WHERE id = $1";
-        if client.query_one(marked, &[&id]).await?.get(0) {
-            return Ok(committed.elapsed());
+    /// The median of three calls. Its verdict doesn't matter here, but it must reach one.
+    async fn status_ms(&self) -> anyhow::Result<f64> {
+        let mut times = Vec::new();
+        for _ in 0..3 {
+            let began = Instant::now();
+            let output = self.programs.outbox(&["status", "--output", "json"]).await?;
+            times.push(began.elapsed().as_secs_f64() * 1e3);
+            let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let errors = String::from_utf8_lossy(&output.stderr);
+            anyhow::ensure!(status["healthy"].is_boolean(), "outbox status: {status} {errors}");
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        Ok(median(times))
     }
-    anyhow::bail!("a message that was committed late was not found")
+
+    async fn enqueue(&self, client: &Client, n: u64) -> anyhow::Result<()> {
+        for number in 0..n {
+            let (body, group) = (load::numbered_body(number), self.groups.of_message(number));
+            client.execute("SELECT bench_enqueue($1, $2)", &[&body, &group]).await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_for(&self, n: u64) -> anyhow::Result<()> {
+        let n_arrived = self.endpoint.collect(n, Instant::now() + PATIENCE).await.n_messages;
+        anyhow::ensure!(n_arrived == n, "{n_arrived} of {n} messages arrived within {PATIENCE:?}");
+        Ok(())
+    }
 }

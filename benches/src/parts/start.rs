@@ -4,18 +4,19 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use outbox_tests::Function;
 use tokio::process::Command;
 
 use super::Bench;
-use crate::figures::{Results, median};
+use crate::cluster::number;
+use crate::figures::{Results, count, median};
+use crate::programs::{Programs, beside};
 use crate::{load, process};
 
 const FUNCTIONS: [&str; 3] = ["relay", "purge", "admin"];
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
-    let n = bench.size(100_000, 100_000);
+    let n = 100_000;
     let client = bench.cluster.fresh("drain").await?;
     load::fill(&client, n).await?;
 
@@ -35,25 +36,48 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let peak = process::peak_rss_mib(&id)?;
 
     let large = large(bench).await?;
+    let idle = idle_ms_a_second(bench).await?;
 
-    let mut results = Results::new("The relay function", &["", ""]);
+    let mut results = Results::new("Start-up, memory and idle cost", &["", ""]);
     let start = median(starts);
     let (largest, of) = largest_zip()?;
-    results
-        .row(&["process start to first poll of the runtime".to_owned(), format!("{start:.0} ms")]);
-    results.row(&["memory at rest".to_owned(), format!("{at_rest:.0} MiB")]);
-    results.row(&[format!("peak memory of a drain of {n}"), format!("{peak:.0} MiB")]);
-    results.row(&[
-        "peak memory of 500 messages of 1 MiB, of 128 MB".to_owned(),
-        format!("{large:.0} MiB"),
-    ]);
-    results.row(&["largest zip of the three functions".to_owned(), format!("{largest:.1} MiB")]);
+    let drain = format!("Peak memory while it sends {} messages", count(n as f64));
+    for (label, value) in [
+        ("Start of the relay function, until it is ready for an event", format!("{start:.0} ms")),
+        ("Memory at rest", format!("{at_rest:.0} MiB")),
+        (drain.as_str(), format!("{peak:.0} MiB")),
+        (
+            "Peak memory with 500 messages of 1 MiB, in a function of 128 MB",
+            format!("{large:.0} MiB"),
+        ),
+        ("Largest zip of the three functions", format!("{largest:.1} MiB")),
+        ("Database time of a relay that polls an empty outbox", format!("{idle:.1} ms a second")),
+    ] {
+        results.row(&[label.to_owned(), value]);
+    }
     results.figure("cold_start_ms", start);
     results.figure("drain_peak_rss_mib", peak);
     results.figure("large_peak_rss_mib", large);
     results.figure("zip_mib_max", largest);
+    results.figure("idle_database_ms_a_second", idle);
     results.note(of);
     Ok(results)
+}
+
+/// The time in which Postgres plans and runs the statements of an idle service.
+async fn idle_ms_a_second(bench: &Bench) -> anyhow::Result<f64> {
+    let client = bench.cluster.fresh("drain").await?;
+    client.batch_execute("ALTER DATABASE drain SET pg_stat_statements.track_planning = on").await?;
+    let service = programs(bench).service()?;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    client.batch_execute("SELECT pg_stat_statements_reset()").await?;
+    let seconds = bench.size(20, 5);
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
+    let total = "SELECT sum(total_exec_time + total_plan_time) FROM pg_stat_statements
+                 WHERE query NOT LIKE '%pg_stat_statements%'";
+    let total_ms = number(&client, total).await?;
+    service.stop().await?;
+    Ok(total_ms / seconds as f64)
 }
 
 /// Peak memory of a function of 128 MB that has as many of the largest messages as a batch would take.
@@ -75,26 +99,12 @@ async fn large(bench: &Bench) -> anyhow::Result<f64> {
     process::peak_rss_mib(&function.process.id().to_string())
 }
 
-/// The function's program of this build, set up for the bench's database and queue.
-fn function(bench: &Bench) -> anyhow::Result<Command> {
-    let program = beside("relay")?;
-    anyhow::ensure!(program.exists(), "{} is not built: run make bench", program.display());
-    let destinations = serde_json::json!({ load::DESTINATION: bench.endpoint.queue_url() });
-    let mut command = Command::new(program);
-    command.env_clear().kill_on_drop(true).envs([
-        ("AWS_REGION", "us-east-1".to_owned()),
-        ("AWS_ACCESS_KEY_ID", "bench".to_owned()),
-        ("AWS_SECRET_ACCESS_KEY", "bench".to_owned()),
-        ("AWS_ENDPOINT_URL", bench.endpoint.url.clone()),
-        ("OUTBOX_DATABASE_URL", format!("{}?sslmode=disable", bench.cluster.url("drain"))),
-        ("OUTBOX_DESTINATIONS", destinations.to_string()),
-    ]);
-    Ok(command)
+fn programs(bench: &Bench) -> Programs {
+    Programs::new(&bench.cluster.url("drain"), &bench.endpoint, &bench.endpoint.queue_url())
 }
 
-fn beside(name: &str) -> anyhow::Result<PathBuf> {
-    let this = std::env::current_exe()?;
-    Ok(this.parent().context("a program lies somewhere")?.join(name))
+fn function(bench: &Bench) -> anyhow::Result<Command> {
+    programs(bench).command("relay")
 }
 
 /// Of what `make package` has made, or else of this build, which is larger.

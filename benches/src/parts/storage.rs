@@ -5,7 +5,7 @@ use std::path::Path;
 use futures_util::future::try_join_all;
 
 use super::{Bench, earlier};
-use crate::cluster::{Cluster, number, wal_bytes};
+use crate::cluster::{Cluster, NO_CHECKPOINTS, number, wal_bytes};
 use crate::figures::{Results, count};
 use crate::{child, load};
 
@@ -17,32 +17,27 @@ const DISK_BYTES: &str = "SELECT sum(pg_total_relation_size(oid))::float8 FROM p
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let servers = Servers::start().await?;
-    let head = [
-        "payload",
-        "disk",
-        "WAL",
-        "WAL, logical",
-        "disk, 4 relays",
-        "WAL, 4 relays",
-        "WAL, logical, 4 relays",
-    ];
+    let head = ["payload", "disk", "WAL", "WAL with `wal_level = logical`"];
     let mut results = Results::new("Disk and WAL", &head);
+    results.about = format!(
+        "Bytes per message, after up to {} payloads that can't be compressed were enqueued in bulk and sent.",
+        count(most_messages(bench) as f64),
+    );
     for size in PAYLOAD_BYTES {
         let mut row = vec![count(size as f64)];
-        for (n_relays, suffix) in [(1, ""), (4, "_relays_4")] {
-            for (name, bytes) in servers.measure(bench, None, size, n_relays).await? {
-                results.figure(&format!("{name}_{size}{suffix}"), bytes.round());
-                row.push(count(bytes));
-            }
+        for (name, bytes) in servers.measure(bench, None, size, 1).await? {
+            results.figure(&format!("{name}_{size}"), bytes.round());
+            row.push(count(bytes));
         }
         results.row(&row);
+        for (name, bytes) in servers.measure(bench, None, size, 4).await? {
+            results.figure(&format!("{name}_{size}_relays_4"), bytes.round());
+        }
     }
-    results.note(format!(
-        "Bytes per message, after up to {} incompressible payloads were enqueued in bulk and relayed. Disk includes all indexes, \
-         before any vacuum. \"Logical\" means `wal_level = logical`. While an older transaction stays open, a message \
-         takes about 250 bytes more on disk.",
-        count(most_messages(bench) as f64),
-    ));
+    results.note(
+        "Disk includes all indexes, before any vacuum. WAL is Postgres's write-ahead log, without the full pages that it writes after \
+         a checkpoint. While an older transaction stays open, a message takes about 250 bytes more on disk.",
+    );
     Ok(results)
 }
 
@@ -54,11 +49,9 @@ pub(super) struct Servers {
 
 impl Servers {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let (replica, logical) =
-            (Cluster::start("replica").await?, Cluster::start("logical").await?);
-        for server in [&replica, &logical] {
-            server.set("autovacuum", "off").await?;
-        }
+        let replica = Cluster::start(&[NO_CHECKPOINTS, &["autovacuum=off"]].concat()).await?;
+        let logical = [NO_CHECKPOINTS, &["autovacuum=off", "wal_level=logical"]].concat();
+        let logical = Cluster::start(&logical).await?;
         Ok(Self { replica, logical })
     }
 

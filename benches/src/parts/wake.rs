@@ -11,40 +11,44 @@ use crate::figures::{Results, count};
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let figures = measure(bench.quick).await?;
-    let mut results = Results::new("A relay that is woken", &["", "woken", "lingering", "ratio"]);
+    let mut results = Results::new("A relay that is woken", &["", "woken", "polling"]);
     for (name, &value) in &figures {
         results.figure(&format!("wake_{name}"), value);
     }
     for (label, woken, lingering) in [
-        ("commit to queue, p50", "p50", "linger_p50"),
-        ("commit to queue, p99", "p99", "linger_p99"),
-        ("burst: a producer's commit, p99", "producer_p99", "producer_linger_p99"),
+        ("From commit to queue, median", "p50", "linger_p50"),
+        ("From commit to queue, 99th percentile", "p99", "linger_p99"),
+        ("Burst: a producer's commit, 99th percentile", "producer_p99", "producer_linger_p99"),
     ] {
         let [over, under] = [woken, lingering].map(|name| figures[&format!("{name}_ms")]);
         let ratio = over / under;
         results.figure(&format!("wake_{woken}_vs_linger"), ratio);
         let [over, under] = [over, under].map(|ms| format!("{ms:.1} ms"));
-        results.row(&[label.to_owned(), over, under, format!("{ratio:.2}")]);
+        results.row(&[label.to_owned(), over, under]);
     }
     let whole = |name: &str| count(figures[name]);
-    let scheduled = format!("scheduled {} s ahead, late by", whole("scheduled_ahead_seconds"));
+    let scheduled =
+        format!("A message scheduled {} s ahead is late by", whole("scheduled_ahead_seconds"));
     for (label, name, unit) in [
-        ("burst: most relays at once", "burst_relays_max", ""),
-        ("burst: last commit to all dispatched", "burst_drain_ms", " ms"),
-        ("commit to queue, median of five cold starts", "cold_ms", " ms"),
+        ("Burst: most relays at once", "burst_relays_max", ""),
+        ("Burst: from the last commit until all are sent", "burst_drain_ms", " ms"),
+        ("From commit to queue with a cold start, median of five", "cold_ms", " ms"),
         (scheduled.as_str(), "scheduled_late_ms", " ms"),
-        ("a retry, late by", "retry_late_ms", " ms"),
+        ("A retry is late by", "retry_late_ms", " ms"),
     ] {
-        results.row(&[label.to_owned(), whole(name) + unit, String::new(), String::new()]);
+        results.row(&[label.to_owned(), whole(name) + unit, String::new()]);
     }
     let alone = figures["producer_alone_p99_ms"];
     results.figure("wake_producer_added_p99_ms", figures["producer_p99_ms"] - alone);
-    results.note(format!(
-        "The template on the MiniStack emulator, {} messages woken and {} lingering. AWS adds its own polling and \
-         start-up time. The burst is {} commits a second for {} s. With no relay on the same CPUs, \
-         a producer's p99 is {alone:.1} ms, or {:.1} with wakes.",
+    results.about = format!(
+        "The template on the MiniStack emulator, with {} messages for a woken relay and {} for one that polls. AWS adds its own \
+         polling and start-up time.",
         whole("samples"),
         whole("linger_samples"),
+    );
+    results.note(format!(
+        "The burst is {} commits a second for {} s. With no relay on the same CPUs, the 99th percentile of a producer's commit is \
+         {alone:.1} ms, or {:.1} ms with wakes.",
         whole("burst_commits_per_second"),
         whole("burst_seconds"),
         figures["producer_wakes_only_p99_ms"],

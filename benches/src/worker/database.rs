@@ -6,33 +6,20 @@ use outbox::Mark;
 use outbox_store::{Marks, Quota, Store, Terms, Wanted};
 use uuid::Uuid;
 
-use super::{Args, Figures, Watch};
+use super::{Args, BATCH, Figures, Watch};
 use crate::load::DESTINATION;
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
-    let settings = super::settings(args)?;
-    let mut claimers = Vec::new();
-    for _ in 0..args.claimers {
-        let store = super::store(&settings)?;
-        claim_and_mark(&store, args.batch, u64::from(args.batch) * 4).await?;
-        claimers.push(store);
-    }
-    let each = args.messages / u64::from(args.claimers);
+    let store = super::store(&super::settings(args)?)?;
+    claim_and_mark(&store, u64::from(BATCH) * 4).await?;
     let watch = Watch::start(args).await?;
-    let work = claimers.iter().map(|store| claim_and_mark(store, args.batch, each));
-    let done = futures_util::future::try_join_all(work).await?;
-    let n_messages = done.iter().map(|(n, _)| n).sum();
-    let claims: Vec<Duration> = done.into_iter().flat_map(|(_, claims)| claims).collect();
+    let (n_messages, claims) = claim_and_mark(&store, args.messages).await?;
     watch.stop(n_messages, &claims).await
 }
 
-async fn claim_and_mark(
-    store: &Store,
-    batch: u32,
-    n_messages: u64,
-) -> anyhow::Result<(u64, Vec<Duration>)> {
+async fn claim_and_mark(store: &Store, n_messages: u64) -> anyhow::Result<(u64, Vec<Duration>)> {
     let quota =
-        Quota { destination: DESTINATION.to_owned(), n_messages: batch, after: Quota::FIRST };
+        Quota { destination: DESTINATION.to_owned(), n_messages: BATCH, after: Quota::FIRST };
     let mut wanted = Wanted { ungrouped: vec![quota], ..Wanted::default() };
     let terms = Terms {
         lease: Duration::from_mins(2),

@@ -1,14 +1,14 @@
 //! The design that most would write: a status in the predicate of the partial index, so that each change of it is a new
-//! row in every index; claimed and marked row by row, or in batches.
+//! row in every index. It claims and marks in batches.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use tokio_postgres::{Client, NoTls, Statement};
+use tokio_postgres::{Client, Statement};
 use uuid::Uuid;
 
-use super::wire::{client, send_batch};
-use super::{Args, CONCURRENCY, Figures, Watch};
+use super::wire::{Outgoing, client, send_batch};
+use super::{Args, BATCH, CONCURRENCY, Figures, Watch};
 
 /// Its table. Beside the columns that say what is sent it has what a lease needs.
 pub(crate) const TABLE: &str = "
@@ -59,14 +59,13 @@ struct Row {
 
 impl Claimer {
     async fn connect(url: &str) -> anyhow::Result<Self> {
-        let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
-        tokio::spawn(connection);
+        let client = crate::cluster::connect(url).await?;
         let (claim, mark) = (client.prepare(CLAIM).await?, client.prepare(MARK).await?);
         Ok(Self { client, claim, mark })
     }
 
-    async fn claim(&self, batch: u32) -> anyhow::Result<Vec<Row>> {
-        let rows = self.client.query(&self.claim, &[&i64::from(batch)]).await?;
+    async fn claim(&self) -> anyhow::Result<Vec<Row>> {
+        let rows = self.client.query(&self.claim, &[&i64::from(BATCH)]).await?;
         anyhow::ensure!(!rows.is_empty(), "there are too few messages");
         let row = |row: tokio_postgres::Row| Row {
             id: row.get(0),
@@ -82,44 +81,22 @@ impl Claimer {
     }
 }
 
-/// Claim and mark alone.
-pub(super) async fn database(args: &Args) -> anyhow::Result<Figures> {
-    let mut claimers = Vec::new();
-    for _ in 0..args.claimers {
-        claimers.push(Claimer::connect(&args.database).await?);
-    }
-    let each = args.messages / u64::from(args.claimers);
-    let watch = Watch::start(args).await?;
-    let work = claimers.iter().map(async |claimer| {
-        let (mut n_done, mut claims) = (0, Vec::new());
-        while n_done < each {
-            let started = Instant::now();
-            let rows = claimer.claim(args.batch).await?;
-            claims.push(started.elapsed());
-            let ids: Vec<String> = rows.iter().map(|_| Uuid::new_v4().to_string()).collect();
-            n_done += claimer.mark(&rows, &ids).await?;
-        }
-        anyhow::Ok((n_done, claims))
-    });
-    let done = futures_util::future::try_join_all(work).await?;
-    let n_messages = done.iter().map(|(n, _)| n).sum();
-    let claims: Vec<Duration> = done.into_iter().flat_map(|(_, claims)| claims).collect();
-    watch.stop(n_messages, &claims).await
-}
-
-/// With the SDK: a batch is claimed, sent in requests of ten and marked, and then the next one; with batches of one, each
-/// message by itself.
-pub(super) async fn whole(args: &Args) -> anyhow::Result<Figures> {
-    let (claimer, sqs) = (Claimer::connect(&args.database).await?, client(args));
+/// Claims a batch, sends it in requests of ten and marks it, and then does the same with the next.
+pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
+    let (claimer, sqs) = (Claimer::connect(&args.database).await?, client(&args.queue));
     let mut n_done = 0;
     let mut claims = Vec::new();
     let watch = Watch::start(args).await?;
     while n_done < args.messages {
         let started = Instant::now();
-        let rows = claimer.claim(args.batch).await?;
+        let rows = claimer.claim().await?;
         claims.push(started.elapsed());
         let requests = rows.chunks(10).map(|rows| {
-            let messages = rows.iter().map(|row| (row.message_id, row.payload.as_str()));
+            let messages = rows.iter().map(|row| Outgoing {
+                message_id: row.message_id,
+                body: &row.payload,
+                group: None,
+            });
             send_batch(&sqs, &args.queue, messages)
         });
         let sent: Vec<Vec<String>> =

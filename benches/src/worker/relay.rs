@@ -43,35 +43,26 @@ pub(super) async fn drain(args: &Args) -> anyhow::Result<Figures> {
 }
 
 /// As the function builds it.
-pub(super) fn relay<O: Observe>(
-    args: &Args,
-    observer: Arc<O>,
-) -> anyhow::Result<Relay<Observed<O>>> {
+fn relay(args: &Args, enough: Arc<Enough>) -> anyhow::Result<Relay<Counted>> {
     let settings = super::settings(args)?;
     let store = super::store(&settings)?;
     let outbox_runtime::settings::Relay { destinations, policy, .. } = settings.relay;
-    let publisher = Observed { publisher: AwsPublisher::new(&super::aws(args)), observer };
+    let publisher = Counted { publisher: AwsPublisher::new(&super::aws(&args.queue)), enough };
     let claimed_by = outbox_runtime::claimed_by(Program::Relay);
     Ok(Relay::new(store, publisher, destinations, policy, claimed_by))
 }
 
-/// Who learns of what was accepted.
-pub(super) trait Observe: Send + Sync {
-    fn accepted(&self, messages: &[&Entry]);
-}
-
-/// The publisher of the function, observed.
-pub(super) struct Observed<O> {
+/// The function's publisher, which also counts the accepted messages.
+struct Counted {
     publisher: AwsPublisher,
-    observer: Arc<O>,
+    enough: Arc<Enough>,
 }
 
-impl<O: Observe> Publish for Observed<O> {
+impl Publish for Counted {
     async fn publish(&self, destination: &Destination, request: &[Entry]) -> Vec<Outcome> {
         let outcomes = self.publisher.publish(destination, request).await;
-        let is_accepted = |outcome: &Outcome| matches!(outcome, Outcome::Accepted { .. });
-        let accepted = request.iter().zip(&outcomes).filter(|(_, outcome)| is_accepted(outcome));
-        self.observer.accepted(&accepted.map(|(entry, _)| entry).collect::<Vec<_>>());
+        let is_accepted = |outcome: &&Outcome| matches!(outcome, Outcome::Accepted { .. });
+        self.enough.accepted(outcomes.iter().filter(is_accepted).count() as u64);
         outcomes
     }
 
@@ -94,11 +85,8 @@ impl Enough {
         self.stop.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&stop);
         stop
     }
-}
 
-impl Observe for Enough {
-    fn accepted(&self, messages: &[&Entry]) {
-        let n = messages.len() as u64;
+    fn accepted(&self, n: u64) {
         let minus = |left: u64| Some(left.saturating_sub(n));
         let before = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, minus);
         if before.is_ok_and(|left| left <= n) {

@@ -11,37 +11,46 @@ use crate::load::PAYLOAD_BYTES;
 const ENTRIES: u64 = 10;
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
-    let client = client(args);
+    let client = client(&args.queue);
     send(&client, &args.queue, 2_000).await?;
     let watch = Watch::without_database();
     send(&client, &args.queue, args.messages).await?;
     watch.stop(args.messages, &[]).await
 }
 
-pub(super) fn client(args: &Args) -> Client {
-    Client::new(&super::aws(args))
+pub(crate) fn client(queue: &str) -> Client {
+    Client::new(&super::aws(queue))
 }
 
 async fn send(client: &Client, queue: &str, n_messages: u64) -> anyhow::Result<()> {
     let body = "0123456789".repeat(PAYLOAD_BYTES / 10);
     let requests = stream::iter(0..n_messages / ENTRIES).map(|_| {
-        let bodies = std::iter::repeat_n((Uuid::new_v4(), body.as_str()), ENTRIES as usize);
-        send_batch(client, queue, bodies)
+        let message = Outgoing { message_id: Uuid::new_v4(), body: &body, group: None };
+        send_batch(client, queue, std::iter::repeat_n(message, ENTRIES as usize))
     });
     requests.buffer_unordered(CONCURRENCY).try_collect::<Vec<_>>().await?;
     Ok(())
 }
 
-/// One request with these ids and bodies, and the attributes of the relay.
-pub(super) async fn send_batch<'a>(
+#[derive(Clone, Copy)]
+pub(crate) struct Outgoing<'a> {
+    pub(crate) message_id: Uuid,
+    pub(crate) body: &'a str,
+    pub(crate) group: Option<&'a str>,
+}
+
+/// One request with these messages, and the attributes of the relay.
+pub(crate) async fn send_batch<'a>(
     client: &Client,
     queue: &str,
-    messages: impl Iterator<Item = (Uuid, &'a str)>,
+    messages: impl Iterator<Item = Outgoing<'a>>,
 ) -> anyhow::Result<Vec<String>> {
-    let entries = messages.enumerate().map(|(index, (message_id, body))| {
+    let entries = messages.enumerate().map(|(index, Outgoing { message_id, body, group })| {
         SendMessageBatchRequestEntry::builder()
             .id(index.to_string())
             .message_body(body)
+            .set_message_group_id(group.map(str::to_owned))
+            .set_message_deduplication_id(group.map(|_| message_id.to_string()))
             .message_attributes("message_id", text(&message_id.to_string())?)
             .message_attributes("message_type", text("bench.made.v1")?)
             .message_attributes("content_type", text("application/json")?)
@@ -50,7 +59,7 @@ pub(super) async fn send_batch<'a>(
     let entries = entries.collect::<Result<Vec<_>, _>>()?;
     let answer =
         client.send_message_batch().queue_url(queue).set_entries(Some(entries)).send().await?;
-    anyhow::ensure!(answer.failed.is_empty(), "the null endpoint accepts everything");
+    anyhow::ensure!(answer.failed.is_empty(), "the endpoint refused a message");
     Ok(answer.successful.into_iter().map(|accepted| accepted.message_id).collect())
 }
 

@@ -1,24 +1,29 @@
 //! outbox-core with outbox-postgres: a worker fetches a batch, publishes its events one after the other and marks them
 //! together.
 //!
-//! Best settings: large batches, and forty workers side by side whose events share requests of ten, since each waits for its
-//! own event.
+//! Each worker waits for its own event, so many work side by side, and their events share requests of ten.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
-use outbox_core::{Event, OutboxConfig, OutboxError, OutboxManagerBuilder, Transport};
+use outbox_core::prelude::OutboxProcessor;
+use outbox_core::{Event, OutboxConfig, OutboxError, OutboxManagerBuilder, OutboxStorage, Transport};
 use outbox_postgres::PostgresOutbox;
 use serde_json::{Value, json};
-use sqlx::postgres::{PgPool, PgPoolOptions};
+use sqlx::postgres::PgPoolOptions;
 use tokio::sync::{mpsc, oneshot, watch};
 
-const WORKERS: u32 = 40;
-const BATCH: u32 = 500;
+/// Workers and their batch size, for an endpoint that answers at once.
+const INSTANT: (u32, u32) = (40, 500);
+
+/// For a slow endpoint: enough workers to fill 64 requests. A large batch would wait for its one worker.
+const DAY: (u32, u32) = (640, 10);
+
+const CONNECTIONS: u32 = 42;
 
 /// What the crate's own migration makes: the names are its contract.
 const SCHEMA: &str = "
@@ -38,6 +43,13 @@ const SCHEMA: &str = "
         BEGIN PERFORM pg_notify('outbox_event', 'ping'); RETURN new; END $$;
     CREATE TRIGGER outbox_events_notify AFTER INSERT OR UPDATE ON outbox_events
         FOR EACH ROW EXECUTE FUNCTION notify_outbox_event();";
+
+/// The row that the crate's writer inserts.
+const ENQUEUE: &str = "
+    CREATE FUNCTION bench_enqueue(body text, group_name text) RETURNS void LANGUAGE plpgsql AS $$
+    BEGIN
+        INSERT INTO outbox_events (event_type, payload) VALUES ('bench', json_build_object('body', body));
+    END $$";
 
 struct Sent {
     id: String,
@@ -98,26 +110,14 @@ fn text(value: &str) -> Result<MessageAttributeValue, aws_sdk_sqs::error::BuildE
     MessageAttributeValue::builder().data_type("String").string_value(value).build()
 }
 
-async fn fill(pool: &PgPool, messages: i64) -> anyhow::Result<()> {
-    sqlx::raw_sql(SCHEMA).execute(pool).await?;
-    // Each insert notifies; that is the producer's cost, and not timed.
-    let payload = "left(md5(i::text) || md5((-i)::text) || repeat(md5((i * 7)::text), 8), 300)";
-    let insert = format!(
-        "INSERT INTO outbox_events (event_type, payload)
-         SELECT 'bench', json_build_object('body', {payload}) FROM generate_series(1, {messages}) AS i"
-    );
-    sqlx::raw_sql(&insert).execute(pool).await?;
-    sqlx::raw_sql("VACUUM ANALYZE").execute(pool).await?;
-    Ok(())
-}
-
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let mut next = || arguments.next().context("usage: DATABASE_URL QUEUE_URL MESSAGES");
-    let (database, queue, messages) = (next()?, next()?, next()?.parse::<i64>()?);
-    let pool = PgPoolOptions::new().max_connections(WORKERS + 2).connect(&database).await?;
-    fill(&pool, messages).await?;
+    let mut next = || arguments.next().context("usage: DATABASE_URL QUEUE_URL WORKLOAD PURGE_SECONDS");
+    let (database, queue, workload, purge_seconds) = (next()?, next()?, next()?, next()?.parse()?);
+    let pool = PgPoolOptions::new().max_connections(CONNECTIONS).connect(&database).await?;
+    sqlx::raw_sql(SCHEMA).execute(&pool).await?;
+    sqlx::raw_sql(ENQUEUE).execute(&pool).await?;
 
     let origin = queue.split("/000000000000").next().unwrap_or(&queue);
     let config = aws_sdk_sqs::Config::builder()
@@ -129,45 +129,41 @@ async fn main() -> anyhow::Result<()> {
     let (sender, events) = mpsc::unbounded_channel();
     tokio::spawn(gather(Client::from_conf(config), queue.clone(), events));
     let (_stop, stopped) = watch::channel(false);
+    let is_instant = workload == "instant";
+    let (n_workers, batch) = if is_instant { INSTANT } else { DAY };
     let mut settings = OutboxConfig::<Value>::default();
-    (settings.batch_size, settings.poll_interval_secs) = (BATCH, 1);
+    (settings.batch_size, settings.poll_interval_secs) = (batch, 1);
+    (settings.retention_days, settings.gc_interval_secs) = (0, purge_seconds);
     let settings = Arc::new(settings);
 
-    let (began, cpu) = (Instant::now(), cpu_seconds()?);
-    for _ in 0..WORKERS {
-        let manager = OutboxManagerBuilder::new()
-            .storage(Arc::new(PostgresOutbox::new(pool.clone(), Arc::clone(&settings))))
-            .publisher(Arc::new(Gathered(sender.clone())))
-            .config(Arc::clone(&settings))
-            .shutdown_rx(stopped.clone())
-            .build()?;
-        tokio::spawn(manager.run());
+    let about = format!("batch {batch}, {n_workers} workers whose events share requests");
+    println!("{}", json!({ "name": "outbox-core 0.6", "settings": about }));
+    std::io::stdin().read_line(&mut String::new())?;
+
+    // With one storage the workers share a listener, so that a notification wakes one of them and not all.
+    let storage = Arc::new(PostgresOutbox::new(pool, Arc::clone(&settings)));
+    let publisher = Arc::new(Gathered(sender));
+    for _ in 1..n_workers {
+        let processor = OutboxProcessor::new(Arc::clone(&storage), Arc::clone(&publisher), Arc::clone(&settings));
+        let storage = Arc::clone(&storage);
+        tokio::spawn(async move {
+            if let Err(error) = work(&processor, &storage).await {
+                eprintln!("outbox-core: {error}");
+                std::process::exit(1);
+            }
+        });
     }
-    let left = "SELECT count(*) FROM (SELECT FROM outbox_events WHERE status <> 'Sent' LIMIT 1) AS left_over";
-    while sqlx::query_scalar::<_, i64>(left).fetch_one(&pool).await? > 0 {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let figures = json!({
-        "name": "outbox-core 0.6",
-        "settings": format!("batch {BATCH}, {WORKERS} workers whose events share requests"),
-        "messages": messages,
-        "seconds": began.elapsed().as_secs_f64(),
-        "cpu_seconds": cpu_seconds()? - cpu,
-        "peak_rss_mib": peak_rss_mib()?,
-    });
-    println!("{figures}");
-    std::process::exit(0)
+    // The last worker is the crate's manager, which also polls and deletes sent events.
+    let manager = OutboxManagerBuilder::new().storage(storage).publisher(publisher).config(settings).shutdown_rx(stopped);
+    Ok(manager.build()?.run().await?)
 }
 
-/// Of this process so far, user and system; of Linux, whose clock ticks a hundred times a second for programs.
-fn cpu_seconds() -> anyhow::Result<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat")?;
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or("").split_whitespace().collect();
-    Ok((fields[11].parse::<f64>()? + fields[12].parse::<f64>()?) / 100.0)
-}
-
-fn peak_rss_mib() -> anyhow::Result<f64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("VmHWM")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+async fn work(
+    processor: &OutboxProcessor<PostgresOutbox<Value>, Gathered, Value>,
+    storage: &PostgresOutbox<Value>,
+) -> Result<(), OutboxError> {
+    loop {
+        while processor.process_pending_events().await? > 0 {}
+        storage.wait_for_notification("outbox_event").await?;
+    }
 }

@@ -1,0 +1,234 @@
+//! A real day: live producers, the purge and autovacuum, an endpoint as slow as SQS, and a snapshot that stays open for a while.
+//! The short form compares the relay with its peers. The hour shows whether the relay lasts.
+
+mod measure;
+
+use std::time::Duration;
+
+use self::measure::{Day, PER_SECOND, Schedule, measure};
+use super::Bench;
+use super::system::System;
+use crate::endpoint::LIKE_SQS;
+use crate::figures::{Results, count};
+use crate::load::Groups;
+use crate::peers::{self, Peer};
+use crate::plot::{Line, Panel, Plot, Scale};
+use crate::traffic::GRACE;
+
+const SHORT: Schedule =
+    Schedule { before: 2..10, snapshot: 10..28, after: 31..35, purge_seconds: 4, step: 1 };
+const QUICK: Schedule =
+    Schedule { before: 1..4, snapshot: 4..7, after: 8..9, purge_seconds: 2, step: 1 };
+
+/// `after` is the tenth minute after the snapshot's end.
+const HOUR: Schedule = Schedule {
+    before: 20..140,
+    snapshot: 140..3_740,
+    after: 4_280..4_340,
+    purge_seconds: 60,
+    step: 20,
+};
+
+/// A message counts for a system's rate if it arrives within this time.
+const ON_TIME: Duration = Duration::from_secs(1);
+
+/// The backlog is bounded if it never exceeds this many seconds of traffic.
+const BOUND_SECONDS: u64 = 10;
+
+pub(super) async fn short(bench: &Bench) -> anyhow::Result<Results> {
+    let schedule = if bench.quick { &QUICK } else { &SHORT };
+    let mut results = table("A day with a long transaction", schedule);
+    let peers = peers::installed(&Peer::ALL, &mut results);
+    let mut days = Vec::new();
+    for groups in [Groups::None, Groups::THOUSAND] {
+        days.extend(measure_all(schedule, &peers, groups).await?);
+    }
+    for day in &days {
+        let name = format!("day_{}_{}", day.system.key(), day.groups.key());
+        add_day(&mut results, &name, schedule, day);
+    }
+    if peers.len() == Peer::ALL.len() {
+        results.figure("day_rate_over_fastest_peer", rate_over_fastest_peer(schedule, &days));
+    }
+    results.plot = Some(plot(schedule, &days));
+    results.note(settings(&days));
+    Ok(results)
+}
+
+pub(super) async fn hour(bench: &Bench) -> anyhow::Result<Results> {
+    let schedule = if bench.quick { &QUICK } else { &HOUR };
+    let mut results = table("An hour with a long transaction", schedule);
+    let wanted: &[Peer] = if bench.hour_with_peers { &Peer::ALL } else { &[] };
+    let peers = peers::installed(wanted, &mut results);
+    let days = measure_all(schedule, &peers, Groups::THOUSAND).await?;
+    for day in &days {
+        let name = match day.system {
+            System::Relay => "hour".to_owned(),
+            peer => format!("hour_{}", peer.key()),
+        };
+        add_day(&mut results, &name, schedule, day);
+    }
+    results.plot = Some(plot(schedule, &days));
+
+    let relay = &days[0].deliveries;
+    let is_bounded = most_waiting(&days[0]) <= BOUND_SECONDS * PER_SECOND && relay.n_missing() == 0;
+    results.figure("hour_backlog_bounded", f64::from(is_bounded));
+    let [before, after] = [&schedule.before, &schedule.after].map(|it| relay.latency(it.clone()));
+    results.figure("hour_after_p50_ratio", after.p50_ms / before.p50_ms);
+    results.figure("hour_after_p99_ratio", after.p99_ms / before.p99_ms);
+    results.note(format!(
+        "The relay's backlog {} {BOUND_SECONDS} seconds of traffic.",
+        if is_bounded { "never exceeded" } else { "did not stay below" }
+    ));
+    Ok(results)
+}
+
+/// The relay's day comes first.
+async fn measure_all(
+    schedule: &Schedule,
+    peers: &[Peer],
+    groups: Groups,
+) -> anyhow::Result<Vec<Day>> {
+    let systems = std::iter::once(System::Relay).chain(peers.iter().copied().map(System::Peer));
+    let mut days = Vec::new();
+    for system in systems.filter(|system| system.supports(groups)) {
+        eprintln!("  {}, {}", system.key(), groups.key());
+        days.push(measure(schedule, system, groups).await?);
+    }
+    Ok(days)
+}
+
+fn table(title: &str, schedule: &Schedule) -> Results {
+    let head = [
+        "system",
+        "groups",
+        "messages a second, before",
+        "latency before",
+        "latency during",
+        "latency after",
+        "most waiting",
+        "largest size, MB",
+    ];
+    let mut results = Results::new(title, &head);
+    let Schedule { before, snapshot, after, purge_seconds, .. } = schedule;
+    results.about = format!(
+        "Producers commit {PER_SECOND} messages a second, and the endpoint answers in {} ms. Sent messages are purged and autovacuum \
+         looks for work every {}. After {} of clean traffic, a transaction keeps a snapshot open for {}. \"After\" is the last {} of \
+         the {} that follow. The rate counts the messages that arrive within {}.",
+        LIKE_SQS.as_millis(),
+        in_words(*purge_seconds),
+        in_words(before.end - before.start),
+        in_words(snapshot.end - snapshot.start),
+        in_words(after.end - after.start),
+        in_words(after.end - snapshot.end),
+        in_words(ON_TIME.as_secs()),
+    );
+    results
+}
+
+fn in_words(seconds: u64) -> String {
+    if seconds >= 120 { format!("{} minutes", seconds / 60) } else { format!("{seconds} s") }
+}
+
+/// Adds the day's row, and its figures under `name`.
+fn add_day(results: &mut Results, name: &str, schedule: &Schedule, day: &Day) {
+    let rate = clean_rate(schedule, day);
+    results.figure(&format!("{name}_rate"), rate);
+    let mut row = vec![day.about.name.clone(), day.groups.label(), count(rate)];
+    let Schedule { before, snapshot, after, .. } = schedule;
+    for (phase, seconds) in [("before", before), ("during", snapshot), ("after", after)] {
+        let latency = day.deliveries.latency(seconds.clone());
+        results.latency(&format!("{name}_{phase}"), latency);
+        row.push(latency.cell());
+    }
+    let largest = day.megabytes.iter().copied().fold(0.0, f64::max);
+    for (figure, value) in [("backlog_max", most_waiting(day) as f64), ("table_mb_max", largest)] {
+        results.figure(&format!("{name}_{figure}"), value);
+        row.push(count(value));
+    }
+    results.row(&row);
+
+    let subject = format!("{} (groups: {})", day.about.name, day.groups.label());
+    let n_missing = day.deliveries.n_missing() as f64;
+    results.figure(&format!("{name}_undelivered"), n_missing);
+    if n_missing > 0.0 {
+        results.note(format!(
+            "{subject} had not sent {} messages {} s after the end, so its real latency is higher.",
+            count(n_missing),
+            GRACE.as_secs(),
+        ));
+    }
+    let late_by = day.deliveries.producers_late_by;
+    results.figure(&format!("{name}_producers_late_seconds"), late_by.as_secs_f64());
+    if late_by > ON_TIME {
+        results.note(format!(
+            "{subject}: its producers could not commit {PER_SECOND} times a second, and fell {} s behind. Its latency includes that wait.",
+            late_by.as_secs()
+        ));
+    }
+    if day.system == System::Relay {
+        results.figure(&format!("{name}_failed_purges"), day.n_failed_purges.into());
+    }
+    if day.n_failed_purges > 0 {
+        results.note(format!("{subject}: {} purges failed.", day.n_failed_purges));
+    }
+}
+
+fn clean_rate(schedule: &Schedule, day: &Day) -> f64 {
+    day.deliveries.rate_within(schedule.before.clone(), ON_TIME)
+}
+
+fn most_waiting(day: &Day) -> u64 {
+    day.deliveries.backlogs().into_iter().max().unwrap_or_default()
+}
+
+/// The relay's clean rate divided by the best peer's, with or without groups, whichever is lower. It is 1 if both keep up.
+fn rate_over_fastest_peer(schedule: &Schedule, days: &[Day]) -> f64 {
+    let (relays, peers): (Vec<&Day>, Vec<&Day>) =
+        days.iter().partition(|day| day.system == System::Relay);
+    let ratios = relays.into_iter().map(|relay| {
+        let alike = peers.iter().filter(|peer| peer.groups == relay.groups);
+        clean_rate(schedule, relay) / alike.map(|it| clean_rate(schedule, it)).fold(1.0, f64::max)
+    });
+    ratios.fold(f64::INFINITY, f64::min)
+}
+
+/// A list of each system's settings.
+fn settings(days: &[Day]) -> String {
+    let mut lines = vec!["Settings:\n".to_owned()];
+    for day in days {
+        // A system's second day has the same settings, and may add some for groups.
+        let last = days.iter().rfind(|other| other.system == day.system).unwrap_or(day);
+        let line = format!("- {}: {}.", last.about.name, last.about.settings);
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines.join("\n")
+}
+
+/// A column of panels for each kind of groups.
+fn plot(schedule: &Schedule, days: &[Day]) -> String {
+    let latencies = |day: &Day| -> Vec<_> {
+        schedule.steps().map(|end| day.deliveries.latency(end - schedule.step..end)).collect()
+    };
+    let column = |days: &[Day]| {
+        let panel = |title: &str, scale, values: &dyn Fn(&Day) -> Vec<f64>| Panel {
+            title: format!("{title} (groups: {})", days[0].groups.label()),
+            scale,
+            lines: days
+                .iter()
+                .map(|day| Line { name: day.about.name.clone(), values: values(day) })
+                .collect(),
+        };
+        let p50 = |day: &Day| latencies(day).iter().map(|it| it.p50_ms).collect();
+        let p99 = |day: &Day| latencies(day).iter().map(|it| it.p99_ms).collect();
+        vec![
+            panel("Median latency, ms", Scale::Logarithmic, &p50),
+            panel("99th percentile of latency, ms", Scale::Logarithmic, &p99),
+            panel("Tables and indexes, MB", Scale::Linear, &|day| day.megabytes.clone()),
+        ]
+    };
+    let columns = days.chunk_by(|a, b| a.groups == b.groups).map(column).collect();
+    Plot { seconds: schedule.steps().collect(), snapshot: schedule.snapshot.clone(), columns }.svg()
+}

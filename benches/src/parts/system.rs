@@ -1,0 +1,109 @@
+//! The relay or a peer on a database of its own, sending to an endpoint that takes as long as SQS.
+
+use tokio_postgres::Client;
+
+use crate::cluster::Cluster;
+use crate::endpoint::{Endpoint, LIKE_SQS};
+use crate::load::{self, Groups};
+use crate::peers::{About, Peer, Process, Workload};
+use crate::programs::{Programs, Service};
+
+pub(super) const DATABASE: &str = "day";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum System {
+    /// `outbox relay` with default settings.
+    Relay,
+    /// The same with as many requests at once as the peers may have.
+    TunedRelay,
+    Peer(Peer),
+}
+
+impl System {
+    pub(super) fn supports(self, groups: Groups) -> bool {
+        match self {
+            Self::Peer(peer) => groups == Groups::None || peer.has_groups(),
+            Self::Relay | Self::TunedRelay => true,
+        }
+    }
+
+    /// For the name of a figure.
+    pub(super) fn key(self) -> String {
+        match self {
+            Self::Relay => "relay".to_owned(),
+            Self::TunedRelay => "tuned_relay".to_owned(),
+            Self::Peer(peer) => peer.name().to_lowercase().replace('-', "_"),
+        }
+    }
+}
+
+/// A system that has its schema, and sends once it is started. With groups, it sends to a FIFO queue.
+pub(super) struct Setup {
+    pub(super) about: About,
+    pub(super) client: Client,
+    pub(super) endpoint: Endpoint,
+    sender: Sender,
+}
+
+enum Sender {
+    Relay(Programs, Option<Service>),
+    Peer(Process),
+}
+
+impl Setup {
+    pub(super) async fn new(
+        cluster: &Cluster,
+        system: System,
+        groups: Groups,
+        purge_seconds: u64,
+    ) -> anyhow::Result<Self> {
+        let (endpoint, url) = (Endpoint::start(LIKE_SQS)?, cluster.url(DATABASE));
+        let (queue, workload) = match groups {
+            Groups::None => (endpoint.queue_url(), Workload::Day),
+            _ => (endpoint.fifo_queue_url(), Workload::Groups),
+        };
+        if let System::Peer(peer) = system {
+            cluster.empty(DATABASE).await?;
+            let process = peer.prepare(&url, &queue, workload, purge_seconds).await?;
+            let (about, client) = (process.about.clone(), cluster.client_of(DATABASE).await?);
+            return Ok(Self { about, client, endpoint, sender: Sender::Peer(process) });
+        }
+        let client = cluster.fresh(DATABASE).await?;
+        load::define_enqueue(&client).await?;
+        let programs = Programs::new(&url, &endpoint, &queue).with("OUTBOX_RETENTION_HOURS", "0");
+        let (programs, name) = match system {
+            System::TunedRelay => {
+                (programs.with("OUTBOX_CONCURRENCY", "64"), "Relay with `OUTBOX_CONCURRENCY=64`")
+            }
+            _ => (programs, "Relay"),
+        };
+        let about = About { name: name.to_owned(), settings: "default settings".to_owned() };
+        Ok(Self { about, client, endpoint, sender: Sender::Relay(programs, None) })
+    }
+
+    pub(super) async fn start(&mut self) -> anyhow::Result<()> {
+        match &mut self.sender {
+            Sender::Relay(programs, service) => *service = Some(programs.service()?),
+            Sender::Peer(process) => process.start_sending().await?,
+        }
+        Ok(())
+    }
+
+    /// Deletes the messages that the relay has sent, and returns whether that worked. A peer purges by itself.
+    pub(super) async fn purge(&self) -> anyhow::Result<bool> {
+        let Sender::Relay(programs, _) = &self.sender else { return Ok(true) };
+        let output = programs.outbox(&["purge"]).await?;
+        if !output.status.success() {
+            eprintln!("  outbox purge failed: {}", String::from_utf8_lossy(&output.stderr));
+        }
+        Ok(output.status.success())
+    }
+
+    pub(super) async fn stop(self) -> anyhow::Result<()> {
+        match self.sender {
+            Sender::Relay(_, Some(service)) => service.stop().await,
+            Sender::Relay(_, None) => Ok(()),
+            Sender::Peer(process) => process.stop().await,
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Other systems that do the relay's job. `make bench-peers` installs them, and benches/peers/README.md describes their programs.
+
+pub(crate) mod pgq;
+
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::Context;
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, Command};
+
+use crate::figures::Results;
+
+const NODE: &str = ".local/bench/node";
+const OUTBOX_CORE: &str = "benches/peers/outbox-core/target/release/outbox-core-peer";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Peer {
+    PgBoss,
+    GraphileWorker,
+    OutboxCore,
+    Pgq,
+}
+
+/// What a peer chooses its settings for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Workload {
+    /// A backlog, and an endpoint that answers at once.
+    Instant,
+    /// An endpoint that takes as long as SQS.
+    Day,
+    /// The same, with order in each group.
+    Groups,
+}
+
+impl Peer {
+    pub(crate) const ALL: [Self; 4] =
+        [Self::PgBoss, Self::GraphileWorker, Self::OutboxCore, Self::Pgq];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::PgBoss => "pg-boss",
+            Self::GraphileWorker => "graphile-worker",
+            Self::OutboxCore => "outbox-core",
+            Self::Pgq => "PgQ",
+        }
+    }
+
+    pub(crate) fn has_groups(self) -> bool {
+        self != Self::OutboxCore
+    }
+
+    fn is_installed(self) -> bool {
+        match self {
+            Self::PgBoss | Self::GraphileWorker => {
+                let package = Path::new("benches/peers/node_modules").join(self.name());
+                Path::new(NODE).exists() && package.exists()
+            }
+            Self::OutboxCore => Path::new(OUTBOX_CORE).exists(),
+            Self::Pgq => Path::new(pgq::SCHEMA_FILE).exists(),
+        }
+    }
+
+    /// Lets the peer install its schema and `bench_enqueue` in an empty database. It sends nothing yet.
+    pub(crate) async fn prepare(
+        self,
+        database_url: &str,
+        queue_url: &str,
+        workload: Workload,
+        purge_seconds: u64,
+    ) -> anyhow::Result<Process> {
+        let (program, argument) = match self {
+            Self::PgBoss | Self::GraphileWorker => {
+                (NODE.into(), Some(format!("benches/peers/{}.mjs", self.name())))
+            }
+            Self::OutboxCore => (OUTBOX_CORE.into(), None),
+            Self::Pgq => (std::env::current_exe()?, Some("pgq".to_owned())),
+        };
+        let workload = workload.to_possible_value().context("a workload has a name")?;
+        let mut command = Command::new(program);
+        command.args(argument).args([database_url, queue_url, workload.get_name()]);
+        command.arg(purge_seconds.to_string());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().with_context(|| format!("starting {}", self.name()))?;
+        let stdin = child.stdin.take().context("standard input is piped")?;
+        let stdout = child.stdout.take().context("standard output is piped")?;
+        let line = BufReader::new(stdout).lines().next_line().await?;
+        let line = line.with_context(|| format!("{} ended during its setup", self.name()))?;
+        Ok(Process { about: serde_json::from_str(&line)?, child, stdin })
+    }
+}
+
+/// Returns the peers that are installed, and names the others on the terminal and on the page.
+pub(crate) fn installed(wanted: &[Peer], results: &mut Results) -> Vec<Peer> {
+    let (installed, missing): (Vec<Peer>, Vec<Peer>) =
+        wanted.iter().partition(|peer| peer.is_installed());
+    for peer in missing {
+        let note = format!("{} was not measured. Install it with `make bench-peers`.", peer.name());
+        eprintln!("  {note}");
+        results.note(note);
+    }
+    installed
+}
+
+/// What a peer prints when it is ready.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct About {
+    /// With its version.
+    pub(crate) name: String,
+    pub(crate) settings: String,
+}
+
+/// A peer's program. It is killed when dropped.
+pub(crate) struct Process {
+    pub(crate) about: About,
+    child: Child,
+    stdin: ChildStdin,
+}
+
+impl Process {
+    pub(crate) async fn start_sending(&mut self) -> anyhow::Result<()> {
+        Ok(self.stdin.write_all(b"start\n").await?)
+    }
+
+    pub(crate) fn id(&self) -> anyhow::Result<String> {
+        Ok(self.child.id().context("the peer has ended")?.to_string())
+    }
+
+    /// Fails if it had already ended, because its figures are then not its real ones.
+    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
+        if let Some(status) = self.child.try_wait()? {
+            anyhow::bail!("{} ended with {status}", self.about.name);
+        }
+        Ok(self.child.kill().await?)
+    }
+}

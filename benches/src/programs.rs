@@ -1,0 +1,90 @@
+//! The project's own programs, run as a user runs them.
+
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+
+use anyhow::Context;
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+
+use crate::endpoint::Endpoint;
+use crate::load::DESTINATION;
+
+/// The programs of one build, set up for a database and a queue. All other settings are the defaults.
+pub(crate) struct Programs {
+    /// The checkout of an earlier commit, if the programs are not this build's.
+    checkout: Option<PathBuf>,
+    settings: Vec<(&'static str, String)>,
+}
+
+impl Programs {
+    pub(crate) fn new(database_url: &str, endpoint: &Endpoint, queue_url: &str) -> Self {
+        let settings = vec![
+            ("AWS_REGION", "us-east-1".to_owned()),
+            ("AWS_ACCESS_KEY_ID", "bench".to_owned()),
+            ("AWS_SECRET_ACCESS_KEY", "bench".to_owned()),
+            ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
+            ("AWS_ENDPOINT_URL", endpoint.url.clone()),
+            ("OUTBOX_DATABASE_URL", format!("{database_url}?sslmode=disable")),
+        ];
+        Self { checkout: None, settings }.with_destination(&queue_url.into())
+    }
+
+    /// Replaces the queue with an entry of `OUTBOX_DESTINATIONS`.
+    pub(crate) fn with_destination(self, destination: &Value) -> Self {
+        self.with("OUTBOX_DESTINATIONS", &json!({ DESTINATION: destination }).to_string())
+    }
+
+    pub(crate) fn with(mut self, setting: &'static str, value: &str) -> Self {
+        self.settings.push((setting, value.to_owned()));
+        self
+    }
+
+    pub(crate) fn of_checkout(self, checkout: Option<&Path>) -> Self {
+        Self { checkout: checkout.map(Path::to_owned), ..self }
+    }
+
+    pub(crate) fn command(&self, name: &str) -> anyhow::Result<Command> {
+        let program = match &self.checkout {
+            Some(checkout) => checkout.join("target/release").join(name),
+            None => beside(name)?,
+        };
+        anyhow::ensure!(program.exists(), "{} is not built: run make bench", program.display());
+        let mut command = Command::new(program);
+        command.env_clear().envs(self.settings.clone()).kill_on_drop(true);
+        Ok(command)
+    }
+
+    /// Runs a command of `outbox` to its end.
+    pub(crate) async fn outbox(&self, args: &[&str]) -> anyhow::Result<Output> {
+        Ok(self.command("outbox")?.args(args).output().await?)
+    }
+
+    /// Starts `outbox relay`. Its warnings go to the terminal.
+    pub(crate) fn service(&self) -> anyhow::Result<Service> {
+        let mut command = self.command("outbox")?;
+        command.arg("relay").env("OUTBOX_LOG_LEVEL", "warn").stdin(Stdio::null());
+        Ok(Service(command.spawn()?))
+    }
+}
+
+/// A running `outbox relay`. It is killed when dropped.
+pub(crate) struct Service(Child);
+
+impl Service {
+    /// Lets it finish its requests. Fails if it had already ended with an error.
+    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
+        if let Some(id) = self.0.id() {
+            Command::new("kill").args(["-TERM", &id.to_string()]).status().await?;
+        }
+        let status = self.0.wait().await?;
+        anyhow::ensure!(status.success(), "outbox relay ended with {status}");
+        Ok(())
+    }
+}
+
+/// A program of this build.
+pub(crate) fn beside(name: &str) -> anyhow::Result<PathBuf> {
+    let this = std::env::current_exe()?;
+    Ok(this.parent().context("this program has no folder")?.join(name))
+}

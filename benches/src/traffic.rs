@@ -1,0 +1,167 @@
+//! Live producers that commit at a fixed rate, and how long their messages take to reach the endpoint.
+//!
+//! Latency counts from the moment at which a message was due to be enqueued. So a database that holds up the producers raises the
+//! latency, and doesn't just lower the load.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use futures_util::future::try_join_all;
+use tokio_postgres::Client;
+
+use crate::cluster;
+use crate::endpoint::Endpoint;
+use crate::figures::Latency;
+use crate::load::{self, Groups};
+
+/// It divides the number of groups, so each group has one producer.
+const CONNECTIONS: usize = 10;
+
+/// How long messages may still arrive after the last one was due.
+pub(crate) const GRACE: Duration = Duration::from_secs(15);
+
+pub(crate) struct Producers {
+    clients: Vec<Client>,
+    per_second: u64,
+    groups: Groups,
+}
+
+impl Producers {
+    /// The database must have the function `bench_enqueue`.
+    pub(crate) async fn connect(
+        url: &str,
+        per_second: u64,
+        groups: Groups,
+    ) -> anyhow::Result<Self> {
+        let clients = try_join_all((0..CONNECTIONS).map(|_| cluster::connect(url))).await?;
+        Ok(Self { clients, per_second, groups })
+    }
+
+    /// Commits each message in a transaction of its own, and waits for all of them at the endpoint.
+    pub(crate) async fn run(
+        &self,
+        began: Instant,
+        seconds: u64,
+        endpoint: &Endpoint,
+    ) -> anyhow::Result<Deliveries> {
+        let n_messages = seconds * self.per_second;
+        let deadline = began + Duration::from_secs(seconds) + GRACE;
+        let producers = self.clients.iter().zip(0..).map(|(client, first)| {
+            self.produce(client, began, (first..n_messages).step_by(CONNECTIONS))
+        });
+        // A message that is not enqueued by the deadline counts as one that never arrived.
+        if let Ok(done) = tokio::time::timeout_at(deadline.into(), try_join_all(producers)).await {
+            done?;
+        }
+        let producers_late_by = began.elapsed().saturating_sub(Duration::from_secs(seconds));
+        let mut arrivals = endpoint.collect(n_messages, deadline).await.by_number;
+        arrivals.resize(n_messages as usize, None);
+        let arrivals = arrivals.into_iter().map(|at| Some(at? - began)).collect();
+        Ok(Deliveries {
+            per_second: self.per_second,
+            arrivals,
+            gave_up_at: deadline - began,
+            producers_late_by,
+        })
+    }
+
+    async fn produce(
+        &self,
+        client: &Client,
+        began: Instant,
+        numbers: impl Iterator<Item = u64>,
+    ) -> anyhow::Result<()> {
+        let enqueue = client.prepare("SELECT bench_enqueue($1, $2)").await?;
+        for number in numbers {
+            tokio::time::sleep_until((began + due(number, self.per_second)).into()).await;
+            let (body, group) = (load::numbered_body(number), self.groups.of_message(number));
+            client.execute(&enqueue, &[&body, &group]).await?;
+        }
+        Ok(())
+    }
+}
+
+fn due(number: u64, per_second: u64) -> Duration {
+    Duration::from_micros(number * 1_000_000 / per_second)
+}
+
+/// When each message arrived. All times count from the start of the traffic.
+pub(crate) struct Deliveries {
+    per_second: u64,
+    arrivals: Vec<Option<Duration>>,
+    gave_up_at: Duration,
+    /// How far the producers were behind their schedule at the end.
+    pub(crate) producers_late_by: Duration,
+}
+
+impl Deliveries {
+    /// Of the messages that were due in these seconds.
+    pub(crate) fn latency(&self, seconds: Range<u64>) -> Latency {
+        Latency::of(&self.times(seconds).collect::<Vec<_>>())
+    }
+
+    /// How many messages a second, of those due in these seconds, arrived within `limit`.
+    pub(crate) fn rate_within(&self, seconds: Range<u64>, limit: Duration) -> f64 {
+        let n_seconds = (seconds.end - seconds.start) as f64;
+        self.times(seconds).filter(|&time| time <= limit).count() as f64 / n_seconds
+    }
+
+    pub(crate) fn n_missing(&self) -> usize {
+        self.arrivals.iter().filter(|at| at.is_none()).count()
+    }
+
+    /// The messages that were due and had not arrived, at the end of each second.
+    pub(crate) fn backlogs(&self) -> Vec<u64> {
+        let mut arrived_in = vec![0; self.arrivals.len() / self.per_second as usize];
+        for at in self.arrivals.iter().flatten() {
+            if let Some(n_arrived) = arrived_in.get_mut(at.as_secs() as usize) {
+                *n_arrived += 1;
+            }
+        }
+        let mut backlog = 0;
+        let after_second = |n_arrived| {
+            backlog = (backlog + self.per_second).saturating_sub(n_arrived);
+            backlog
+        };
+        arrived_in.into_iter().map(after_second).collect()
+    }
+
+    /// A message that never arrived counts with the time that it had waited at the end.
+    fn times(&self, seconds: Range<u64>) -> impl Iterator<Item = Duration> {
+        (seconds.start * self.per_second..seconds.end * self.per_second).map(|number| {
+            let arrived = self.arrivals[number as usize].unwrap_or(self.gave_up_at);
+            arrived.saturating_sub(due(number, self.per_second))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two messages a second for three seconds. The third is late, and the fourth never arrives.
+    fn deliveries() -> Deliveries {
+        let arrivals = [Some(10), Some(510), Some(2_500), None, Some(2_010), Some(2_510)];
+        let arrivals = arrivals.map(|ms| ms.map(Duration::from_millis)).into();
+        Deliveries {
+            per_second: 2,
+            arrivals,
+            gave_up_at: Duration::from_secs(10),
+            producers_late_by: Duration::ZERO,
+        }
+    }
+
+    #[test]
+    fn a_message_that_never_arrives_counts_as_late() {
+        let deliveries = deliveries();
+        assert_eq!(deliveries.n_missing(), 1);
+        assert_eq!(deliveries.latency(0..1).cell(), "10 / 10");
+        assert_eq!(deliveries.latency(0..3).cell(), "10 / 8,500");
+        assert!((deliveries.rate_within(0..2, Duration::from_secs(1)) - 1.0).abs() < f64::EPSILON);
+    }
+
+    #[test]
+    fn the_backlog_is_what_was_due_and_has_not_arrived() {
+        assert_eq!(deliveries().backlogs(), [0, 2, 1]);
+    }
+}
