@@ -80,12 +80,37 @@ COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, pause
 --
 -- The setting outbox_locks.groups lists the group locks that the transaction holds. A rollback to a savepoint undoes both together.
 
+-- The key of the destination's gate is the complement of this one.
+CREATE OR REPLACE FUNCTION outbox.destination_key(destination text) RETURNS bigint
+LANGUAGE sql STABLE
+AS $function$
+    SELECT hashtextextended(destination COLLATE "C", 'outbox.message'::regclass::bigint)
+$function$;
+COMMENT ON FUNCTION outbox.destination_key IS 'Part of commit order: the key of a destination''s advisory lock.';
+
+CREATE OR REPLACE FUNCTION outbox.group_key(destination text, message_group text) RETURNS bigint
+LANGUAGE sql STABLE
+AS $function$
+    SELECT hashtextextended(message_group COLLATE "C", outbox.destination_key(destination))
+$function$;
+COMMENT ON FUNCTION outbox.group_key IS 'Part of commit order: the key of a group''s advisory lock.';
+
+-- Only a rollback releases a transaction's advisory locks. This error rolls back the block that catches it.
+CREATE OR REPLACE FUNCTION outbox.undo_block() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RAISE SQLSTATE 'OB001';
+END
+$function$;
+COMMENT ON FUNCTION outbox.undo_block IS 'Part of commit order: raises the error OB001, so that the block that catches it releases its locks.';
+
 CREATE OR REPLACE FUNCTION outbox.wait_for_lock(key bigint) RETURNS void
 LANGUAGE plpgsql
 AS $function$
 BEGIN
     PERFORM pg_advisory_xact_lock_shared(key);
-    RAISE SQLSTATE 'OB001'; -- Only a rollback releases a transaction's lock.
+    PERFORM outbox.undo_block();
 EXCEPTION WHEN SQLSTATE 'OB001' THEN
     NULL;
 END
@@ -95,94 +120,109 @@ COMMENT ON FUNCTION outbox.wait_for_lock IS 'Part of commit order: waits until n
 -- The session's lock lasts only for this one expression, so it is safe behind a transaction pooler.
 CREATE OR REPLACE FUNCTION outbox.is_unlocked(key bigint) RETURNS boolean
 LANGUAGE sql
-RETURN CASE WHEN pg_try_advisory_lock_shared(key) THEN pg_advisory_unlock_shared(key) ELSE false END;
+AS $function$
+    SELECT CASE WHEN pg_try_advisory_lock_shared(key) THEN pg_advisory_unlock_shared(key) ELSE false END
+$function$;
 COMMENT ON FUNCTION outbox.is_unlocked IS 'Part of commit order: whether no other transaction holds this advisory lock.';
 
--- Every grouped message of such a destination comes here. So each lock is first tried in an expression, which costs less than PERFORM.
-CREATE OR REPLACE FUNCTION outbox.take_turn(destination text, message_group text) RETURNS boolean
+CREATE OR REPLACE FUNCTION outbox.take_turn(destination text, message_group text) RETURNS void
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    destination_key CONSTANT bigint := hashtextextended(destination COLLATE "C", 'outbox.message'::regclass::bigint);
+    destination_key CONSTANT bigint := outbox.destination_key(destination);
     gate_key        CONSTANT bigint := ~destination_key;
-    group_key       CONSTANT bigint := hashtextextended(message_group COLLATE "C", destination_key);
-    held            CONSTANT bigint[] := string_to_array(current_setting('outbox_locks.groups', true), ',');
+    group_key       CONSTANT bigint := outbox.group_key(destination, message_group);
+    held            CONSTANT bigint[] := coalesce(string_to_array(current_setting('outbox_locks.groups', true), ','), '{}');
 BEGIN
     IF group_key = ANY (held) THEN
-        RETURN true;
-    ELSIF message_group IS NULL AND coalesce(cardinality(held), 0) = 0 THEN
+        RETURN;
+    ELSIF message_group IS NULL AND held = '{}' THEN -- A transaction that holds a group would have to upgrade this lock, and uses the gate.
         PERFORM pg_advisory_xact_lock(destination_key);
-        RETURN true;
-    ELSIF NOT pg_try_advisory_xact_lock_shared(destination_key) THEN
-        PERFORM pg_advisory_xact_lock_shared(destination_key);
+        RETURN;
     END IF;
+    PERFORM pg_advisory_xact_lock_shared(destination_key);
 
-    -- Behind the gate nobody else gets a new group, but one transaction may have had this group before.
+    -- While the gate is closed, nobody else gets a new group. But a transaction may have locked this one before.
     IF message_group IS NULL OR cardinality(held) >= 32 THEN
-        IF NOT pg_try_advisory_xact_lock(gate_key) THEN
-            PERFORM pg_advisory_xact_lock(gate_key);
-        END IF;
+        PERFORM pg_advisory_xact_lock(gate_key);
         IF message_group IS NOT NULL AND NOT outbox.is_unlocked(group_key) THEN
             PERFORM outbox.wait_for_lock(group_key);
         END IF;
-        RETURN true;
+        RETURN;
     END IF;
 
-    -- The gate is checked after the group is locked, so its next holder will find that lock. While the gate is closed, the group's lock
-    -- is given up again, because the gate's holder may need it.
+    -- The gate is checked after the group is locked, so whoever closes it later finds that lock. If the gate is closed, the group is
+    -- released for the wait, because the gate's holder may need it.
     LOOP
         BEGIN
-            IF NOT pg_try_advisory_xact_lock(group_key) THEN
-                PERFORM pg_advisory_xact_lock(group_key);
-            END IF;
-            IF outbox.is_unlocked(gate_key) THEN
-                RETURN set_config('outbox_locks.groups', array_to_string(held || group_key, ','), true) IS NOT NULL;
-            END IF;
-            RAISE SQLSTATE 'OB001';
+            PERFORM pg_advisory_xact_lock(group_key);
+            EXIT WHEN outbox.is_unlocked(gate_key);
+            PERFORM outbox.undo_block();
         EXCEPTION WHEN SQLSTATE 'OB001' THEN
             PERFORM outbox.wait_for_lock(gate_key);
         END;
     END LOOP;
+    PERFORM set_config('outbox_locks.groups', array_to_string(held || group_key, ','), true);
 END
 $function$;
-COMMENT ON FUNCTION outbox.take_turn IS 'Part of commit order: waits until this transaction has the group to itself, and returns true. A NULL group stands for the whole destination.';
+COMMENT ON FUNCTION outbox.take_turn IS 'Part of commit order: waits until this transaction has the group to itself. A NULL group stands for the whole destination.';
+
+-- The steps of take_turn for the usual case: the transaction's first group, and no wait. Postgres prepares each expression anew in every
+-- transaction, and inlines this function, so keep it one expression.
+CREATE OR REPLACE FUNCTION outbox.try_first_turn(destination text, message_group text) RETURNS boolean
+LANGUAGE sql
+AS $function$
+    SELECT CASE
+        WHEN current_setting('outbox_locks.groups', true) <> '' THEN false
+        WHEN NOT pg_try_advisory_xact_lock_shared(outbox.destination_key(destination)) THEN false
+        WHEN NOT pg_try_advisory_xact_lock(outbox.group_key(destination, message_group)) THEN false
+        WHEN NOT outbox.is_unlocked(~outbox.destination_key(destination)) THEN outbox.undo_block()
+        ELSE set_config('outbox_locks.groups', outbox.group_key(destination, message_group)::text, true) IS NOT NULL
+    END
+$function$;
+COMMENT ON FUNCTION outbox.try_first_turn IS 'Part of commit order: takes the turn of a transaction''s first group if that needs no wait, and returns whether it did.';
+
+-- Postgres draws a row's id before any trigger runs. So once a row has its turn, the id is drawn again unless it is still the latest.
+-- An id that the statement gave stays, as in a restore or an upsert. Such an id is not the session's latest, or its previous row has
+-- used it. A setting for each outbox holds that row's id. This function is inlined too.
+CREATE OR REPLACE FUNCTION outbox.id_in_turn(id bigint) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT CASE
+        WHEN id <> currval('outbox.message_id_seq') THEN id
+        WHEN id::text = current_setting('outbox_locks.previous_id_' || 'outbox.message'::regclass::oid::text, true) THEN id
+        ELSE set_config('outbox_locks.previous_id_' || 'outbox.message'::regclass::oid::text,
+                        CASE WHEN id = pg_sequence_last_value('outbox.message_id_seq') THEN id ELSE nextval('outbox.message_id_seq') END::text,
+                        false)::bigint
+    END
+$function$;
+COMMENT ON FUNCTION outbox.id_in_turn IS 'Part of commit order: the id for a new row that has just got its turn.';
 
 CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
-DECLARE
-    ids      regclass;
-    is_taken boolean;
 BEGIN
     PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
-    IF NOT FOUND THEN
-        RETURN NEW;
-    ELSIF current_setting('session_replication_role') = 'replica' THEN -- A subscription copies rows that are in order already.
+    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' THEN -- A subscription's rows are in order already.
         RETURN NEW;
     END IF;
-
-    -- Postgres drew the row's id before this trigger ran. It stands if it is still the latest once we have our turn.
-    ids := pg_get_serial_sequence('outbox.message', 'id');
-    IF (CASE WHEN outbox.take_turn(NEW.destination, NEW.message_group) THEN pg_sequence_last_value(ids) = NEW.id END) THEN
-        RETURN NEW;
-    END IF;
-
-    -- An id that the statement gave stands too, as in a restore or an upsert. It is not the session's latest, or its row exists.
-    BEGIN
-        IF NEW.id IS DISTINCT FROM currval(ids) THEN
+    LOOP
+        BEGIN
+            IF NOT outbox.try_first_turn(NEW.destination, NEW.message_group) THEN
+                PERFORM outbox.take_turn(NEW.destination, NEW.message_group);
+            END IF;
+            NEW.id := outbox.id_in_turn(NEW.id);
             RETURN NEW;
-        END IF;
-    EXCEPTION WHEN object_not_in_prerequisite_state THEN -- The session has drawn no id.
-        RETURN NEW;
-    END;
-    IF current_setting('transaction_isolation') <> 'serializable' THEN -- There, this read would make producers conflict.
-        -- EXECUTE, because a plan kept from when the table was empty would scan it.
-        EXECUTE 'SELECT true FROM outbox.message WHERE id = $1' INTO is_taken USING NEW.id;
-    END IF;
-    IF is_taken IS NULL THEN
-        NEW.id := nextval(ids);
-    END IF;
-    RETURN NEW;
+        EXCEPTION
+            WHEN SQLSTATE 'OB001' THEN -- The gate is closed.
+                PERFORM outbox.wait_for_lock(~outbox.destination_key(NEW.destination));
+            WHEN object_not_in_prerequisite_state THEN
+                IF SQLSTATE <> '55000' THEN -- The condition matches its whole class, which includes a lock timeout.
+                    RAISE;
+                END IF;
+                RETURN NEW; -- The session has drawn no id, so the statement gave this one.
+        END;
+    END LOOP;
 END
 $function$;
 COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a grouped message for a destination with commit order, waits for the group''s turn, and draws the id again if it is no longer the latest.';
@@ -222,7 +262,7 @@ BEGIN
         END;
         BEGIN
             PERFORM outbox.take_turn(destinations[n_taken + 1], message_groups[n_taken + 1]);
-            RAISE SQLSTATE 'OB001';
+            PERFORM outbox.undo_block();
         EXCEPTION WHEN SQLSTATE 'OB001' THEN
             NULL;
         END;
@@ -231,7 +271,7 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.take_turns IS 'Part of commit order: outbox.take_turn for each destination and group.';
 
-CREATE OR REPLACE FUNCTION outbox.lock_groups(destinations text[], message_groups text[]) RETURNS void
+CREATE OR REPLACE FUNCTION outbox.lock_groups(destinations text[], message_groups text[], is_partial boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
@@ -245,18 +285,26 @@ BEGIN
     END IF;
 
     -- More groups than a transaction may hold are replaced by their destinations.
-    PERFORM outbox.take_turns(array_agg(name ORDER BY name, message_group), array_agg(message_group ORDER BY name, message_group))
+    SELECT array_agg(name ORDER BY name, message_group), array_agg(message_group ORDER BY name, message_group)
+    INTO destinations, message_groups
     FROM (
         SELECT DISTINCT state.name, CASE WHEN count(*) OVER () <= 32 THEN given.message_group END COLLATE "C" AS message_group
         FROM unnest(destinations, message_groups) AS given (destination, message_group)
         JOIN outbox.destination AS state ON state.name = given.destination COLLATE "C" AND state.commit_order
         WHERE given.message_group IS NOT NULL
         GROUP BY state.name, given.message_group
-    ) AS wanted
-    HAVING count(*) > 0;
+    ) AS wanted;
+
+    IF destinations IS NULL THEN
+        RETURN;
+    ELSIF is_partial THEN
+        PERFORM outbox.lock_destination('*');
+    ELSE
+        PERFORM outbox.take_turns(destinations, message_groups);
+    END IF;
 END
 $function$;
-COMMENT ON FUNCTION outbox.lock_groups IS 'Locks the groups that this transaction will enqueue to, in an order that avoids deadlocks. Pass one destination for all groups, or one for each. It skips NULL groups and destinations without commit order.';
+COMMENT ON FUNCTION outbox.lock_groups IS 'Locks the groups that this transaction will enqueue to, in an order that avoids deadlocks. Pass one destination for all groups, or one for each. It skips NULL groups and destinations without commit order. With is_partial, unknown groups may follow, so it locks every destination with commit order if it locks anything.';
 
 CREATE OR REPLACE FUNCTION outbox.lock_destination(destination text) RETURNS void
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp

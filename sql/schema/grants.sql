@@ -12,7 +12,8 @@ REVOKE EXECUTE ON FUNCTION
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
-    outbox.take_turn, outbox.take_turns, outbox.is_unlocked, outbox.wait_for_lock
+    outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
+    outbox.destination_key, outbox.group_key, outbox.id_in_turn
     FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;

@@ -183,6 +183,11 @@ const PRIVATE: &[&str] = &[
     "take_turns",
     "is_unlocked",
     "wait_for_lock",
+    "try_first_turn",
+    "undo_block",
+    "destination_key",
+    "group_key",
+    "id_in_turn",
 ];
 
 /// The logins that the database has a role for.
