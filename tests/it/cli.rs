@@ -9,6 +9,7 @@ use url::Url;
 
 mod archive;
 mod bench;
+mod commit_order;
 mod doctor;
 mod enqueue;
 mod health;

@@ -12,6 +12,7 @@ mod claim;
 mod claim_check;
 mod cli;
 mod clock;
+mod commit_order;
 mod company;
 mod connect;
 mod connection;

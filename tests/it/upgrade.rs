@@ -8,6 +8,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 mod afterwards;
+mod groups;
 mod meanwhile;
 mod payloads;
 mod subscription;

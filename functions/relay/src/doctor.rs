@@ -40,6 +40,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
         Ok(examined) => {
             findings.extend(examined.findings);
             findings.extend(Doctor::unknown_destinations(&examined.backlog, destinations));
+            findings.extend(Doctor::suggest_commit_order(store, destinations).await);
             allowed_bytes = examined.allowed_bytes;
         }
         Err(VerbError::Store(error)) => {

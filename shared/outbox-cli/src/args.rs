@@ -146,6 +146,16 @@ pub(crate) enum Verb {
     /// Ending the pause of all destinations does not end pauses of single ones, or the other way
     /// round. Exits 1 if there was nothing to resume.
     Resume(Resume),
+    /// Publish each group of a destination in the order of its commits
+    ///
+    /// With commit order on, a transaction that enqueues to a group waits until the one before it
+    /// has ended. A transaction with several groups should call outbox.lock_groups first, or it can
+    /// deadlock.
+    ///
+    /// It applies to transactions that begin afterwards. The command waits up to 3 s for older
+    /// ones, and lists those that are still open. It is safe to repeat. `outbox doctor` shows where
+    /// commit order is on.
+    CommitOrder(CommitOrder),
     /// Serve a console for your browser on this machine
     Ui(Ui),
     /// Measure database and relay throughput in a temporary schema
@@ -253,6 +263,27 @@ pub(crate) struct Resume {
     pub(crate) reason: String,
     #[command(flatten)]
     pub(crate) who: Who,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CommitOrder {
+    /// Whether to turn it on or off
+    #[arg(value_enum, value_name = "STATE")]
+    pub(crate) state: Switch,
+    /// Destination to change
+    #[arg(value_name = "DESTINATION")]
+    pub(crate) destination: String,
+    /// Reason to record in outbox.audit
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) who: Who,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Switch {
+    On,
+    Off,
 }
 
 #[derive(Debug, clap::Args)]

@@ -32,8 +32,8 @@ use crate::exit::Exit;
 use crate::output::Output;
 use crate::service::{health, relay};
 use crate::verbs::{
-    bench, doctor, enqueue, list, manual, migrate, operation, pause, purge, settings, show, status,
-    tail,
+    bench, commit_order, doctor, enqueue, list, manual, migrate, operation, pause, purge, settings,
+    show, status, tail,
 };
 
 /// The verbs, their options and their help.
@@ -76,6 +76,7 @@ async fn carry_out(verb: Verb, via: Option<String>, output: Output) -> Result<Ex
         Verb::Discard(args) => operation::discard(args, via, output).await,
         Verb::Pause(args) => pause::pause(args, via, output).await,
         Verb::Resume(args) => pause::resume(args, via, output).await,
+        Verb::CommitOrder(args) => commit_order::run(args, via, output).await,
         Verb::Ui(args) => console::run(args, via).await,
         Verb::Bench(args) => bench::run(&args, output).await,
         Verb::Settings => settings::run(output),

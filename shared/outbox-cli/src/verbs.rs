@@ -2,6 +2,7 @@
 //! folders of their own.
 
 pub(crate) mod bench;
+pub(crate) mod commit_order;
 pub(crate) mod doctor;
 pub(crate) mod enqueue;
 pub(crate) mod list;

@@ -45,6 +45,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>
         | Verb::Discard(_)
         | Verb::Pause(_)
         | Verb::Resume(_)
+        | Verb::CommitOrder(_)
         | Verb::Ui(_) => match settings::database_setting() {
             Some(other) if !is_flag => Err(Failure::usage(format!(
                 "OUTBOX_VIA and {other} are both set, and may mean different outboxes: unset one, \

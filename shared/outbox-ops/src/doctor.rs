@@ -4,6 +4,7 @@
 //! `wake` call AWS, each behind the feature of that name.
 
 mod checkup;
+mod commit_order;
 #[cfg(feature = "destinations")]
 mod destinations;
 mod finding;
@@ -111,6 +112,10 @@ impl Doctor {
             }
             if matches!(role, Login::Relay | Login::Admin) {
                 backlog = or_finding(store.backlog().await, &mut findings)?.unwrap_or_default();
+                // A login that may not read this has its finding above.
+                findings.extend(commit_order::judge(
+                    &store.with_commit_order().await.unwrap_or_default(),
+                ));
             }
         }
         findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));

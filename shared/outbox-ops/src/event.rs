@@ -21,6 +21,7 @@ pub const EXAMPLES: &[&str] = &[
     r#"{"command": "pause", "destination": "orders", "reason": "consumer is being repaired"}"#,
     r#"{"command": "resume", "destination": "orders", "reason": "consumer is back"}"#,
     r#"{"command": "resume", "destination": "orders", "message_group": "customer-7", "reason": "order 42 is void"}"#,
+    r#"{"command": "commit_order", "destination": "orders", "on": true, "reason": "ledger needs it"}"#,
     r#"{"command": "activity", "hours": 24}"#,
     r#"{"command": "audit"}"#,
     r#"{"command": "search", "correlation_id": "order-42"}"#,

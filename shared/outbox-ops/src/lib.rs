@@ -12,6 +12,7 @@
 
 mod age;
 mod audit;
+mod commit_order;
 mod doctor;
 mod event;
 #[cfg(feature = "explain")]
@@ -32,6 +33,7 @@ mod words;
 
 pub use age::Age;
 pub use audit::{AuditPage, AuditRow};
+pub use commit_order::{CommitOrder, CommitOrderSet};
 #[cfg(feature = "destinations")]
 pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};

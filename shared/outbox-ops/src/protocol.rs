@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::audit;
+use crate::commit_order::CommitOrder;
 use crate::doctor::Doctor;
 use crate::failure::VerbError;
 use crate::messages::action::Action;
@@ -40,6 +41,8 @@ pub enum Request {
     Pause(Pause),
     /// Replies with [`Resumed`](crate::Resumed).
     Resume(Resume),
+    /// Replies with [`CommitOrderSet`](crate::CommitOrderSet).
+    CommitOrder(CommitOrder),
     /// Replies with a [`MigrateReport`](crate::MigrateReport). The admin function runs it with the owner's login.
     Migrate(Migrate),
     /// Replies with an [`ActivityReport`](crate::ActivityReport).
@@ -130,6 +133,7 @@ impl Request {
                 let reply = resume.run(store, actor).await?;
                 Reply::new(&reply).wake_if(reply.resumed)
             }
+            Self::CommitOrder(switch) => Reply::new(&switch.run(store, actor).await?),
             Self::Migrate(_) => {
                 return Err(VerbError::Usage(
                     "migrate needs the login of the schema's owner".into(),

@@ -12,6 +12,6 @@ pub use error::Error;
 pub use outbox::NewMessage;
 #[cfg(feature = "wake")]
 pub use outbox_wake::{WakeError, Waker};
-pub use producer::{Producer, enqueue, receive};
+pub use producer::{Producer, enqueue, lock_groups, receive};
 pub use schema::{Schema, SchemaError};
 pub use uuid::Uuid;

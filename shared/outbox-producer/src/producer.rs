@@ -25,6 +25,20 @@ pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Resu
     DEFAULT.enqueue(client, message).await
 }
 
+/// Locks the groups of these messages until the caller's transaction ends. It only locks for destinations with commit order.
+///
+/// Call it once, before the first [`enqueue`] of a transaction that enqueues to several groups. Two such transactions could
+/// otherwise deadlock.
+///
+/// # Errors
+/// [`Error::Database`].
+pub async fn lock_groups<C: GenericClient>(
+    client: &C,
+    messages: &[NewMessage],
+) -> Result<(), Error> {
+    DEFAULT.lock_groups(client, messages).await
+}
+
 /// Records a message in a consumer's inbox. Returns true the first time, and false for a duplicate.
 ///
 /// Call it in the transaction that handles the message. A concurrent call waits for that transaction, and returns true if it
@@ -40,10 +54,11 @@ pub async fn receive<C: GenericClient>(
     DEFAULT.receive(client, consumer, message_id).await
 }
 
-/// [`enqueue`] and [`receive`] for a schema that is not named `outbox`.
+/// [`enqueue`], [`lock_groups`] and [`receive`] for a schema that is not named `outbox`.
 #[derive(Clone, Debug)]
 pub struct Producer {
     enqueue: String,
+    lock_groups: String,
     receive: String,
 }
 
@@ -52,6 +67,7 @@ impl Producer {
     pub fn new(schema: &Schema) -> Self {
         Self {
             enqueue: sql::statement(sql::ENQUEUE, schema),
+            lock_groups: sql::statement(sql::LOCK_GROUPS, schema),
             receive: sql::statement(sql::RECEIVE, schema),
         }
     }
@@ -67,6 +83,18 @@ impl Producer {
     ) -> Result<i64, Error> {
         let id = sql::enqueue(client, &self.enqueue, message, &message.headers).await;
         id.map_err(Error::of_enqueue)
+    }
+
+    /// Locks the groups of these messages in this schema.
+    ///
+    /// # Errors
+    /// See [`lock_groups`].
+    pub async fn lock_groups<C: GenericClient>(
+        &self,
+        client: &C,
+        messages: &[NewMessage],
+    ) -> Result<(), Error> {
+        Ok(sql::lock_groups(client, &self.lock_groups, messages, false).await?)
     }
 
     /// Records a message in this schema's inbox.

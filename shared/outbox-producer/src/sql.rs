@@ -1,4 +1,4 @@
-//! The two statements and their parameters. This module is public only so that `outbox-store` can share it.
+//! The statements and their parameters. This module is public only so that `outbox-store` can share it.
 
 use std::fmt::Debug;
 
@@ -11,6 +11,7 @@ use uuid::Uuid;
 use crate::schema::Schema;
 
 pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
+pub const LOCK_GROUPS: &str = include_str!("sql/lock_groups.sql");
 pub const RECEIVE: &str = include_str!("sql/receive.sql");
 
 /// A file's SQL for that schema. Comments are removed, except the first line, which names the statement.
@@ -46,6 +47,30 @@ pub async fn enqueue<C: GenericClient>(
     ];
     let row = client.query_typed_one(statement, &params).await?;
     Ok(row.get("id"))
+}
+
+pub async fn lock_groups<'a, C: GenericClient>(
+    client: &C,
+    statement: &str,
+    messages: impl IntoIterator<Item = &'a NewMessage>,
+    is_partial: bool,
+) -> Result<(), Error> {
+    let (destinations, groups): (Vec<&str>, Vec<&str>) = messages
+        .into_iter()
+        .filter_map(|message| Some((&*message.destination, message.message_group.as_deref()?)))
+        // Postgres can't read a NUL. The message's own enqueue reports that, so that the caller learns which message has it.
+        .filter(|(destination, group)| !destination.contains('\0') && !group.contains('\0'))
+        .unzip();
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let params = [
+        (&destinations as _, Type::TEXT_ARRAY),
+        (&groups as _, Type::TEXT_ARRAY),
+        (&is_partial as _, Type::BOOL),
+    ];
+    client.query_typed(statement, &params).await?;
+    Ok(())
 }
 
 pub async fn receive<C: GenericClient>(

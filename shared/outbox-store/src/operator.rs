@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod bench;
+pub(crate) mod commit_order;
 pub(crate) mod doctor;
 pub(crate) mod messages;
 pub(crate) mod pause;

@@ -51,6 +51,7 @@ pub async fn receive<C: GenericClient>(
 pub struct Producer {
     enqueue: String,
     enqueued_before: String,
+    lock_groups: String,
     receive: String,
 }
 
@@ -60,6 +61,7 @@ impl Producer {
         Self {
             enqueue: schema.statement(outbox_producer::sql::ENQUEUE),
             enqueued_before: schema.statement(include_str!("enqueued_before.sql")),
+            lock_groups: schema.statement(outbox_producer::sql::LOCK_GROUPS),
             receive: schema.statement(outbox_producer::sql::RECEIVE),
         }
     }
@@ -109,6 +111,21 @@ impl Producer {
             [(&message_ids as _, Type::UUID_ARRAY), (&destinations as _, Type::TEXT_ARRAY)];
         let rows = client.query_typed(&self.enqueued_before, &params).await?;
         Ok(rows.iter().map(|row| row.get("id")).collect())
+    }
+
+    /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial` says that the transaction has other
+    /// messages too.
+    ///
+    /// # Errors
+    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
+    #[doc(hidden)]
+    pub async fn lock_groups<C: GenericClient>(
+        &self,
+        client: &C,
+        messages: impl IntoIterator<Item = &NewMessage>,
+        is_partial: bool,
+    ) -> Result<(), Error> {
+        Ok(sql::lock_groups(client, &self.lock_groups, messages, is_partial).await?)
     }
 
     /// See [`receive`].

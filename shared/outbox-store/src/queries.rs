@@ -20,10 +20,13 @@ pub struct Query {
     pub columns: &'static [&'static str],
 }
 
-/// The text of a statement's file. Two of the files are in `outbox-producer`.
+/// The text of a statement's file. Three of the files are in `outbox-producer`.
 macro_rules! file_of {
     ($folder:literal, enqueue) => {
         outbox_producer::sql::ENQUEUE
+    };
+    ($folder:literal, lock_groups) => {
+        outbox_producer::sql::LOCK_GROUPS
     };
     ($folder:literal, receive) => {
         outbox_producer::sql::RECEIVE
@@ -90,6 +93,11 @@ queries! {
         pause(TEXT, TEXT, TEXT) -> [changed];
         resume(TEXT, TEXT, TEXT) -> [changed];
         resume_group(TEXT, TEXT, TEXT, TEXT) -> [changed];
+    }
+    "operator/commit_order" {
+        set_commit_order(TEXT, BOOL, TEXT, TEXT) -> [changed];
+        with_commit_order() -> [name];
+        open_transactions() -> [transaction, pid];
     }
     "operator/messages" {
         now() -> [now_us];
@@ -204,6 +212,7 @@ queries! {
         takes_writes() -> [takes_writes];
         enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];
         enqueued_before(UUID_ARRAY, TEXT_ARRAY) -> [id];
+        lock_groups(TEXT_ARRAY, TEXT_ARRAY, BOOL) -> [];
         receive(TEXT, UUID) -> [is_first];
     }
 }

@@ -31,7 +31,8 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
 /// Checks this machine's settings, which may be a relay's.
 async fn examine(args: Doctor) -> Result<Diagnosis, Failure> {
     let (context, lacks_destinations) = context(args.role)?;
-    let examined = outbox_ops::Doctor::examine_as(&context.store()?, args.role).await;
+    let store = context.store()?;
+    let examined = outbox_ops::Doctor::examine_as(&store, args.role).await;
     let examined = match (examined, lacks_destinations) {
         (Ok(examined), _) if examined.role != Role::Relay => examined,
         (Ok(examined), None) => examined,
@@ -42,6 +43,7 @@ async fn examine(args: Doctor) -> Result<Diagnosis, Failure> {
     if examined.role == Role::Relay {
         let known = &context.settings.relay.destinations;
         findings.extend(outbox_ops::Doctor::unknown_destinations(&examined.backlog, known));
+        findings.extend(outbox_ops::Doctor::suggest_commit_order(&store, known).await);
         findings.extend(inspect_destinations(&context, examined.allowed_bytes.as_ref()).await);
     }
     if let Some(url) = wake_queue() {

@@ -87,8 +87,12 @@ async fn enqueue(
         let transaction = client.transaction().await.map_err(|error| failed(error.into()))?;
         let mut n_messages = 0;
         let mut n_there = 0;
+        let has_more_chunks = !chunk.ends_transaction;
         loop {
             let chunk_messages = chunk.messages.iter().map(|(_, written)| &written.message);
+            let locked =
+                producer.lock_groups(&transaction, chunk_messages.clone(), has_more_chunks);
+            locked.await.map_err(failed)?;
             let before = producer.enqueued_before(&transaction, chunk_messages).await;
             // Which ids are there; one that comes twice in the chunk is there the second time.
             let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
@@ -154,9 +158,9 @@ fn style(template: &str) -> ProgressStyle {
 }
 
 /// Reads and parses in a thread of its own: the connection must not wait for a slow pipe, and a second
-/// core shares the work. Two chunks are enough to keep both busy.
+/// core shares the work. One waiting chunk is enough to keep both busy.
 fn read_ahead(chunks: Chunks<Input>) -> mpsc::Receiver<Result<Chunk, BadLine>> {
-    let (sender, receiver) = mpsc::channel(2);
+    let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {
         for chunk in chunks {
             if sender.blocking_send(chunk).is_err() {

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use futures_util::{StreamExt, future, stream};
 use outbox::Destinations;
 use outbox_publish::AwsPublisher;
-use outbox_store::Backlog;
+use outbox_store::{Backlog, Store};
 
-use super::{Doctor, Finding};
+use super::{Doctor, Finding, commit_order};
 pub use target::address;
 
 /// Destinations that are checked at once.
@@ -23,6 +23,14 @@ impl Doctor {
     /// Reports messages whose destination is not in the settings.
     pub fn unknown_destinations(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         backlog::judge(backlog, known)
+    }
+
+    /// Suggests commit order for the FIFO targets that lack it. [`Doctor::examine_as`] reports a database that can't be read.
+    pub async fn suggest_commit_order(store: &Store, destinations: &Destinations) -> Vec<Finding> {
+        match store.with_commit_order().await {
+            Ok(ordered) => commit_order::suggest(destinations, &ordered),
+            Err(_) => Vec::new(),
+        }
     }
 
     /// Checks the destinations in the order of their names, without sending a message. `allowed_bytes` is from [`super::Examined`].

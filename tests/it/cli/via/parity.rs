@@ -111,6 +111,8 @@ async fn changing_verbs_print_and_do_the_same_and_the_audit_names_the_person() {
             ("discard --code no_route --dead-before 1h --yes", 0),
             ("pause nowhere", 0),
             ("resume", 1),
+            ("commit-order on nowhere", 0),
+            ("commit-order off orders", 0),
         ] {
             let args = format!("{args} --reason r --operator bob --output {form}");
             assert_same(&near.url(), &lambda, &args, code).await;

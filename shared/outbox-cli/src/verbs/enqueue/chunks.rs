@@ -14,9 +14,10 @@ use super::source::Source;
 /// Messages of one transaction, at least: it ends with a line, so that one can go on with the next.
 const TRANSACTION_MESSAGES: usize = 1_000;
 
-/// A chunk is held in memory and sent at once, so it is bounded in number and in bytes.
-const CHUNK_MESSAGES: usize = 100;
-const CHUNK_BYTES: u64 = 1 << 20;
+/// A chunk is held in memory and sent at once, so it is bounded in number and in bytes. A transaction usually fits into one,
+/// so that its groups are known before it locks them.
+const CHUNK_MESSAGES: usize = 2 * TRANSACTION_MESSAGES;
+const CHUNK_BYTES: u64 = 4 << 20;
 
 /// Longest object. The largest payload has 16 MiB, and quotes and line ends in it are escaped.
 const MAX_OBJECT_BYTES: u64 = 64 << 20;
@@ -416,9 +417,9 @@ mod tests {
 
     #[test]
     fn large_messages_go_in_smaller_chunks() {
-        let large = GOOD.replace(":\"p\"", &format!(":\"{}\"", "p".repeat(400_000)));
-        let chunks = chunks(&format!("{large}\n").repeat(7));
+        let large = GOOD.replace(":\"p\"", &format!(":\"{}\"", "p".repeat(1_400_000)));
+        let chunks = chunks(&format!("{large}\n").repeat(4));
         let sizes: Vec<usize> = chunks.iter().map(|c| c.as_ref().unwrap().messages.len()).collect();
-        assert_eq!(sizes, [3, 3, 1]);
+        assert_eq!(sizes, [3, 1]);
     }
 }

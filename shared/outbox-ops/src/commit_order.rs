@@ -1,0 +1,73 @@
+//! Turns commit order on or off for a destination.
+
+use std::time::Duration;
+
+use outbox_store::{ALL_DESTINATIONS, Store};
+use serde::{Deserialize, Serialize};
+
+use crate::failure::VerbError;
+
+/// How long the command waits for older transactions. An application's have usually ended by then.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Which destination to switch, and why.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CommitOrder {
+    /// Its name.
+    pub destination: String,
+    /// Whether commit order is to be on.
+    pub on: bool,
+    /// Why; it is kept in `outbox.audit`.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// What a switch of commit order did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitOrderSet {
+    /// Whether commit order is on now.
+    pub on: bool,
+    /// False if it was so already.
+    pub changed: bool,
+    /// Process ids of the transactions that began before it was turned on and are still open. Their messages may be out of order.
+    pub older_transactions: Vec<i32>,
+    /// Whether it was turned on for a name that no message has, which may be a typo.
+    pub is_unknown: bool,
+}
+
+impl CommitOrder {
+    /// Checks that a reason is given, and one destination.
+    ///
+    /// # Errors
+    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
+    pub fn check(&self) -> Result<(), VerbError> {
+        let problem = if self.reason.trim().is_empty() {
+            "switching commit order needs a reason for the audit log, for example \"ledger needs it\""
+        } else if self.destination.trim().is_empty() || self.destination == ALL_DESTINATIONS {
+            "commit order is set for one destination at a time; name one, for example \"orders\""
+        } else {
+            return Ok(());
+        };
+        Err(VerbError::Usage(problem.to_owned()))
+    }
+
+    pub(crate) async fn run(
+        &self,
+        store: &Store,
+        actor: &str,
+    ) -> Result<CommitOrderSet, VerbError> {
+        self.check()?;
+        let Self { destination, on, reason } = self;
+        let changed = store.set_commit_order(destination, *on, actor, reason).await?;
+        let mut reply =
+            CommitOrderSet { on: *on, changed, older_transactions: Vec::new(), is_unknown: false };
+        if *on && changed {
+            // Such a transaction may have enqueued without a lock, or may have a snapshot that hides the change.
+            reply.older_transactions = store.wait_for_open_transactions(PATIENCE).await?;
+            // A failed lookup only loses the warning.
+            reply.is_unknown = matches!(store.knows_destination(destination).await, Ok(false));
+        }
+        Ok(reply)
+    }
+}

@@ -1,0 +1,137 @@
+//! `outbox commit-order`, and `outbox enqueue` for a destination that has it.
+
+use std::fmt::Write as _;
+
+use outbox_tests::{Database, eventually};
+use serde_json::json;
+
+use super::enqueue::enqueue;
+use super::{answer, outbox, sentence};
+use crate::commit_order::{begun, n_locks, ordered};
+
+const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', 'p', 'g')";
+const TURN_ON: [&str; 5] = ["commit-order", "on", "orders", "--reason", "ledger"];
+
+#[tokio::test]
+async fn an_operator_turns_it_on_and_off_and_each_change_is_audited_once() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    let url = db.url_as("outbox_admin").await;
+    for (state, said, locks) in [
+        ("off", "already off", 0),
+        ("on", "now on", 2),
+        ("on", "already on", 2),
+        ("off", "now off", 0),
+    ] {
+        let ended = outbox(&url, &["commit-order", state, "orders", "--reason", "ledger"]).await;
+        assert_eq!(ended.output, format!("commit order is {said} for destination orders\n"));
+        assert_eq!(ended.code, Some(0));
+        let producer = begun(&db, ENQUEUE).await;
+        assert_eq!(n_locks(&db).await, locks, "{said}");
+        producer.batch_execute("ROLLBACK").await.unwrap();
+    }
+    let audit = "SELECT array_agg(concat_ws(' ', action, selection ->> 'destination', reason) ORDER BY id) FROM outbox.audit";
+    assert_eq!(
+        db.value::<Vec<String>>(audit).await,
+        ["commit_order_on orders ledger", "commit_order_off orders ledger"]
+    );
+}
+
+#[tokio::test]
+async fn it_leaves_a_pause_alone_and_outlasts_a_resume() {
+    let db = Database::fresh().await;
+    answer(&db, &["pause", "orders", "--reason", "repair"]).await;
+    let (reply, _) = answer(&db, &TURN_ON).await;
+    let expected =
+        json!({ "on": true, "changed": true, "older_transactions": [], "is_unknown": true });
+    assert_eq!(reply, expected);
+    assert_eq!(answer(&db, &["resume", "orders", "--reason", "done"]).await.1, Some(0));
+    assert!(db.value::<bool>("SELECT commit_order FROM outbox.destination").await);
+}
+
+#[tokio::test]
+async fn it_needs_one_destination_and_a_reason() {
+    let db = Database::fresh().await;
+    for (destination, reason, named) in
+        [("*", "r", "one destination"), (" ", "r", "one destination"), ("orders", " ", "reason")]
+    {
+        let ended =
+            outbox(&db.url(), &["commit-order", "on", destination, "--reason", reason]).await;
+        assert_eq!(ended.code, Some(2), "{}", ended.output);
+        assert!(sentence(&ended).contains(named), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
+async fn it_waits_for_older_transactions_and_names_those_that_stay_open() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_admin").await;
+    let brief = begun(&db, ENQUEUE).await;
+    let snapshot = begun(&db, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ").await;
+    let pid: i32 = snapshot.query_one("SELECT pg_backend_pid()", &[]).await.unwrap().get(0);
+    let (ended, ()) = tokio::join!(outbox(&url, &TURN_ON), async {
+        let is_waiting =
+            "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()
+                          AND query LIKE '-- %.open_transactions%' AND state = 'idle')";
+        let waits = async || db.value::<bool>(is_waiting).await.then_some(());
+        eventually("the command to wait", waits).await;
+        // Its next transaction is not an older one.
+        brief.batch_execute(&format!("COMMIT; BEGIN; {ENQUEUE}")).await.unwrap();
+    });
+    assert_eq!(ended.code, Some(0));
+    assert!(ended.stdout.ends_with(&format!("out of order: pid {pid}\n")), "{}", ended.output);
+}
+
+/// A line for each destination and group, with a payload of that size.
+fn lines(messages: impl IntoIterator<Item = (&'static str, u32)>, n_bytes: usize) -> String {
+    messages.into_iter().fold(String::new(), |mut text, (destination, group)| {
+        let line = json!({
+            "destination": destination, "message_type": "t", "payload": "p".repeat(n_bytes), "message_group": group.to_string(),
+        });
+        writeln!(text, "{line}").unwrap();
+        text
+    })
+}
+
+/// Each file starts with a group that the other needs last, and both are held up in the middle.
+#[tokio::test]
+async fn files_in_opposite_orders_do_not_deadlock() {
+    for last in [3, 200] {
+        let db = ordered().await;
+        let url = db.url_as("outbox_producer").await;
+        let middle = begun(&db, "SELECT outbox.enqueue('orders', 't', 'p', 2)").await;
+        let upwards = lines((1..=last).map(|group| ("orders", group)), 1);
+        let downwards = lines((1..=last).rev().map(|group| ("orders", group)), 1);
+        let (first, second, ()) =
+            tokio::join!(enqueue(&url, &upwards, &[]), enqueue(&url, &downwards, &[]), async {
+                db.lock_waits(2).await;
+                middle.batch_execute("ROLLBACK").await.unwrap();
+            });
+        assert_eq!((first.0, second.0), (Some(0), Some(0)), "{first:?} {second:?}");
+        assert_eq!(db.count("pending").await, i64::from(2 * last));
+    }
+}
+
+/// The file's last message is beyond what the program reads before it starts the transaction.
+#[tokio::test]
+async fn a_file_of_large_messages_does_not_deadlock_over_a_group_that_comes_late() {
+    let db = ordered().await;
+    let url = db.url_as("outbox_producer").await;
+    let other = begun(&db, "SELECT outbox.enqueue('ledger', 't', 'p', 1)").await;
+    let file = lines([("orders", 1); 5], 900_000) + &lines([("ledger", 1)], 1);
+    let ((code, said), ()) = tokio::join!(enqueue(&url, &file, &[]), async {
+        db.lock_waits(1).await;
+        other.batch_execute("SELECT outbox.enqueue('orders', 't', 'p', 1); COMMIT").await.unwrap();
+    });
+    assert_eq!(code, Some(0), "{said}");
+    assert_eq!(db.count("pending").await, 8);
+}
+
+#[tokio::test]
+async fn a_group_that_postgres_cannot_read_is_reported_with_its_line() {
+    let db = ordered().await;
+    let file = lines([("orders", 1), ("orders", 2)], 1).replace(r#""2""#, r#""\u0000""#);
+    let (code, said) = enqueue(&db.url(), &file, &[]).await;
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.contains("line 2"), "{said}");
+}
