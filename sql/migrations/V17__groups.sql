@@ -28,6 +28,12 @@ IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgr
     SET LOCAL transaction_timeout = 0;
 END IF;
 
+-- Commit order names the sequence, because looking it up would slow every message.
+IF to_regclass('outbox.message_id_seq') IS DISTINCT FROM pg_get_serial_sequence('outbox.message', 'id')::regclass THEN
+    RAISE object_not_in_prerequisite_state USING MESSAGE = 'the sequence of the message ids has been renamed, but version 17 needs its name',
+        HINT = format('Run ALTER SEQUENCE %s RENAME TO message_id_seq, and migrate again.', pg_get_serial_sequence('outbox.message', 'id'));
+END IF;
+
 SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass;
 -- On a logical subscriber, migration 16 has created two of the new tables already.
 old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class
@@ -151,7 +157,7 @@ BEGIN
         RETURN;
     END IF;
 
-    -- The gate is checked after the group is locked, so whoever closes it later finds that lock. If the gate is closed, the group is
+    -- The gate is checked after the group is locked, so a transaction that closes it later finds that lock. If the gate is closed, the group is
     -- released for the wait, because the gate's holder may need it.
     LOOP
         BEGIN
@@ -234,7 +240,7 @@ CREATE TRIGGER message_ordered BEFORE INSERT ON outbox.message FOR EACH ROW
 ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_ordered;
 
 -- Callers pass the pairs sorted, so they can't deadlock with each other. A transaction that locks message by message may go in another
--- order. So if a later pair is not free soon, this gives all back and waits for that one. The last try just waits, so it can't starve.
+-- order. So if a later pair is not free soon, this releases all its locks and waits for that one. The last try just waits, so it can't starve.
 CREATE OR REPLACE FUNCTION outbox.take_turns(destinations text[], message_groups text[]) RETURNS void
 LANGUAGE plpgsql
 AS $function$

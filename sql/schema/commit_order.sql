@@ -80,7 +80,7 @@ BEGIN
         RETURN;
     END IF;
 
-    -- The gate is checked after the group is locked, so whoever closes it later finds that lock. If the gate is closed, the group is
+    -- The gate is checked after the group is locked, so a transaction that closes it later finds that lock. If the gate is closed, the group is
     -- released for the wait, because the gate's holder may need it.
     LOOP
         BEGIN
@@ -163,7 +163,7 @@ CREATE TRIGGER message_ordered BEFORE INSERT ON outbox.message FOR EACH ROW
 ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_ordered;
 
 -- Callers pass the pairs sorted, so they can't deadlock with each other. A transaction that locks message by message may go in another
--- order. So if a later pair is not free soon, this gives all back and waits for that one. The last try just waits, so it can't starve.
+-- order. So if a later pair is not free soon, this releases all its locks and waits for that one. The last try just waits, so it can't starve.
 CREATE OR REPLACE FUNCTION outbox.take_turns(destinations text[], message_groups text[]) RETURNS void
 LANGUAGE plpgsql
 AS $function$

@@ -32,6 +32,16 @@ async fn every_tool_waits_for_an_open_producer_and_leaves_commit_order_off() {
     }
 }
 
+#[tokio::test]
+async fn a_renamed_sequence_stops_the_upgrade_with_the_statement_that_mends_it() {
+    let db = at_version(16).await;
+    db.run("ALTER SEQUENCE outbox.message_id_seq RENAME TO ids").await;
+    let error = Tool::Printed.upgrade(&db).await.unwrap_err();
+    assert!(error.contains("ALTER SEQUENCE outbox.ids RENAME TO message_id_seq"), "{error}");
+    db.run("ALTER SEQUENCE outbox.ids RENAME TO message_id_seq").await;
+    Tool::Program.upgrade(&db).await.unwrap();
+}
+
 /// Without `outbox migrate`, whose repairs would hide a mistake in the migration.
 #[tokio::test]
 async fn new_objects_belong_to_the_owner_and_get_no_default_privileges() {
