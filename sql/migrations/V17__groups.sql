@@ -335,6 +335,7 @@ COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destinatio
 --   3. In outbox.late_message. Triggers note each message that is inserted or changed with an id below outbox.late_below.
 --   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
 --      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
+--      bookmark_transactions.sql keeps that list.
 --
 -- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
 
@@ -365,7 +366,7 @@ CREATE TABLE IF NOT EXISTS outbox.late_message (
     PRIMARY KEY (written_by, note_id)
 );
 COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
-COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message, or a long one that may have.';
 COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
 COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 
@@ -431,8 +432,8 @@ BEGIN
        -- A row that was restored or replicated has the transaction ids of another server.
        AND (SELECT b.xmin = b.moved_by::xid FROM outbox.relay_bookmark AS b WHERE b.moved_by = stored.moved_by)
     THEN
-        SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
-        FROM jsonb_each_text(stored.open_transactions) AS t
+        SELECT array_agg(t.key::xid8), least(stored.next_id, min((t.value ->> 'from_id')::bigint)) INTO ended, unread_from
+        FROM jsonb_each(stored.open_transactions) AS t
         WHERE pg_visible_in_snapshot(t.key::xid8, snapshot);
 
         SELECT array_agg(late.id), array_agg(late.ctid), count(*) <= most_late INTO late_ids, late_rows, is_valid
@@ -525,10 +526,10 @@ COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that a
 --   groups           an id in message_group_idx for each listed group, as a JSON object
 --   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
 --
--- It reads the messages that the bookmark has not read, unless there are more than most_unread. The bounds are then less tight.
+-- It reads the messages that the bookmark has not read, unless they span more than most_unread ids. The bounds are then less tight.
 -- The settings keep the cached plans independent of statistics.
 CREATE OR REPLACE FUNCTION outbox.bounds(
-    names text[], most_unread integer DEFAULT 50000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
+    names text[], most_unread integer DEFAULT 200000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
     OUT since_from timestamptz, OUT groups jsonb, OUT unlisted_from bigint
 ) RETURNS SETOF record
 LANGUAGE plpgsql STABLE ROWS 1
@@ -540,7 +541,7 @@ DECLARE
     known      jsonb;
 BEGIN
     IF mark.is_valid THEN
-        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from ORDER BY m.id OFFSET most_unread LIMIT 1;
+        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id LIMIT 1;
         IF NOT FOUND THEN
             known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
             RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
@@ -642,6 +643,89 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';
 -- end sql/schema/bookmark_read.sql
+
+-- begin sql/schema/bookmark_transactions.sql
+-- Keeps the list of open transactions in the bookmark of bookmark.sql. Each entry has:
+--
+--   from_id   the lowest id that the transaction can have written without a row in outbox.late_message
+--   since     when it was first listed
+--   n_notes   how many such rows were made on its behalf
+
+CREATE OR REPLACE FUNCTION outbox.list_open_transactions(stored outbox.relay_bookmark, snapshot pg_snapshot, own_xid xid8) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    -- A transaction that the stored bookmark does not list began after it.
+    new_entry CONSTANT jsonb := jsonb_build_object('from_id', stored.late_below, 'since', now(), 'n_notes', 0);
+BEGIN
+    RETURN coalesce((
+        SELECT jsonb_object_agg(t.xid, coalesce(stored.open_transactions -> t.xid, new_entry))
+        FROM (
+            -- A snapshot lists the open transactions only below its xmax.
+            SELECT pg_snapshot_xip(snapshot)::text
+            UNION ALL
+            SELECT generate_series(pg_snapshot_xmax(snapshot)::text::bigint, own_xid::text::bigint - 1)::text
+        ) AS t (xid)
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_open_transactions IS 'Part of outbox.move_bookmark: the transactions with a lower id than own_xid that are open in the snapshot.';
+
+-- When a transaction ends, the ids from its from_id on are read again. After an hour that would be millions, so this raises from_id.
+--
+-- An open transaction can have written an id only if no row with it is visible, or if the visible row has an xmax. Those ids get a
+-- note in its name. If it writes any other id later, the trigger notes that, because next_id is not above late_below.
+CREATE OR REPLACE FUNCTION outbox.narrow_long_transaction(open_transactions jsonb, next_id bigint) RETURNS jsonb
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    long_after CONSTANT interval := '5 seconds';
+    margin     CONSTANT numeric := 5000;
+    most_ids   CONSTANT numeric := 100000;
+    most_notes CONSTANT integer := 20000;
+    long       record;
+    to_id      bigint;
+    is_open    boolean;
+    in_doubt   bigint[];
+    entry      jsonb;
+BEGIN
+    -- Stay clear of the ids that short transactions and claims are still writing. Each of those would need a note.
+    WITH listed AS (
+        SELECT t.key AS xid, e.from_id, e.n_notes, e.since <= now() - long_after AS is_long
+        FROM jsonb_each(open_transactions) AS t
+        CROSS JOIN LATERAL jsonb_to_record(t.value) AS e (from_id bigint, since timestamptz, n_notes integer)
+    )
+    SELECT xid, from_id, n_notes, least(next_id, (SELECT min(from_id) FROM listed WHERE NOT is_long)) - margin AS quiet_below INTO long
+    FROM listed
+    WHERE is_long AND n_notes <= most_notes
+    ORDER BY from_id
+    LIMIT 1;
+    IF NOT FOUND OR long.quiet_below < long.from_id + margin THEN
+        RETURN open_transactions;
+    END IF;
+    to_id := least(long.quiet_below, long.from_id + most_ids);
+
+    -- One statement, so that the transaction is open in the snapshot that reads the rows.
+    SELECT NOT pg_visible_in_snapshot(long.xid::xid8, pg_current_snapshot()), ARRAY(
+        SELECT generate_series(long.from_id, to_id - 1)
+        EXCEPT
+        SELECT m.id FROM outbox.message AS m WHERE m.id >= long.from_id AND m.id < to_id AND m.xmax = '0'
+    ) INTO is_open, in_doubt;
+    IF NOT is_open THEN
+        RETURN open_transactions;
+    END IF;
+
+    entry := open_transactions -> long.xid || jsonb_build_object('n_notes', long.n_notes + cardinality(in_doubt));
+    -- With too many notes, its from_id stays where it is for good.
+    IF long.n_notes + cardinality(in_doubt) <= most_notes THEN
+        INSERT INTO outbox.late_message (written_by, id) SELECT long.xid::xid8, unnest(in_doubt);
+        entry := entry || jsonb_build_object('from_id', to_id);
+    END IF;
+    RETURN jsonb_set(open_transactions, ARRAY[long.xid], entry);
+END
+$function$;
+COMMENT ON FUNCTION outbox.narrow_long_transaction IS 'Part of outbox.move_bookmark: the list, with a higher from_id for the long transaction that has the lowest.';
+-- end sql/schema/bookmark_transactions.sql
 
 -- begin sql/schema/bookmark_move.sql
 -- Moves the bookmark of bookmark.sql. A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
@@ -836,18 +920,13 @@ BEGIN
     bounds := outbox.widen_bounds(listed.new_bounds, mark.unread_from, next_id, mark.late_ids);
     bounds := outbox.tighten_bounds(bounds, most_groups);
 
-    -- A snapshot lists the open transactions only below its xmax. One that the old bookmark does not list began after it.
-    SELECT jsonb_object_agg(t.xid, coalesce((mark.stored).open_transactions -> t.xid, to_jsonb((mark.stored).late_below))) INTO still_open
-    FROM (
-        SELECT pg_snapshot_xip(mark.snapshot)::text
-        UNION ALL
-        SELECT generate_series(pg_snapshot_xmax(mark.snapshot)::text::bigint, own_xid::text::bigint - 1)::text
-    ) AS t (xid);
+    still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);
+    still_open := outbox.narrow_long_transaction(still_open, next_id);
 
     DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
     DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
     INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
-    VALUES (own_xid, mark.trigger_version, late_below, next_id, coalesce(still_open, '{}'), bounds);
+    VALUES (own_xid, mark.trigger_version, late_below, next_id, still_open, bounds);
     RETURN next_id < late_below OR listed.is_behind;
 END
 $function$;

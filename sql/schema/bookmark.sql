@@ -10,6 +10,7 @@
 --   3. In outbox.late_message. Triggers note each message that is inserted or changed with an id below outbox.late_below.
 --   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
 --      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
+--      bookmark_transactions.sql keeps that list.
 --
 -- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
 
@@ -40,7 +41,7 @@ CREATE TABLE IF NOT EXISTS outbox.late_message (
     PRIMARY KEY (written_by, note_id)
 );
 COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
-COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message, or a long one that may have.';
 COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
 COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 

@@ -190,18 +190,13 @@ BEGIN
     bounds := outbox.widen_bounds(listed.new_bounds, mark.unread_from, next_id, mark.late_ids);
     bounds := outbox.tighten_bounds(bounds, most_groups);
 
-    -- A snapshot lists the open transactions only below its xmax. One that the old bookmark does not list began after it.
-    SELECT jsonb_object_agg(t.xid, coalesce((mark.stored).open_transactions -> t.xid, to_jsonb((mark.stored).late_below))) INTO still_open
-    FROM (
-        SELECT pg_snapshot_xip(mark.snapshot)::text
-        UNION ALL
-        SELECT generate_series(pg_snapshot_xmax(mark.snapshot)::text::bigint, own_xid::text::bigint - 1)::text
-    ) AS t (xid);
+    still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);
+    still_open := outbox.narrow_long_transaction(still_open, next_id);
 
     DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
     DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
     INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
-    VALUES (own_xid, mark.trigger_version, late_below, next_id, coalesce(still_open, '{}'), bounds);
+    VALUES (own_xid, mark.trigger_version, late_below, next_id, still_open, bounds);
     RETURN next_id < late_below OR listed.is_behind;
 END
 $function$;

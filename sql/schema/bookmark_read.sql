@@ -25,8 +25,8 @@ BEGIN
        -- A row that was restored or replicated has the transaction ids of another server.
        AND (SELECT b.xmin = b.moved_by::xid FROM outbox.relay_bookmark AS b WHERE b.moved_by = stored.moved_by)
     THEN
-        SELECT array_agg(t.key::xid8), least(stored.next_id, min(t.value::bigint)) INTO ended, unread_from
-        FROM jsonb_each_text(stored.open_transactions) AS t
+        SELECT array_agg(t.key::xid8), least(stored.next_id, min((t.value ->> 'from_id')::bigint)) INTO ended, unread_from
+        FROM jsonb_each(stored.open_transactions) AS t
         WHERE pg_visible_in_snapshot(t.key::xid8, snapshot);
 
         SELECT array_agg(late.id), array_agg(late.ctid), count(*) <= most_late INTO late_ids, late_rows, is_valid
@@ -119,10 +119,10 @@ COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that a
 --   groups           an id in message_group_idx for each listed group, as a JSON object
 --   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
 --
--- It reads the messages that the bookmark has not read, unless there are more than most_unread. The bounds are then less tight.
+-- It reads the messages that the bookmark has not read, unless they span more than most_unread ids. The bounds are then less tight.
 -- The settings keep the cached plans independent of statistics.
 CREATE OR REPLACE FUNCTION outbox.bounds(
-    names text[], most_unread integer DEFAULT 50000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
+    names text[], most_unread integer DEFAULT 200000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
     OUT since_from timestamptz, OUT groups jsonb, OUT unlisted_from bigint
 ) RETURNS SETOF record
 LANGUAGE plpgsql STABLE ROWS 1
@@ -134,7 +134,7 @@ DECLARE
     known      jsonb;
 BEGIN
     IF mark.is_valid THEN
-        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from ORDER BY m.id OFFSET most_unread LIMIT 1;
+        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id LIMIT 1;
         IF NOT FOUND THEN
             known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
             RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);

@@ -65,7 +65,8 @@ GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_
 -- The relay and `outbox status` read the bookmark, and only the relay moves it. A trigger reads late_below for every login that writes.
 REVOKE EXECUTE ON FUNCTION
     outbox.note_late_message, outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads,
-    outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.move_bookmark
+    outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.list_open_transactions,
+    outbox.narrow_long_transaction, outbox.move_bookmark
     FROM PUBLIC;
 GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.relay_bookmark, outbox.late_message TO outbox_relay, outbox_admin;

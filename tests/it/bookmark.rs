@@ -17,7 +17,7 @@ pub(crate) async fn catch_up(store: &Store) {
 
 async fn uncovered(client: &Client) -> Vec<i64> {
     let mut ids = Vec::new();
-    for most_unread in [50_000_i32, 0] {
+    for most_unread in [200_000_i32, 0] {
         let sql = include_str!("bookmark/uncovered.sql");
         ids.extend(client.query_one(sql, &[&most_unread]).await.unwrap().get::<_, Vec<i64>>(0));
     }
@@ -31,6 +31,14 @@ async fn traffic_passes(db: &Database, store: &Store) {
         .await;
     catch_up(store).await;
     assert_eq!(db.value::<i64>("SELECT next_id FROM outbox.relay_bookmark").await, ids[299]);
+}
+
+/// Makes a transaction count as long at once, and after a few ids.
+async fn narrow_early(db: &Database) {
+    let function: String =
+        db.value("SELECT pg_get_functiondef('outbox.narrow_long_transaction'::regproc)").await;
+    let eager = function.replace("'5 seconds'", "'0'").replace("numeric := 5000", "numeric := 1");
+    db.run(&eager).await;
 }
 
 async fn claimed_ids(store: &Store, destination: &str) -> Vec<i64> {
@@ -64,6 +72,62 @@ async fn a_long_transaction_that_enqueued_is_found_at_its_commit_and_keeps_its_p
     let first = store.claim(&wanted, 0..=1, TERMS).await.unwrap().messages;
     assert_eq!(first[0].id, 301, "and not {later}");
     assert_eq!(claimed_ids(&store, "orders").await, [302]);
+}
+
+/// Opens a transaction that runs `sql`, and lets 600 messages pass. Returns it, and the first id that its end makes unread.
+async fn outlast(db: &Database, store: &Store, sql: &str) -> (Client, i64) {
+    let long = db.connect().await;
+    long.batch_execute(&format!("BEGIN; {sql}")).await.unwrap();
+    let xid: String =
+        long.query_one("SELECT pg_current_xact_id()::text", &[]).await.unwrap().get(0);
+    traffic_passes(db, store).await;
+    traffic_passes(db, store).await;
+    // Each move narrows one transaction, and those of other tests are listed too.
+    for _ in 0..30 {
+        store.move_bookmark(true).await.unwrap();
+    }
+    let from_id = format!(
+        "SELECT (open_transactions #>> '{{{xid},from_id}}')::bigint FROM outbox.relay_bookmark"
+    );
+    (long, db.value(&from_id).await)
+}
+
+#[tokio::test]
+async fn the_end_of_a_long_transaction_finds_its_writes_without_reading_what_was_sent_since() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    narrow_early(&db).await;
+    traffic_passes(&db, &store).await;
+    db.pending(2).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 300").await;
+    let writes = format!(
+        "UPDATE outbox.message SET dispatched_at = NULL WHERE id = 301;
+         DELETE FROM outbox.message WHERE id = 302;
+         INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (302, 'orders', 't', '1');
+         SAVEPOINT inner_part; {INSERT} VALUES ('orders', 't', '2', NULL)"
+    );
+    let (long, from_id) = outlast(&db, &store, &writes).await;
+    assert!(from_id > 900, "{from_id}");
+
+    long.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+    catch_up(&store).await;
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+    assert_eq!(claimed_ids(&store, "orders").await, [301, 302, 303]);
+}
+
+#[tokio::test]
+async fn a_long_transaction_with_too_many_writes_to_note_is_read_again_from_its_start() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    narrow_early(&db).await;
+    traffic_passes(&db, &store).await;
+    let bulk = format!("{INSERT} SELECT 'orders', 't', '1', NULL FROM generate_series(1, 20001)");
+    let (long, from_id) = outlast(&db, &store, &bulk).await;
+    assert_eq!(from_id, 300);
+
+    long.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
 }
 
 #[tokio::test]

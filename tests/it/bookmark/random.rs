@@ -6,7 +6,7 @@ use fastrand::Rng;
 use futures_util::future::join_all;
 use outbox_tests::Database;
 
-use super::uncovered;
+use super::{narrow_early, uncovered};
 
 /// One write of any kind that an application, a relay or the owner can make. It waits for no other session.
 fn write(random: &mut Rng, step: i64) -> String {
@@ -48,6 +48,7 @@ fn write(random: &mut Rng, step: i64) -> String {
 async fn no_order_of_writes_commits_and_moves_hides_a_message() {
     let db = Database::fresh().await;
     let store = db.store();
+    narrow_early(&db).await;
     let sessions = [db.connect().await, db.connect().await, db.connect().await];
     let mut random = Rng::with_seed(30);
     let mut n_steps_with_bookmark = 0;
@@ -74,6 +75,7 @@ async fn no_order_of_writes_commits_and_moves_hides_a_message() {
 #[tokio::test]
 async fn writers_that_race_with_two_movers_are_never_hidden() {
     let db = Database::fresh().await;
+    narrow_early(&db).await;
     let n_writing = Cell::new(4);
     let writers = (1..=4).map(async |seed| {
         let session = db.connect().await;

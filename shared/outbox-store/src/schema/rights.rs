@@ -178,6 +178,8 @@ const PRIVATE: &[&str] = &[
     "lock_bookmark",
     "tighten_bounds",
     "list_more_groups",
+    "list_open_transactions",
+    "narrow_long_transaction",
     "order_message",
     "take_turn",
     "take_turns",
