@@ -1531,7 +1531,7 @@ COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that a
 --   groups           an id in message_group_idx for each listed group, as a JSON object
 --   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
 --
--- It reads the messages that the bookmark has not read, unless they span more than most_unread ids. The bounds are then less tight.
+-- It reads the messages that the bookmark has not read, unless there are more than about most_unread. The bounds are then less tight.
 -- The settings keep the cached plans independent of statistics.
 CREATE OR REPLACE FUNCTION outbox.bounds(
     names text[], most_unread integer DEFAULT 200000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
@@ -1546,7 +1546,8 @@ DECLARE
     known      jsonb;
 BEGIN
     IF mark.is_valid THEN
-        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id LIMIT 1;
+        -- Comparing ids is quicker than counting. The offset allows for a few rows that were imported with high ids.
+        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id OFFSET most_unread / 100 LIMIT 1;
         IF NOT FOUND THEN
             known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
             RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);

@@ -207,6 +207,15 @@ async fn a_destination_with_too_many_groups_to_list_gets_its_list_back_once_they
 }
 
 #[tokio::test]
+async fn a_message_imported_with_a_high_id_leaves_the_bounds_tight() {
+    let db = Database::fresh().await;
+    traffic_passes(&db, &db.store()).await;
+    db.run("INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (9000000, 'orders', 't', '{}')")
+        .await;
+    assert_eq!(db.value::<i64>("SELECT fresh_from FROM outbox.bounds(NULL)").await, 9_000_000);
+}
+
+#[tokio::test]
 async fn the_bookmark_is_written_only_when_that_saves_work() {
     let db = Database::fresh().await;
     let store = db.store_as(&db.url_as("outbox_relay").await);

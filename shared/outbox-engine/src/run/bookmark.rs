@@ -13,19 +13,24 @@ use crate::store::RelayStore;
 
 /// How often a run asks the database whether a move is needed. An idle run asks for the sake of other relays' messages.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
-const IDLE_PAUSE: Duration = Duration::from_secs(5);
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_mins(1);
 
 /// While the bookmark is far behind, each pause is this many times as long as the move before it.
 const BEHIND_FACTOR: u32 = 3;
 
+/// A busy run calls only once a second. So it may repeat the move for its share of the time since the last call, up to this long.
+const LONGEST_SHARE: Duration = Duration::from_millis(400);
+
 /// A run that sends a backlog sees no new messages. It calls the bookmark stale once it has claimed this many, but spends
 /// only one part in [`STALE_FACTOR`] of its time on such moves.
 const STALE_AFTER: u64 = 200;
 const STALE_FACTOR: u32 = 40;
+const LONGEST_STALE_PAUSE: Duration = Duration::from_secs(5);
 
 pub(super) struct BookmarkPace {
+    paused_at: Instant,
     /// The next call of a run that has claimed something since the last, and of one that has not.
     busy_at: Instant,
     idle_at: Instant,
@@ -39,6 +44,7 @@ pub(super) struct BookmarkPace {
 impl BookmarkPace {
     pub(super) fn new(now: Instant) -> Self {
         Self {
+            paused_at: now,
             busy_at: now,
             idle_at: now,
             n_claimed: 0,
@@ -62,6 +68,7 @@ impl BookmarkPace {
 
     fn pause(&mut self, busy: Duration, idle: Duration) {
         let now = Instant::now();
+        self.paused_at = now;
         self.busy_at = now + busy;
         self.idle_at = now + idle;
     }
@@ -87,7 +94,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
             Ok(false) => {
                 pace.pause(BUSY_PAUSE, IDLE_PAUSE);
                 if is_stale {
-                    let pause = (took * STALE_FACTOR).min(IDLE_PAUSE);
+                    let pause = (took * STALE_FACTOR).min(LONGEST_STALE_PAUSE);
                     pace.stale_after(pause, n_claimed + STALE_AFTER);
                 }
             }
@@ -101,9 +108,10 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         Ok(())
     }
 
-    /// Moves it once, and again while that takes less time than a slow scan would. Returns whether it is still behind.
+    /// Moves it once, and again within its share of the time, or while that is quicker than a slow scan. Returns whether it is still behind.
     async fn catch_up(&mut self, is_stale: bool) -> Result<bool, Error> {
-        let until = Instant::now() + self.pace.scan_took * 2;
+        let share = (self.bookmark.paused_at.elapsed() / BEHIND_FACTOR).min(LONGEST_SHARE);
+        let until = Instant::now() + share.max(self.pace.scan_took * 2);
         let mut is_behind = self.query(self.calls.store.move_bookmark(is_stale)).await?;
         while is_behind && Instant::now() < until && !self.is_over() {
             is_behind = self.query(self.calls.store.move_bookmark(true)).await?;

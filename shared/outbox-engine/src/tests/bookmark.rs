@@ -14,9 +14,9 @@ async fn a_run_moves_the_bookmark_before_its_first_scan() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_run_moves_it_only_every_five_seconds() {
+async fn an_idle_run_moves_it_only_once_a_second() {
     let mut rig = Rig::default();
-    rig.policy.linger = 18 * SECOND;
+    rig.policy.linger = 3 * SECOND + SECOND / 2;
     assert!(rig.run().await.error.is_none());
     assert_eq!(n_moves(&rig), 4);
 }
