@@ -32,7 +32,7 @@ pub struct CommitOrderSet {
     pub changed: bool,
     /// Process ids of the transactions that began before it was turned on and are still open. Their messages may be out of order.
     pub older_transactions: Vec<i32>,
-    /// Whether it was turned on for a name that no message has, which may be a typo.
+    /// Whether it was turned on, or was off already, for a name that no message has. That may be a typo.
     pub is_unknown: bool,
 }
 
@@ -65,6 +65,9 @@ impl CommitOrder {
         if *on && changed {
             // Such a transaction may have enqueued without a lock, or may have a snapshot that hides the change.
             reply.older_transactions = store.wait_for_open_transactions(PATIENCE).await?;
+        }
+        // A misspelt name is turned on, or is found to be off already.
+        if *on == changed {
             // A failed lookup only loses the warning.
             reply.is_unknown = matches!(store.knows_destination(destination).await, Ok(false));
         }

@@ -50,6 +50,13 @@ async fn it_leaves_a_pause_alone_and_outlasts_a_resume() {
 }
 
 #[tokio::test]
+async fn turning_it_off_for_a_misspelt_name_says_so() {
+    let db = Database::fresh().await;
+    let ended = outbox(&db.url(), &["commit-order", "off", "oders", "--reason", "incident"]).await;
+    assert!(ended.output.contains("check its spelling"), "{}", ended.output);
+}
+
+#[tokio::test]
 async fn it_needs_one_destination_and_a_reason() {
     let db = Database::fresh().await;
     for (destination, reason, named) in
