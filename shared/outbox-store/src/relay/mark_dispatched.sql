@@ -7,18 +7,13 @@
 -- is missing is fenced: another relay has the row.
 -- Uses message_pkey. locked_until stays as it is: clearing it would only lengthen the WAL record.
 --
--- The guard stands in a CASE, which the planner can't look into: from `claim_token = $1` it would expect a single row and
--- walk the primary key for it, past all history, instead of probing it for each id.
-WITH outcome AS MATERIALIZED (
-    SELECT id, broker_message_id
-    FROM unnest($2::bigint[], $3::text[]) AS outcome (id, broker_message_id)
-),
-marked AS (
+-- There is no join with the outcomes. When the statistics count few live rows, as after a purge under an open snapshot, the planner
+-- would scan the whole primary key for it, past millions of deleted rows.
+WITH marked AS (
     UPDATE outbox.message AS m
     SET dispatched_at = coalesce(m.dispatched_at, now()),
-        broker_message_id = outcome.broker_message_id
-    FROM outcome
-    WHERE m.id = outcome.id
+        broker_message_id = (SELECT jsonb_object($2::bigint[]::text[], $3::text[])) ->> m.id::text
+    WHERE m.id = ANY ($2)
       AND CASE WHEN m.claim_token = $1 THEN m.dead_at IS NULL END
     RETURNING m.id
 )
