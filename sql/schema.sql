@@ -305,17 +305,6 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.is_plain_message IS 'Part of outbox.enqueue: whether a message is so small and plain that it needs no further check.';
 
-CREATE OR REPLACE FUNCTION outbox.refuse_message(refusal text[], place text DEFAULT '') RETURNS void
-LANGUAGE plpgsql
-AS $function$
-BEGIN
-    RAISE invalid_parameter_value USING
-        MESSAGE = format('not enqueued: %s%s %s; allowed: %s', place, refusal[1], refusal[2], refusal[3]),
-        COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
-END
-$function$;
-COMMENT ON FUNCTION outbox.refuse_message IS 'Part of outbox.enqueue: raises the error for a result of outbox.check_message.';
-
 -- It has the owner's rights, because a producer may not read a message's type.
 CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
@@ -365,19 +354,8 @@ LANGUAGE plpgsql
 AS $function$
 #variable_conflict use_column
 DECLARE
-    refusal     text[];
     enqueued_id bigint;
 BEGIN
-    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
-                                   correlation_id, traceparent, content_type)
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            PERFORM outbox.refuse_message(refusal);
-        END IF;
-    END IF;
-
     IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
         INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
                                          correlation_id, traceparent, tracestate, content_type)
@@ -400,7 +378,7 @@ BEGIN
     RETURN enqueued_id;
 END
 $function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: checks and inserts one message, and returns its id.';
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked, and returns its id.';
 
 -- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
 CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
@@ -439,7 +417,20 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    refusal text[];
 BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => false);
 END
@@ -558,7 +549,7 @@ $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
 
--- For libraries, because many drivers hide warnings.
+-- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
@@ -566,7 +557,20 @@ CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    refusal text[];
 BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => true);
 END
@@ -1264,26 +1268,45 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.encode_payloads IS 'Part of outbox.enqueue_many: gives each message with payload_base64 the result of outbox.encode_bytes.';
 
-CREATE OR REPLACE FUNCTION outbox.check_keys(message jsonb) RETURNS text[]
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION outbox.shape_problem(messages jsonb) RETURNS text
+LANGUAGE plpgsql STABLE
 AS $function$
-    SELECT CASE
-        WHEN jsonb_typeof(message) <> 'object' THEN
-            ARRAY['destination', format('is missing from a JSON %s', jsonb_typeof(message)), 'a JSON object for each message', $$'orders'$$]
-        WHEN message - '{destination, message_type, payload, payload_base64, message_group, message_id, headers, available_at,
-                         correlation_id, traceparent, tracestate, content_type}'::text[] <> '{}' THEN
-            ARRAY['keys', 'include an unknown one', 'the names of the arguments of enqueue, and payload_base64', 'message_group']
-        WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
-            ARRAY['payload', 'is given together with payload_base64', 'one of the two', $$'{"id": 42}'$$]
-    END
+DECLARE
+    known_keys CONSTANT text[] := '{destination, message_type, payload, payload_base64, message_group, message_id, headers,
+                                    available_at, correlation_id, traceparent, tracestate, content_type}';
+BEGIN
+    IF jsonb_typeof(messages) <> 'array' THEN
+        RETURN format('messages is a JSON %s; allowed: a JSON array', jsonb_typeof(messages));
+    END IF;
+    RETURN (
+        SELECT format('messages[%s]%s', number - 1, problem)
+        FROM (
+            SELECT number, CASE
+                WHEN jsonb_typeof(message) <> 'object' THEN
+                    format(' is a JSON %s; allowed: a JSON object', jsonb_typeof(message))
+                WHEN message - known_keys <> '{}' THEN
+                    format(' has the unknown key %s; allowed: %s',
+                           (SELECT to_json(left(min(key), 64)) FROM jsonb_object_keys(message - known_keys) AS key),
+                           array_to_string(known_keys, ', '))
+                WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
+                    ' has both payload and payload_base64; allowed: one of them'
+            END AS problem
+            FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+        ) AS checked
+        WHERE problem IS NOT NULL
+        LIMIT 1
+    );
+END
 $function$;
-COMMENT ON FUNCTION outbox.check_keys IS 'Part of outbox.enqueue_many: why this JSON is no message, in the form of outbox.check_message; NULL if it is one.';
+COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
 
 CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refused          record;
+    problem          text;
+    refusal          text[];
+    refused_index    bigint;
     given            record;
     new_ids          bigint[];
     new_message_ids  uuid[];
@@ -1293,30 +1316,27 @@ DECLARE
 BEGIN
     IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
         RETURN ids;
-    ELSIF jsonb_typeof(messages) <> 'array' THEN
-        PERFORM outbox.refuse_message(ARRAY['messages', format('is a JSON %s', jsonb_typeof(messages)), 'a JSON array of objects',
-                                            $$'[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$]);
+    END IF;
+    problem := outbox.shape_problem(messages);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
+            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
+    END IF;
+    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
+        messages := outbox.encode_payloads(messages);
     END IF;
 
-    SELECT m.number, outbox.check_keys(m.message) AS refusal INTO refused
-    FROM jsonb_array_elements(messages) WITH ORDINALITY AS m (message, number)
-    WHERE outbox.check_keys(m.message) IS NOT NULL
+    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
+    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
+    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
+    WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                      m.correlation_id, m.traceparent, m.content_type)
+      AND checked.refusal IS NOT NULL
     LIMIT 1;
-    IF NOT FOUND THEN
-        IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
-            messages := outbox.encode_payloads(messages);
-        END IF;
-        SELECT m.ordinality AS number, refusal INTO refused
-        FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
-        CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                        m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS refusal
-        WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                          m.correlation_id, m.traceparent, m.content_type)
-          AND refusal IS NOT NULL
-        LIMIT 1;
-    END IF;
     IF FOUND THEN
-        PERFORM outbox.refuse_message(refused.refusal, format('messages[%s].', refused.number - 1));
+        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
     END IF;
 
     PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))
@@ -2432,8 +2452,8 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
     outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
-    outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message, outbox.refuse_message,
-    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.check_keys,
+    outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
+    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
@@ -2463,8 +2483,8 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
     outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
-    outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message, outbox.refuse_message,
-    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.check_keys,
+    outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
+    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,

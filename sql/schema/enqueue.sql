@@ -7,7 +7,20 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    refusal text[];
 BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => false);
 END
@@ -126,7 +139,7 @@ $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
 
--- For libraries, because many drivers hide warnings.
+-- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
@@ -134,7 +147,20 @@ CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    refusal text[];
 BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => true);
 END

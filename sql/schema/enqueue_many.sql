@@ -12,26 +12,45 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.encode_payloads IS 'Part of outbox.enqueue_many: gives each message with payload_base64 the result of outbox.encode_bytes.';
 
-CREATE OR REPLACE FUNCTION outbox.check_keys(message jsonb) RETURNS text[]
-LANGUAGE sql STABLE
+CREATE OR REPLACE FUNCTION outbox.shape_problem(messages jsonb) RETURNS text
+LANGUAGE plpgsql STABLE
 AS $function$
-    SELECT CASE
-        WHEN jsonb_typeof(message) <> 'object' THEN
-            ARRAY['destination', format('is missing from a JSON %s', jsonb_typeof(message)), 'a JSON object for each message', $$'orders'$$]
-        WHEN message - '{destination, message_type, payload, payload_base64, message_group, message_id, headers, available_at,
-                         correlation_id, traceparent, tracestate, content_type}'::text[] <> '{}' THEN
-            ARRAY['keys', 'include an unknown one', 'the names of the arguments of enqueue, and payload_base64', 'message_group']
-        WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
-            ARRAY['payload', 'is given together with payload_base64', 'one of the two', $$'{"id": 42}'$$]
-    END
+DECLARE
+    known_keys CONSTANT text[] := '{destination, message_type, payload, payload_base64, message_group, message_id, headers,
+                                    available_at, correlation_id, traceparent, tracestate, content_type}';
+BEGIN
+    IF jsonb_typeof(messages) <> 'array' THEN
+        RETURN format('messages is a JSON %s; allowed: a JSON array', jsonb_typeof(messages));
+    END IF;
+    RETURN (
+        SELECT format('messages[%s]%s', number - 1, problem)
+        FROM (
+            SELECT number, CASE
+                WHEN jsonb_typeof(message) <> 'object' THEN
+                    format(' is a JSON %s; allowed: a JSON object', jsonb_typeof(message))
+                WHEN message - known_keys <> '{}' THEN
+                    format(' has the unknown key %s; allowed: %s',
+                           (SELECT to_json(left(min(key), 64)) FROM jsonb_object_keys(message - known_keys) AS key),
+                           array_to_string(known_keys, ', '))
+                WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
+                    ' has both payload and payload_base64; allowed: one of them'
+            END AS problem
+            FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+        ) AS checked
+        WHERE problem IS NOT NULL
+        LIMIT 1
+    );
+END
 $function$;
-COMMENT ON FUNCTION outbox.check_keys IS 'Part of outbox.enqueue_many: why this JSON is no message, in the form of outbox.check_message; NULL if it is one.';
+COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
 
 CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refused          record;
+    problem          text;
+    refusal          text[];
+    refused_index    bigint;
     given            record;
     new_ids          bigint[];
     new_message_ids  uuid[];
@@ -41,30 +60,27 @@ DECLARE
 BEGIN
     IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
         RETURN ids;
-    ELSIF jsonb_typeof(messages) <> 'array' THEN
-        PERFORM outbox.refuse_message(ARRAY['messages', format('is a JSON %s', jsonb_typeof(messages)), 'a JSON array of objects',
-                                            $$'[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$]);
+    END IF;
+    problem := outbox.shape_problem(messages);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
+            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
+    END IF;
+    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
+        messages := outbox.encode_payloads(messages);
     END IF;
 
-    SELECT m.number, outbox.check_keys(m.message) AS refusal INTO refused
-    FROM jsonb_array_elements(messages) WITH ORDINALITY AS m (message, number)
-    WHERE outbox.check_keys(m.message) IS NOT NULL
+    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
+    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
+    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
+    WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                      m.correlation_id, m.traceparent, m.content_type)
+      AND checked.refusal IS NOT NULL
     LIMIT 1;
-    IF NOT FOUND THEN
-        IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
-            messages := outbox.encode_payloads(messages);
-        END IF;
-        SELECT m.ordinality AS number, refusal INTO refused
-        FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
-        CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                        m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS refusal
-        WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                          m.correlation_id, m.traceparent, m.content_type)
-          AND refusal IS NOT NULL
-        LIMIT 1;
-    END IF;
     IF FOUND THEN
-        PERFORM outbox.refuse_message(refused.refusal, format('messages[%s].', refused.number - 1));
+        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
     END IF;
 
     PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))

@@ -19,17 +19,6 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.is_plain_message IS 'Part of outbox.enqueue: whether a message is so small and plain that it needs no further check.';
 
-CREATE OR REPLACE FUNCTION outbox.refuse_message(refusal text[], place text DEFAULT '') RETURNS void
-LANGUAGE plpgsql
-AS $function$
-BEGIN
-    RAISE invalid_parameter_value USING
-        MESSAGE = format('not enqueued: %s%s %s; allowed: %s', place, refusal[1], refusal[2], refusal[3]),
-        COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
-END
-$function$;
-COMMENT ON FUNCTION outbox.refuse_message IS 'Part of outbox.enqueue: raises the error for a result of outbox.check_message.';
-
 -- It has the owner's rights, because a producer may not read a message's type.
 CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
@@ -79,19 +68,8 @@ LANGUAGE plpgsql
 AS $function$
 #variable_conflict use_column
 DECLARE
-    refusal     text[];
     enqueued_id bigint;
 BEGIN
-    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
-                                   correlation_id, traceparent, content_type)
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            PERFORM outbox.refuse_message(refusal);
-        END IF;
-    END IF;
-
     IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
         INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
                                          correlation_id, traceparent, tracestate, content_type)
@@ -114,7 +92,7 @@ BEGIN
     RETURN enqueued_id;
 END
 $function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: checks and inserts one message, and returns its id.';
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked, and returns its id.';
 
 -- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
 CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
