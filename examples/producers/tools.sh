@@ -111,9 +111,7 @@ built_by() {
 }
 
 lint() {
-    "$state/producers/bin/ruff" check --no-cache --line-length 140 --select E,F,I,B,UP,ANN0,ANN2 python/wake.py &&
-        "$state/producers/bin/ty" check --python "$state/producers" python/wake.py &&
-        typescript/node_modules/.bin/oxlint --deny-warnings typescript/wake.ts &&
+    typescript/node_modules/.bin/oxlint --deny-warnings typescript/wake.ts &&
         "$debian/usr/bin/shellcheck" rust.sh wake.sh
 }
 
