@@ -22,32 +22,37 @@ async function timed(work: () => PromiseLike<unknown>): Promise<number> {
 async function measure(library: Library) {
   // With a wake queue, so that the cost of tracking the commit is included.
   const outbox = library.createOutbox({ wakeQueueUrl: "http://127.0.0.1/unused", sqs: { send: async () => {} } });
-  const [ours, byHand, oneByOne, atOnce]: [number[], number[], number[], number[]] = [[], [], [], []];
+  const [ours, same, shortest, atOnce]: [number[], number[], number[], number[]] = [[], [], [], []];
 
-  // The two take turns, so that a change in the machine's load affects both.
+  // The three take turns, so that a change in the machine's load affects all of them.
   await outbox.transaction(async (tx) => {
     const sql = library.byHand.bind(null, tx);
+    const sameSql = (payload: string) => sql`SELECT outbox.enqueue_strict(${"orders"}::text, ${"order.placed.v1"}::text, ${payload}::text,
+      ${null}::text, ${null}::text::uuid, ${null}::text::jsonb, ${null}::text::timestamptz, ${null}::text, ${null}::text, ${null}::text,
+      ${null}::text)::text AS result`;
+    const shortestSql = (payload: string) => sql`SELECT outbox.enqueue(${"orders"}, ${"order.placed.v1"}, ${payload}::text)`;
     for (let n = 0; n < CALLS; n++) {
       ours.push(await timed(() => outbox.enqueue(tx, messageOf(n))));
-      byHand.push(await timed(() => sql`SELECT outbox.enqueue(${"orders"}, ${"order.placed.v1"}, ${JSON.stringify(payloadOf(n))}::text)`));
+      same.push(await timed(() => sameSql(JSON.stringify(payloadOf(n)))));
+      shortest.push(await timed(() => shortestSql(JSON.stringify(payloadOf(n)))));
     }
   });
 
   const messages = Array.from({ length: MANY }, (_, n) => messageOf(n));
-  for (let round = 0; round < ROUNDS; round++) {
-    const each = async (tx: unknown) => {
+  const oneByOne = await timed(() =>
+    outbox.transaction(async (tx) => {
       for (const message of messages) await outbox.enqueue(tx, message);
-    };
-    oneByOne.push(await timed(() => outbox.transaction(each)));
-    atOnce.push(await timed(() => outbox.transaction((tx) => outbox.enqueueMany(tx, messages))));
-  }
+    }),
+  );
+  for (let round = 0; round < ROUNDS; round++) atOnce.push(await timed(() => outbox.transaction((tx) => outbox.enqueueMany(tx, messages))));
+
   return {
     call_ms: rounded(median(ours)),
-    by_hand_ms: rounded(median(byHand)),
-    call_to_by_hand: rounded(median(ours) / median(byHand)),
-    one_by_one_ms: rounded(median(oneByOne)),
+    call_to_same_sql: rounded(median(ours) / median(same)),
+    call_to_shortest_sql: rounded(median(ours) / median(shortest)),
+    one_by_one_ms: rounded(oneByOne),
     at_once_ms: rounded(median(atOnce)),
-    many_speedup: rounded(median(oneByOne) / median(atOnce)),
+    many_speedup: rounded(oneByOne / median(atOnce)),
   };
 }
 

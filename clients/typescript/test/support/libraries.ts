@@ -31,7 +31,7 @@ export interface Library<Tx = unknown, Options = unknown> {
   ownTransaction(work: Work<Tx>): Promise<unknown>;
   savepoint(tx: Tx, work: Work<Tx>): Promise<unknown>;
   /** Runs SQL as a user of the library would. */
-  byHand(tx: Tx, sql: TemplateStringsArray, ...values: string[]): PromiseLike<unknown>;
+  byHand(tx: Tx, sql: TemplateStringsArray, ...values: (string | null)[]): PromiseLike<unknown>;
   close(): Promise<unknown>;
 }
 
