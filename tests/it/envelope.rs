@@ -117,6 +117,7 @@ async fn an_events_attributes_are_those_of_a_raw_message_but_for_its_type() {
         ("content_type", "application/cloudevents+json"),
         ("correlation_id", "order-42"),
         ("traceparent", TRACEPARENT),
+        ("tracestate", "vendor=1"),
         ("tenant", "acme"),
     ]);
     assert_eq!(values, expected);
