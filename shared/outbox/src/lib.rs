@@ -14,7 +14,6 @@
 mod attribute;
 mod backoff;
 mod bus;
-mod bytes;
 mod check;
 mod claim_check;
 mod cloud_event;

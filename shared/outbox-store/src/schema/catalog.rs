@@ -51,7 +51,6 @@ pub enum Cure {
 enum Kind {
     Schema,
     Table,
-    Domain,
     Column,
     Default,
     NotNull,

@@ -1,1 +1,0 @@
-../../../../../sql/schema/roles.sql

@@ -1,2 +1,0 @@
--- Returns 'true' if the login may read all messages.
-SELECT has_table_privilege('outbox.message', 'SELECT')::text

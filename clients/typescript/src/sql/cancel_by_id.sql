@@ -1,2 +1,0 @@
--- Takes the id that enqueue returned.
-SELECT outbox.cancel($1::text::bigint) AS result
