@@ -66,7 +66,7 @@ impl CommitOrder {
             // Such a transaction may have enqueued without a lock, or may have a snapshot that hides the change.
             reply.older_transactions = store.wait_for_open_transactions(PATIENCE).await?;
         }
-        // A misspelt name is turned on, or is found to be off already.
+        // A typo looks like one of two results: "now on" or "already off".
         if *on == changed {
             // A failed lookup only loses the warning.
             reply.is_unknown = matches!(store.knows_destination(destination).await, Ok(false));

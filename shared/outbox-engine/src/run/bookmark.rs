@@ -20,7 +20,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_mins(1);
 /// While the bookmark is far behind, each pause is this many times as long as the move before it.
 const BEHIND_FACTOR: u32 = 3;
 
-/// A busy run calls only once a second. So it may repeat the move for its share of the time since the last call, up to this long.
+/// A busy run gets here only once a second, and one move would not catch up. So it repeats the move for up to this long.
 const LONGEST_SHARE: Duration = Duration::from_millis(400);
 
 /// A run that sends a backlog sees no new messages. It calls the bookmark stale once it has claimed this many, but spends
@@ -108,7 +108,8 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         Ok(())
     }
 
-    /// Moves it once, and again within its share of the time, or while that is quicker than a slow scan. Returns whether it is still behind.
+    /// Moves it at least once. It goes on for a third of the time since the last call, or for longer if scans are slow.
+    /// Returns whether it is still behind.
     async fn catch_up(&mut self, is_stale: bool) -> Result<bool, Error> {
         let share = (self.bookmark.paused_at.elapsed() / BEHIND_FACTOR).min(LONGEST_SHARE);
         let until = Instant::now() + share.max(self.pace.scan_took * 2);

@@ -9,6 +9,9 @@
 --
 -- There is no join with the outcomes. When the statistics count few live rows, as after a purge under an open snapshot, the planner
 -- would scan the whole primary key for it, past millions of deleted rows.
+--
+-- In every mark, the guard stands in a CASE, which the planner can't look into. From `claim_token = $1` it would expect a single row,
+-- and might scan the primary key for that.
 WITH marked AS (
     UPDATE outbox.message AS m
     SET dispatched_at = coalesce(m.dispatched_at, now()),
