@@ -80,6 +80,12 @@ check-consumers: ## The consumers in Python and TypeScript on a real Postgres, a
 	@infra/local/up
 	@set -a; source .local/env; examples/consumer/check
 
+.PHONY: check-clients
+check-clients: ## The packages for Python and TypeScript: lints, every adapter on a real Postgres, their guides and their installs
+	@infra/local/up
+	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
+	@set -a; source .local/env; clients/python/check; clients/typescript/check
+
 .PHONY: check-migrations
 check-migrations: ## Install and upgrade the outbox with psql, Alembic, Django and Drizzle, from the printed SQL
 	@infra/local/up
@@ -174,6 +180,11 @@ bench: $(if $(BASELINE),target/baseline/$(BASELINE)/target/release/outbox) ## Me
 bench-hour: ## Live traffic with a snapshot held open for an hour: 75 minutes (PEERS=1: as long again for each peer)
 	@cargo build $(BENCH_BUILD)
 	@$(BENCH) --only hour $(if $(PEERS),--hour-with-peers)
+
+.PHONY: bench-clients
+bench-clients: ## Compare the packages for Python and TypeScript with SQL written by hand
+	@infra/local/up
+	@set -a; source .local/env; clients/python/bench; clients/typescript/bench
 
 .PHONY: bench-peers
 bench-peers: ## Install the systems that make bench compares the relay with (needs apt-get, and Node 22 or micromamba)

@@ -11,7 +11,7 @@ IF current_setting('server_encoding') <> 'UTF8' THEN
     RAISE EXCEPTION 'the database has the encoding %, but the outbox needs UTF8', current_setting('server_encoding');
 END IF;
 IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
-    IF outbox.schema_version() < 17 THEN
+    IF outbox.schema_version() < 18 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
             HINT = format('`outbox migrate --print-sql --from %s` prints the upgrade.', outbox.schema_version());
@@ -103,7 +103,7 @@ COMMENT ON COLUMN outbox.message.message_type IS 'Logical, versioned name of wha
 COMMENT ON COLUMN outbox.message.content_type IS 'Media type of the payload.';
 COMMENT ON COLUMN outbox.message.correlation_id IS 'What the message belongs to; sent as an attribute.';
 COMMENT ON COLUMN outbox.message.traceparent IS 'W3C trace context of the producer; sent as an attribute.';
-COMMENT ON COLUMN outbox.message.tracestate IS 'W3C trace state of the producer.';
+COMMENT ON COLUMN outbox.message.tracestate IS 'W3C trace state of the producer; sent as an attribute if there is room.';
 COMMENT ON COLUMN outbox.message.headers IS 'Further message attributes: an object of strings (String) and numbers (Number).';
 COMMENT ON COLUMN outbox.message.payload IS 'The body, which is sent byte for byte. Never NULL.';
 COMMENT ON COLUMN outbox.message.available_at IS 'Earliest next attempt: scheduled delivery or backoff. NULL: at once.';
@@ -114,7 +114,7 @@ COMMENT ON COLUMN outbox.message.attempts IS 'Claims that count, the latest incl
 COMMENT ON COLUMN outbox.message.lost_claims IS 'Claims in a row that ended without an outcome: their relay died, or lost the database.';
 COMMENT ON COLUMN outbox.message.locked_until IS 'End of the lease of the latest claim; past or NULL: not leased.';
 COMMENT ON COLUMN outbox.message.claim_token IS 'Fence of the latest claim, fresh each time: a mark must bring it.';
-COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last; for people.';
+COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last. Once it is set, outbox.cancel and outbox.reschedule are too late.';
 COMMENT ON COLUMN outbox.message.dispatched_at IS 'When SNS or SQS had accepted the message and the relay marked it.';
 COMMENT ON COLUMN outbox.message.broker_message_id IS 'The id that SNS or SQS gave the message.';
 COMMENT ON COLUMN outbox.message.dead_at IS 'When the relay gave the message up. It stays until a person redrives it.';
@@ -283,40 +283,79 @@ END
 $compression$;
 -- end sql/schema/storage.sql
 
--- begin sql/schema/enqueue.sql
--- What producers call. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+-- begin sql/schema/insert.sql
+-- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
 
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+-- Postgres prepares each expression anew in every transaction. So a small, plain message is accepted by this one, and skips the many of
+-- check_message. It must accept nothing that check_message refuses: 880 bytes and the attributes' names fit every limit.
+-- Postgres inlines this function, so keep it one expression.
+CREATE OR REPLACE FUNCTION outbox.is_plain_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS boolean
+LANGUAGE sql STABLE
+AS $function$
+    SELECT (headers IS NULL AND available_at IS NULL AND payload <> '' AND destination <> '*'
+            AND octet_length(destination) <@ int4range '[1, 128]'
+            AND octet_length(message_type) <@ int4range '[1, 256]'
+            AND (message_group IS NULL OR octet_length(message_group) <@ int4range '[1, 1024]')
+            AND octet_length(concat(payload, message_type, correlation_id, traceparent, content_type)) <= 880
+            AND concat(payload, message_type, correlation_id, traceparent, content_type)
+                !~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') IS TRUE
+$function$;
+COMMENT ON FUNCTION outbox.is_plain_message IS 'Part of outbox.enqueue: whether a message is so small and plain that it needs no further check.';
+
+-- It has the owner's rights, because a producer may not read a message's type.
+CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    SELECT EXISTS (
+        SELECT FROM outbox.message AS m
+        WHERE m.message_id = has_other_type.message_id
+          AND m.destination = has_other_type.destination COLLATE "C"
+          AND m.message_type <> has_other_type.message_type COLLATE "C"
+    )
+$function$;
+COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
+
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    first_id bigint;
+    problem  text;
+    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
+BEGIN
+    -- EXECUTE, because a plan kept from when the table was empty would scan it.
+    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
+    IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
+        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
+            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
+    END IF;
+
+    IF outbox.has_other_type(destination, message_id, message_type) THEN
+        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                          message_id, to_json(message_type), to_json(destination));
+        IF is_strict THEN
+            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+        END IF;
+        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+    END IF;
+    RETURN first_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
+
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 #variable_conflict use_column
 DECLARE
-    refusal     text[];
     enqueued_id bigint;
 BEGIN
-    -- Postgres prepares each expression anew in every transaction. So a small, plain message is accepted by this one, and skips the
-    -- many of check_message. It must accept nothing that check_message refuses: 880 bytes and the attributes' names fit every limit.
-    IF (headers IS NULL AND available_at IS NULL AND payload <> '' AND destination <> '*'
-        AND octet_length(destination) <@ int4range '[1, 128]'
-        AND octet_length(message_type) <@ int4range '[1, 256]'
-        AND (message_group IS NULL OR octet_length(message_group) <@ int4range '[1, 1024]')
-        AND octet_length(concat(payload, message_type, correlation_id, traceparent, content_type)) <= 880
-        AND concat(payload, message_type, correlation_id, traceparent, content_type)
-            !~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') IS NOT TRUE
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
-                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
-        END IF;
-    END IF;
-
     IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
         INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
                                          correlation_id, traceparent, tracestate, content_type)
@@ -333,19 +372,71 @@ BEGIN
     ON CONFLICT (message_id, destination) DO NOTHING
     RETURNING m.id INTO enqueued_id;
 
-    IF enqueued_id IS NULL THEN -- EXECUTE, because a plan kept from when the table was empty would scan it.
-        EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2'
-            INTO enqueued_id USING message_id, destination;
-    END IF;
-    IF enqueued_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
-        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
-            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
     END IF;
     RETURN enqueued_id;
 END
 $function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked, and returns its id.';
+
+-- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
+CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    IF (content_type IS NULL OR content_type ~* '^text/|[/+](json|xml) *(;|$)') AND headers -> 'content_transfer_encoding' IS NULL THEN
+        BEGIN
+            payload := convert_from(bytes, 'UTF8');
+            IF content_type IS NULL THEN -- The default is JSON, so the cast must succeed.
+                payload := payload::json::text;
+            END IF;
+            -- complete_message could take the second kind of text for hex.
+            IF outbox.character_problem(payload) IS NULL AND NOT starts_with(payload, E'\\x') THEN
+                RETURN;
+            END IF;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
+    payload := replace(encode(bytes, 'base64'), E'\n', '');
+    headers := coalesce(headers, '{}') || '{"content_transfer_encoding": "base64"}';
+    content_type := coalesce(content_type, 'application/octet-stream');
+END
+$function$;
+COMMENT ON FUNCTION outbox.encode_bytes IS 'Part of outbox.enqueue: the payload, headers and content type for bytes. Text stays text. Anything else becomes base64, with the header content_transfer_encoding.';
+-- end sql/schema/insert.sql
+
+-- begin sql/schema/enqueue.sql
+-- What producers call to enqueue one message. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    refusal text[];
+BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
+END
+$function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing.';
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
@@ -387,6 +478,133 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
     'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                          correlation_id, traceparent, tracestate, encoded.content_type)
+    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
+
+-- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
+-- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
+CREATE DOMAIN outbox.fallback_text AS text;
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
+
+-- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    refusal text[];
+BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                                 correlation_id, traceparent, tracestate, encoded.content_type)
+    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue_strict for a payload of bytes.';
+
+-- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
+CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    hash bytea := substr(sha256(convert_to(message_type || E'\n' || (to_jsonb(key) #>> '{}'), 'UTF8')), 1, 16);
+BEGIN
+    hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
+    hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
+    RETURN encode(hash, 'hex')::uuid;
+END
+$function$;
+COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key, such as an order''s id. The same arguments always give the same id.';
 
 CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
 LANGUAGE sql STABLE ROWS 1
@@ -662,6 +880,14 @@ BEGIN
                           || right(gen_random_uuid()::text, 17);
         NEW.message_id_generated := true;
     END IF;
+    -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
+    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type = 'application/json' THEN
+        BEGIN
+            NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
     NEW.payload_bytes := octet_length(NEW.payload);
     -- A valid new message passes this shorter test. That is faster, and a login that inserts through a view needs no right on the schema.
     IF (NEW.payload_bytes IS NOT NULL AND jsonb_typeof(NEW.headers) = 'object'
@@ -726,7 +952,7 @@ BEGIN
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.check_delete IS 'After the DELETE of an unfinished message, refuses it unless the owner made it. Operators use outbox.discard_pending.';
+COMMENT ON FUNCTION outbox.check_delete IS 'After the DELETE of an unfinished message, refuses it unless the owner made it. Operators use outbox.discard_pending, and producers outbox.cancel.';
 
 DROP TRIGGER IF EXISTS message_deleted ON outbox.message;
 CREATE TRIGGER message_deleted AFTER DELETE ON outbox.message FOR EACH ROW
@@ -1027,6 +1253,228 @@ $function$;
 COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';
 -- end sql/schema/commit_order.sql
 
+-- begin sql/schema/enqueue_many.sql
+-- Many messages in one call. One INSERT writes them all, which is several times faster than a call of outbox.enqueue for each.
+
+CREATE OR REPLACE FUNCTION outbox.encode_payloads(messages jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+AS $function$
+    SELECT jsonb_agg(
+        CASE WHEN message ->> 'payload_base64' IS NULL THEN message
+             ELSE message || to_jsonb(outbox.encode_bytes(decode(message ->> 'payload_base64', 'base64'),
+                                                          nullif(message -> 'headers', 'null'), message ->> 'content_type'))
+        END ORDER BY number)
+    FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+$function$;
+COMMENT ON FUNCTION outbox.encode_payloads IS 'Part of outbox.enqueue_many: gives each message with payload_base64 the result of outbox.encode_bytes.';
+
+CREATE OR REPLACE FUNCTION outbox.shape_problem(messages jsonb) RETURNS text
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    known_keys CONSTANT text[] := '{destination, message_type, payload, payload_base64, message_group, message_id, headers,
+                                    available_at, correlation_id, traceparent, tracestate, content_type}';
+BEGIN
+    IF jsonb_typeof(messages) <> 'array' THEN
+        RETURN format('messages is a JSON %s; allowed: a JSON array', jsonb_typeof(messages));
+    END IF;
+    RETURN (
+        SELECT format('messages[%s]%s', number - 1, problem)
+        FROM (
+            SELECT number, CASE
+                WHEN jsonb_typeof(message) <> 'object' THEN
+                    format(' is a JSON %s; allowed: a JSON object', jsonb_typeof(message))
+                WHEN message - known_keys <> '{}' THEN
+                    format(' has the unknown key %s; allowed: %s',
+                           (SELECT to_json(left(min(key), 64)) FROM jsonb_object_keys(message - known_keys) AS key),
+                           array_to_string(known_keys, ', '))
+                WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
+                    ' has both payload and payload_base64; allowed: one of them'
+            END AS problem
+            FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+        ) AS checked
+        WHERE problem IS NOT NULL
+        LIMIT 1
+    );
+END
+$function$;
+COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    problem          text;
+    refusal          text[];
+    refused_index    bigint;
+    given            record;
+    new_ids          bigint[];
+    new_message_ids  uuid[];
+    new_destinations text[];
+    next_new         integer := 1;
+    ids              bigint[] := '{}';
+BEGIN
+    IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
+        RETURN ids;
+    END IF;
+    problem := outbox.shape_problem(messages);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
+            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
+    END IF;
+    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
+        messages := outbox.encode_payloads(messages);
+    END IF;
+
+    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
+    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
+    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
+    WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                      m.correlation_id, m.traceparent, m.content_type)
+      AND checked.refusal IS NOT NULL
+    LIMIT 1;
+    IF FOUND THEN
+        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+
+    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))
+    FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
+    WHERE m.message_group IS NOT NULL;
+
+    -- Rows are inserted in the order given, so their ids ascend in that order.
+    WITH inserted AS (
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        SELECT destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+               correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json')
+        FROM jsonb_populate_recordset(NULL::outbox.message, messages)
+        ON CONFLICT (message_id, destination) DO NOTHING
+        RETURNING m.id, m.message_id, m.destination
+    )
+    SELECT array_agg(id), array_agg(message_id), array_agg(destination) INTO new_ids, new_message_ids, new_destinations
+    FROM (SELECT * FROM inserted ORDER BY id) AS in_order;
+    IF cardinality(new_ids) = jsonb_array_length(messages) THEN
+        RETURN new_ids;
+    END IF;
+
+    -- Some message ids were known. Each message is either the next new row, or a repeat.
+    FOR given IN SELECT * FROM jsonb_to_recordset(messages) AS m (destination text, message_id uuid, message_type text) LOOP
+        IF nullif(given.message_id, '00000000-0000-0000-0000-000000000000') IS NULL
+           OR (given.message_id = new_message_ids[next_new] AND given.destination = new_destinations[next_new])
+        THEN
+            ids := array_append(ids, new_ids[next_new]);
+            next_new := next_new + 1;
+        ELSE
+            ids := array_append(ids, outbox.repeated_id(given.destination, given.message_id, given.message_type, is_strict));
+        END IF;
+    END LOOP;
+    RETURN ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
+-- end sql/schema/enqueue_many.sql
+
+-- begin sql/schema/cancel.sql
+-- Cancelling and rescheduling, in the producer's transaction.
+--
+-- The row's lock decides a race with a relay. A claim skips a locked row and the rest of its group. If the claim was first, the
+-- producer waits for that one statement and is too late. A message stays too late for good, because its target may have it after
+-- an expired lease or a failed request. So nothing may clear claimed_by, not even a redrive.
+--
+-- The functions for producers look the row up with the caller's rights, so row security applies. Only change_unclaimed has the owner's
+-- rights, and it needs both of the row's ids.
+
+CREATE OR REPLACE FUNCTION outbox.change_unclaimed(id bigint, message_id uuid, is_cancel boolean, available_at timestamptz) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+#variable_conflict use_variable
+BEGIN
+    IF NOT isfinite(available_at) THEN
+        RAISE invalid_parameter_value USING MESSAGE = format('not rescheduled: available_at is %s; allowed: a finite time', available_at),
+            COLUMN = 'available_at', HINT = $$For example available_at => now() + interval '1 hour'$$;
+    END IF;
+
+    PERFORM FROM outbox.message AS m
+    WHERE m.id = id AND m.message_id = message_id
+      AND m.attempts = 0 AND num_nonnulls(m.claimed_by, m.claim_token, m.locked_until, m.first_failed_at, m.dispatched_at, m.dead_at) = 0
+    FOR UPDATE;
+
+    IF FOUND AND is_cancel THEN
+        DELETE FROM outbox.message AS m WHERE m.id = id;
+    ELSIF FOUND THEN -- With a past time, the message would count as overdue.
+        UPDATE outbox.message AS m SET available_at = greatest(available_at, now()) WHERE m.id = id;
+    END IF;
+    -- Postgres keeps the lock on a row that a claim changed during the wait. That would block the relay's mark until the caller commits.
+    IF NOT FOUND THEN
+        PERFORM outbox.undo_block();
+    END IF;
+    RETURN CASE WHEN is_cancel THEN 'cancelled' ELSE 'rescheduled' END;
+EXCEPTION WHEN SQLSTATE 'OB001' THEN
+    PERFORM FROM outbox.message AS m WHERE m.id = id AND m.message_id = message_id;
+    RETURN CASE WHEN FOUND THEN 'too_late' ELSE 'not_found' END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.change_unclaimed IS 'Part of outbox.cancel and outbox.reschedule: deletes or reschedules a message that no relay has ever claimed.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel(id bigint) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+AS $function$
+    SELECT coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL)
+                     FROM outbox.message AS m
+                     WHERE m.id = cancel.id), 'not_found')
+$function$;
+COMMENT ON FUNCTION outbox.cancel(bigint) IS
+    'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+AS $function$
+    SELECT outbox.cancel((SELECT m.id FROM outbox.message AS m
+                          WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C"))
+$function$;
+COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
+
+CREATE OR REPLACE FUNCTION outbox.reschedule(id bigint, available_at timestamptz) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+AS $function$
+    SELECT coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at)
+                     FROM outbox.message AS m
+                     WHERE m.id = reschedule.id), 'not_found')
+$function$;
+COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
+    'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
+
+CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+AS $function$
+    SELECT outbox.reschedule((SELECT m.id FROM outbox.message AS m
+                              WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C"),
+                             reschedule.available_at)
+$function$;
+COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';
+-- end sql/schema/cancel.sql
+
+-- begin sql/schema/testing.sql
+-- What an application's tests call.
+
+-- A visible row whose transaction is in progress is the caller's own, perhaps from a savepoint. xmin has only 32 bits, so its full
+-- number is counted from the current transaction's. created_at leaves out older rows that the transaction has only changed.
+CREATE OR REPLACE FUNCTION outbox.enqueued_in_transaction() RETURNS SETOF outbox.message
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    SELECT m.*
+    FROM outbox.message AS m
+    CROSS JOIN pg_current_xact_id_if_assigned() AS own (xact_id)
+    WHERE CASE WHEN m.created_at = now() THEN
+        pg_xact_status((own.xact_id::text::bigint + age(own.xact_id::xid) - age(m.xmin))::text::xid8) = 'in progress'
+    END
+    ORDER BY m.id
+$function$;
+COMMENT ON FUNCTION outbox.enqueued_in_transaction IS 'The messages that the current transaction has enqueued, for tests whose login may not read the table. It scans the whole table.';
+-- end sql/schema/testing.sql
+
 -- begin sql/schema/views.sql
 -- Views for people.
 
@@ -1225,8 +1673,7 @@ AS $function$
             attempts = 0,
             lost_claims = 0,
             locked_until = NULL,
-            claim_token = NULL,
-            claimed_by = NULL
+            claim_token = NULL
         FROM movable
         WHERE m.id = movable.id
           AND (movable.message_group IS NULL
@@ -1942,7 +2389,7 @@ COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,0
 -- begin sql/schema/version.sql
 -- What every program checks at its start.
 
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 17;
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 18;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
 CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
@@ -1999,6 +2446,17 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
+    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
+    outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
+    outbox.change_unclaimed, outbox.enqueued_in_transaction,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
@@ -2009,7 +2467,7 @@ GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.nex
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.broken_rule, outbox.refuse_row TO outbox_producer, outbox_relay, outbox_admin;
 
--- A producer enqueues. It can't read a payload or change a row.
+-- A producer enqueues, cancels and reschedules. It can't read another transaction's payload, or change a row directly.
 GRANT INSERT (message_id, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate, headers,
               payload, available_at),
       SELECT (id, message_id, destination)
@@ -2019,6 +2477,17 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text),
+    outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
+    outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
+    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
+    outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
+    outbox.change_unclaimed, outbox.enqueued_in_transaction,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination
     TO outbox_producer;

@@ -111,15 +111,13 @@ built_by() {
 }
 
 lint() {
-    "$state/producers/bin/ruff" check --no-cache --line-length 140 --select E,F,I,B,UP,ANN0,ANN2 python/wake.py &&
-        "$state/producers/bin/ty" check --python "$state/producers" python/wake.py &&
-        typescript/node_modules/.bin/oxlint --deny-warnings typescript/wake.ts &&
-        "$debian/usr/bin/shellcheck" rust.sh wake.sh
+    "$debian/usr/bin/shellcheck" rust.sh wake.sh
 }
 
 # Prisma fetches an engine for migrations even to generate the client, which uses none, unless it is told where one is.
 build_typescript() (
     cd typescript &&
+        "$checkout/clients/typescript/install-into" . &&
         PRISMA_SCHEMA_ENGINE_BINARY=/bin/true CHECKPOINT_DISABLE=1 npx prisma generate --schema schema.prisma &&
         npx tsc
 )

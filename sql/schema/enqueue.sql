@@ -1,4 +1,4 @@
--- What producers call. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+-- What producers call to enqueue one message. Postgres prefers the first function, which takes text, for literals and untyped parameters.
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
@@ -7,20 +7,11 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
-#variable_conflict use_column
 DECLARE
-    refusal     text[];
-    enqueued_id bigint;
+    refusal text[];
 BEGIN
-    -- Postgres prepares each expression anew in every transaction. So a small, plain message is accepted by this one, and skips the
-    -- many of check_message. It must accept nothing that check_message refuses: 880 bytes and the attributes' names fit every limit.
-    IF (headers IS NULL AND available_at IS NULL AND payload <> '' AND destination <> '*'
-        AND octet_length(destination) <@ int4range '[1, 128]'
-        AND octet_length(message_type) <@ int4range '[1, 256]'
-        AND (message_group IS NULL OR octet_length(message_group) <@ int4range '[1, 1024]')
-        AND octet_length(concat(payload, message_type, correlation_id, traceparent, content_type)) <= 880
-        AND concat(payload, message_type, correlation_id, traceparent, content_type)
-            !~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') IS NOT TRUE
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
     THEN
         refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
                                         correlation_id, traceparent, coalesce(content_type, 'application/json'));
@@ -30,36 +21,12 @@ BEGIN
                       HINT = format('For example %s => %s', refusal[1], refusal[4]);
         END IF;
     END IF;
-
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
-    END IF;
-
-    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                     correlation_id, traceparent, tracestate, content_type)
-    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
-            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-    ON CONFLICT (message_id, destination) DO NOTHING
-    RETURNING m.id INTO enqueued_id;
-
-    IF enqueued_id IS NULL THEN -- EXECUTE, because a plan kept from when the table was empty would scan it.
-        EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2'
-            INTO enqueued_id USING message_id, destination;
-    END IF;
-    IF enqueued_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
-        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
-            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
-    END IF;
-    RETURN enqueued_id;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing.';
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
@@ -101,6 +68,133 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
     'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                          correlation_id, traceparent, tracestate, encoded.content_type)
+    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
+
+-- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
+-- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
+CREATE DOMAIN outbox.fallback_text AS text;
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          correlation_id::text, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
+
+-- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    refusal text[];
+BEGIN
+    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
+                                   correlation_id, traceparent, content_type)
+    THEN
+        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
+        IF refusal IS NOT NULL THEN
+            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
+                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
+        END IF;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                                 correlation_id, traceparent, tracestate, encoded.content_type)
+    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue_strict for a payload of bytes.';
+
+-- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
+CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    hash bytea := substr(sha256(convert_to(message_type || E'\n' || (to_jsonb(key) #>> '{}'), 'UTF8')), 1, 16);
+BEGIN
+    hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
+    hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
+    RETURN encode(hash, 'hex')::uuid;
+END
+$function$;
+COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key, such as an order''s id. The same arguments always give the same id.';
 
 CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
 LANGUAGE sql STABLE ROWS 1

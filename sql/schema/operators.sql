@@ -100,8 +100,7 @@ AS $function$
             attempts = 0,
             lost_claims = 0,
             locked_until = NULL,
-            claim_token = NULL,
-            claimed_by = NULL
+            claim_token = NULL
         FROM movable
         WHERE m.id = movable.id
           AND (movable.message_group IS NULL

@@ -45,7 +45,7 @@ COMMENT ON COLUMN outbox.message.message_type IS 'Logical, versioned name of wha
 COMMENT ON COLUMN outbox.message.content_type IS 'Media type of the payload.';
 COMMENT ON COLUMN outbox.message.correlation_id IS 'What the message belongs to; sent as an attribute.';
 COMMENT ON COLUMN outbox.message.traceparent IS 'W3C trace context of the producer; sent as an attribute.';
-COMMENT ON COLUMN outbox.message.tracestate IS 'W3C trace state of the producer.';
+COMMENT ON COLUMN outbox.message.tracestate IS 'W3C trace state of the producer; sent as an attribute if there is room.';
 COMMENT ON COLUMN outbox.message.headers IS 'Further message attributes: an object of strings (String) and numbers (Number).';
 COMMENT ON COLUMN outbox.message.payload IS 'The body, which is sent byte for byte. Never NULL.';
 COMMENT ON COLUMN outbox.message.available_at IS 'Earliest next attempt: scheduled delivery or backoff. NULL: at once.';
@@ -56,7 +56,7 @@ COMMENT ON COLUMN outbox.message.attempts IS 'Claims that count, the latest incl
 COMMENT ON COLUMN outbox.message.lost_claims IS 'Claims in a row that ended without an outcome: their relay died, or lost the database.';
 COMMENT ON COLUMN outbox.message.locked_until IS 'End of the lease of the latest claim; past or NULL: not leased.';
 COMMENT ON COLUMN outbox.message.claim_token IS 'Fence of the latest claim, fresh each time: a mark must bring it.';
-COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last; for people.';
+COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last. Once it is set, outbox.cancel and outbox.reschedule are too late.';
 COMMENT ON COLUMN outbox.message.dispatched_at IS 'When SNS or SQS had accepted the message and the relay marked it.';
 COMMENT ON COLUMN outbox.message.broker_message_id IS 'The id that SNS or SQS gave the message.';
 COMMENT ON COLUMN outbox.message.dead_at IS 'When the relay gave the message up. It stays until a person redrives it.';

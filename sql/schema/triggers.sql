@@ -50,6 +50,14 @@ BEGIN
                           || right(gen_random_uuid()::text, 17);
         NEW.message_id_generated := true;
     END IF;
+    -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
+    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type = 'application/json' THEN
+        BEGIN
+            NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
     NEW.payload_bytes := octet_length(NEW.payload);
     -- A valid new message passes this shorter test. That is faster, and a login that inserts through a view needs no right on the schema.
     IF (NEW.payload_bytes IS NOT NULL AND jsonb_typeof(NEW.headers) = 'object'
@@ -114,7 +122,7 @@ BEGIN
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.check_delete IS 'After the DELETE of an unfinished message, refuses it unless the owner made it. Operators use outbox.discard_pending.';
+COMMENT ON FUNCTION outbox.check_delete IS 'After the DELETE of an unfinished message, refuses it unless the owner made it. Operators use outbox.discard_pending, and producers outbox.cancel.';
 
 DROP TRIGGER IF EXISTS message_deleted ON outbox.message;
 CREATE TRIGGER message_deleted AFTER DELETE ON outbox.message FOR EACH ROW

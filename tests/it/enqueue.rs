@@ -6,6 +6,10 @@ use outbox_tests::Database;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
+mod bytes;
+mod many;
+mod other_type;
+mod own_transaction;
 mod refusals;
 mod types;
 

@@ -117,6 +117,7 @@ async fn an_events_attributes_are_those_of_a_raw_message_but_for_its_type() {
         ("content_type", "application/cloudevents+json"),
         ("correlation_id", "order-42"),
         ("traceparent", TRACEPARENT),
+        ("tracestate", "vendor=1"),
         ("tenant", "acme"),
     ]);
     assert_eq!(values, expected);
@@ -169,7 +170,7 @@ async fn what_only_an_envelope_tells_comes_only_where_it_is_asked_for() {
         let messages = db.store().claim(&wanted, 0..=9, terms).await.unwrap().messages;
         assert_eq!(messages.len(), 2);
         for message in messages {
-            assert_eq!(message.tracestate.is_some(), for_envelopes);
+            assert_eq!(message.tracestate.as_deref(), Some("vendor=1"));
             assert_eq!(message.created_at.is_some(), for_envelopes);
         }
         db.run("UPDATE outbox.message SET locked_until = NULL").await;

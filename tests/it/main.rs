@@ -7,6 +7,7 @@ mod bookmark;
 mod breaker;
 mod bus;
 mod busy_group;
+mod cancel;
 mod chaos;
 mod claim;
 mod claim_check;

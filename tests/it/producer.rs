@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use outbox_producer::{Error, NewMessage, Producer, Schema, Uuid, enqueue, receive};
+use outbox_producer::{Change, Error, NewMessage, Producer, Schema, Uuid, enqueue, receive};
 use outbox_tests::Database;
 use serde_json::{Value, json};
 
@@ -80,6 +80,10 @@ async fn a_producer_uses_its_schema_and_a_missing_schema_is_a_database_error() {
     let id = producer.enqueue(&db.client, &order()).await.unwrap();
     assert_eq!(db.value::<i64>(r#"SELECT id FROM "My-Schema".message"#).await, id);
     assert!(producer.receive(&db.client, "billing", Uuid::new_v4()).await.unwrap());
+    producer.enqueue_bytes(&db.client, &order(), b"\0").await.unwrap();
+    let ids = producer.enqueue_many(&db.client, &[order()]).await.unwrap();
+    assert_eq!(producer.reschedule(&db.client, ids[0], UNIX_EPOCH).await.unwrap(), Change::Done);
+    assert_eq!(producer.cancel(&db.client, id).await.unwrap(), Change::Done);
 
     let error = enqueue(&db.client, &order()).await.unwrap_err();
     assert!(matches!(error, Error::Database(_)), "{error:?}");

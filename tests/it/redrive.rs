@@ -56,15 +56,15 @@ pub(crate) async fn dead(db: &Database, n: i64, destination: &str, code: &str) -
     dead_of(db, n, destination, "NULL", code).await
 }
 
-/// Case R12: everything that a claim or a mark wrote is as on the first day, and nothing that the producer wrote has
-/// changed; the next run delivers it.
+/// Case R12: everything that a claim or a mark wrote is as on the first day, except `claimed_by`. Nothing that the
+/// producer wrote has changed, and the next run delivers it.
 #[tokio::test]
 async fn a_redriven_message_starts_anew_and_keeps_its_identity() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let of = dead_of(&db, 1, "orders", "'customer-7'", "x").await;
     let kept = "SELECT to_jsonb(m) - ARRAY['available_at', 'first_failed_at', 'last_error_code', 'last_error', 'attempts',
-                       'lost_claims', 'locked_until', 'claim_token', 'claimed_by', 'dead_at', 'dead_reason', 'holds_group']
+                       'lost_claims', 'locked_until', 'claim_token', 'dead_at', 'dead_reason', 'holds_group']
                 FROM outbox.message AS m";
     let before: serde_json::Value = db.value(kept).await;
 
@@ -75,7 +75,7 @@ async fn a_redriven_message_starts_anew_and_keeps_its_identity() {
 
     let anew = "SELECT format('%s|%s|%s|%s', attempts, lost_claims, available_at <= now(),
                               num_nonnulls(first_failed_at, last_error_code, last_error, locked_until, claim_token,
-                                           claimed_by, dead_at, dead_reason)) FROM outbox.message";
+                                           dead_at, dead_reason)) FROM outbox.message";
     assert_eq!(db.value::<String>(anew).await, "0|0|t|0");
     assert_eq!(db.value::<serde_json::Value>(kept).await, before);
 

@@ -28,6 +28,7 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
         ("ALTER FUNCTION outbox.next_ids SECURITY INVOKER", "function next_ids() has been changed"),
         ("DROP FUNCTION outbox.next_ids", "function next_ids() is missing"),
         ("DROP FUNCTION outbox.broken_rule CASCADE", "trigger message_updated is missing"),
+        ("DROP DOMAIN outbox.fallback_text CASCADE", "domain fallback_text is missing"),
         ("DROP VIEW outbox.dead_letter", "view dead_letter is missing"),
         (
             "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'outbox.message_group_idx'::regclass",

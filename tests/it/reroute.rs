@@ -40,7 +40,7 @@ async fn dead_messages_of_a_mistyped_destination_are_redriven_to_another_one_in_
     let db = Database::fresh().await;
     let misspelt = dead_of(&db, 3, "ordres", "'customer-7'", "no_route").await;
     let kept = "SELECT jsonb_agg(to_jsonb(m) - ARRAY['destination', 'available_at', 'first_failed_at', 'last_error_code',
-                       'last_error', 'attempts', 'lost_claims', 'locked_until', 'claim_token', 'claimed_by', 'dead_at',
+                       'last_error', 'attempts', 'lost_claims', 'locked_until', 'claim_token', 'dead_at',
                        'dead_reason', 'holds_group'] ORDER BY id)
                 FROM outbox.message AS m";
     let before: serde_json::Value = db.value(kept).await;

@@ -11,6 +11,7 @@ mod afterwards;
 mod groups;
 mod meanwhile;
 mod payloads;
+mod producers;
 mod subscription;
 
 /// Those that build an index without blocking producers.

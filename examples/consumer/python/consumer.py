@@ -1,6 +1,5 @@
 """The consumer of ../src/main.rs in Python: each order is added to its customer's revenue once."""
 
-import json
 import os
 
 import psycopg
@@ -10,14 +9,15 @@ from aws_lambda_powertools.utilities.batch import (
     SqsFifoPartialProcessor,
     process_partial_response,
 )
+from outbox_client import Outbox, read_message
 
 # Lambda ends a function without a word to the server, which would stay at work and hold the inbox's row.
 LIMITS = "SET LOCAL statement_timeout = '10s'; SET LOCAL idle_in_transaction_session_timeout = '10s'"
-FIRST = "SELECT outbox.receive('revenue', %s)"
 ADD = """INSERT INTO revenue (customer, n_orders, cents) VALUES (%s, 1, %s)
          ON CONFLICT (customer) DO UPDATE
          SET n_orders = revenue.n_orders + 1, cents = revenue.cents + excluded.cents"""
 
+outbox = Outbox()
 standard = BatchProcessor(event_type=EventType.SQS)
 # A failure holds its own message group, and no other.
 fifo = SqsFifoPartialProcessor(skip_group_on_error=True)
@@ -30,12 +30,12 @@ database = None
 
 def add_order(record):
     """The inbox and the effect, in one transaction: both are committed, or neither."""
-    message_id = record.message_attributes["message_id"].string_value
+    message = read_message(record)
     try:
         with database.transaction():
             database.execute(LIMITS)
-            if database.execute(FIRST, (message_id,)).fetchone()[0]:
-                order = json.loads(record.body)
+            if outbox.receive(database, "revenue", message.message_id):
+                order = message.json()
                 database.execute(ADD, (order["customer"], order["cents"]))
     except psycopg.errors.ReadOnlySqlTransaction:
         database.close()  # After a fail-over it leads to a replica. The next batch opens another, as for one that is lost.

@@ -7,11 +7,12 @@ import {
   processPartialResponse,
 } from "@aws-lambda-powertools/batch";
 import type { Context, SQSBatchResponse, SQSEvent, SQSRecord } from "aws-lambda";
+import { readMessage } from "outbox-relay-client";
+import { createOutbox } from "outbox-relay-client/pg";
 import pg from "pg";
 
 // Lambda ends a function without a word to the server, which would stay at work and hold the inbox's row.
-const BEGIN = "BEGIN; SET LOCAL statement_timeout = '10s'; SET LOCAL idle_in_transaction_session_timeout = '10s'";
-const FIRST = "SELECT outbox.receive('revenue', $1) AS is_first";
+const TIMEOUTS = "SET LOCAL statement_timeout = '10s'; SET LOCAL idle_in_transaction_session_timeout = '10s'";
 const ADD = `INSERT INTO revenue (customer, n_orders, cents) VALUES ($1, 1, $2)
              ON CONFLICT (customer) DO UPDATE
              SET n_orders = revenue.n_orders + 1, cents = revenue.cents + excluded.cents`;
@@ -19,29 +20,19 @@ const ADD = `INSERT INTO revenue (customer, n_orders, cents) VALUES ($1, 1, $2)
 const standard = new BatchProcessor(EventType.SQS);
 const fifo = new SqsFifoPartialProcessorAsync();
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, max: 2 });
-// A connection that is lost, idle or at work: the pool opens another. Without somebody who listens the process would end.
+// The pool replaces a lost connection. Without a listener, an idle one would end the process.
 pool.on("error", () => {});
-pool.on("connect", (client) => client.on("error", () => {}));
+const outbox = createOutbox(pool);
 
 // The inbox and the effect, in one transaction: both are committed, or neither.
 async function addOrder(record: SQSRecord): Promise<void> {
-  const messageId = record.messageAttributes.message_id?.stringValue;
-  if (messageId === undefined) throw new Error("the attribute message_id is missing");
-  const client = await pool.connect();
-  let failure: unknown;
-  try {
-    await client.query(BEGIN);
-    if ((await client.query(FIRST, [messageId])).rows[0].is_first) {
-      const order = JSON.parse(record.body);
-      await client.query(ADD, [order.customer, order.cents]);
-    }
-    await client.query("COMMIT");
-  } catch (error) {
-    failure = error;
-    throw error;
-  } finally {
-    client.release(failure !== undefined); // Closes it after a failure, which rolls back.
-  }
+  const message = await readMessage(record);
+  await outbox.transaction(async (client) => {
+    await client.query(TIMEOUTS);
+    if (!(await outbox.receive(client, "revenue", message.messageId))) return;
+    const order = message.json<{ customer: string; cents: number }>();
+    await client.query(ADD, [order.customer, order.cents]);
+  });
 }
 
 export async function handler(event: SQSEvent, context: Context): Promise<SQSBatchResponse> {

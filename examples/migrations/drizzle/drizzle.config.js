@@ -3,6 +3,8 @@
 //     npx drizzle-kit generate --custom --name outbox
 //     outbox migrate --print-sql > migrations/0000_outbox.sql
 //     npx drizzle-kit migrate
+//
+// With the TypeScript package installed, `npx outbox-relay-client` prints the same SQL.
 import { defineConfig } from "drizzle-kit";
 
 export default defineConfig({

@@ -43,13 +43,14 @@ func placeOrder(ctx context.Context, conn *pgx.Conn, order Order) error {
 		if err != nil {
 			return err
 		}
-		// The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+		// The message id comes from the event's type and the order's id, so a retry inserts nothing.
 		_, err = tx.Exec(ctx,
 			`SELECT outbox.enqueue(
 			     destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-			     message_group => $2, message_id => $3, correlation_id => $4
+			     message_group => $2, correlation_id => $3,
+			     message_id => outbox.message_id_for('order.placed.v1', $2::text)
 			 )`,
-			string(event), order.ID.String(), order.ID, "order-"+order.ID.String())
+			string(event), order.ID.String(), "order-"+order.ID.String())
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,5 @@
 """What an order is, for both Python examples, and what each of them is asked to do. `check` verifies what became of it."""
 
-import json
 import os
 import uuid
 from dataclasses import dataclass, field, replace
@@ -17,8 +16,8 @@ class Order:
     # Made once by the application, not by each try to place the order.
     id: uuid.UUID = field(default_factory=uuid.uuid4)
 
-    def event(self) -> str:
-        return json.dumps({"order_id": str(self.id), "customer": self.customer, "cents": self.cents})
+    def event(self) -> dict[str, object]:
+        return {"order_id": self.id, "customer": self.customer, "cents": self.cents}
 
     def charge(self) -> None:
         """The last step of placing an order, and one that can fail."""

@@ -1,29 +1,29 @@
 """An order and its message in one transaction, by psycopg 3."""
 
 import psycopg
+from outbox_client import Outbox, message_id_for
 
 import shop
-from wake import wake
+
+outbox = Outbox()
 
 
 def place_order(connection: psycopg.Connection, order: shop.Order) -> None:
-    with connection.transaction():
+    with outbox.transaction(connection):  # It wakes the relay after the commit.
         connection.execute(
             "INSERT INTO shop_order (id, customer, cents) VALUES (%s, %s, %s) ON CONFLICT (id) DO NOTHING",
             (order.id, order.customer, order.cents),
         )
-        # The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
-        connection.execute(
-            """
-            SELECT outbox.enqueue(
-                destination => 'orders', message_type => 'order.placed.v1', payload => %s,
-                message_group => %s, message_id => %s, correlation_id => %s
-            )
-            """,
-            (order.event(), order.id, order.id, f"order-{order.id}"),
+        outbox.enqueue(
+            connection,
+            "orders",
+            "order.placed.v1",
+            order.event(),
+            message_group=order.id,
+            message_id=message_id_for("order.placed.v1", order.id),  # A retry has the same id, so it inserts nothing.
+            correlation_id=f"order-{order.id}",
         )
         order.charge()  # An exception rolls the transaction back.
-    wake()
 
 
 # Without a threshold nothing is prepared under a name, so that it may go through a transaction pooler.

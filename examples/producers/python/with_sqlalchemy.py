@@ -2,12 +2,14 @@
 
 import uuid
 
-from sqlalchemy import create_engine, event, make_url, text
+from outbox_client import Outbox, message_id_for
+from sqlalchemy import create_engine, make_url
 from sqlalchemy.dialects.postgresql import insert
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, sessionmaker
 
 import shop
-from wake import wake
+
+outbox = Outbox()
 
 
 class Base(DeclarativeBase):
@@ -22,28 +24,19 @@ class ShopOrder(Base):
     cents: Mapped[int]
 
 
-ENQUEUE = text("""
-    SELECT outbox.enqueue(
-        destination => 'orders', message_type => 'order.placed.v1', payload => :payload,
-        message_group => :message_group, message_id => :message_id, correlation_id => :correlation_id
-    )
-""")
-
-
 def place_order(sessions: sessionmaker, order: shop.Order) -> None:
     with sessions.begin() as session:
         row = {"id": order.id, "customer": order.customer, "cents": order.cents}
         session.execute(insert(ShopOrder).values(row).on_conflict_do_nothing(index_elements=["id"]))
-        # The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
-        message = {
-            "payload": order.event(),
-            "message_group": order.id,
-            "message_id": order.id,
-            "correlation_id": f"order-{order.id}",
-        }
-        session.execute(ENQUEUE, message)
-        # SQLAlchemy also calls this hook for a savepoint, which commits nothing yet.
-        event.listen(session, "after_commit", lambda s: s.in_nested_transaction() or wake())
+        outbox.enqueue(
+            session,
+            "orders",
+            "order.placed.v1",
+            order.event(),
+            message_group=order.id,
+            message_id=message_id_for("order.placed.v1", order.id),  # A retry has the same id, so it inserts nothing.
+            correlation_id=f"order-{order.id}",
+        )
         order.charge()  # An exception rolls the transaction back.
 
 

@@ -8,13 +8,13 @@ INSERT INTO shop_order (id, customer, cents)
 VALUES (:'order_id', :'customer', :'cents')
 ON CONFLICT (id) DO NOTHING;
 
--- The order's id is its message's too: run again, this returns the first row's id and inserts nothing.
+-- The message id comes from the event's type and the order's id, so a retry inserts nothing.
 SELECT outbox.enqueue(
     destination    => 'orders',
     message_type   => 'order.placed.v1',
     payload        => jsonb_build_object('order_id', id, 'customer', customer, 'cents', cents),
     message_group  => id,
-    message_id     => id,
+    message_id     => outbox.message_id_for('order.placed.v1', id),
     correlation_id => 'order-' || id
 )
 FROM shop_order

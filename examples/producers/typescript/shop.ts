@@ -1,6 +1,7 @@
 // What an order is, for both TypeScript examples, and what each of them is asked to do. `check` verifies what became of it.
 
 import { randomUUID } from 'node:crypto';
+import { type Message, messageIdFor } from 'outbox-relay-client';
 
 export interface Order {
   /** Made once by the application, not by each try to place the order. */
@@ -12,9 +13,16 @@ export interface Order {
 /** The customer can't pay. */
 export class Declined extends Error {}
 
-/** The payload of its event. */
-export function eventOf({ id, customer, cents }: Order): string {
-  return JSON.stringify({ order_id: id, customer, cents });
+/** The message id comes from the event's type and the order's id, so a retry enqueues nothing. */
+export function orderPlaced({ id, customer, cents }: Order): Message {
+  return {
+    destination: 'orders',
+    messageType: 'order.placed.v1',
+    payload: { order_id: id, customer, cents },
+    messageGroup: id,
+    messageId: messageIdFor('order.placed.v1', id),
+    correlationId: `order-${id}`,
+  };
 }
 
 /** The last step of placing an order, and one that can fail. */

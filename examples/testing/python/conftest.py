@@ -30,5 +30,5 @@ def outbox_relay_config(queue_url: str) -> Relay:
         endpoint_url=os.environ["AWS_ENDPOINT_URL"],
         destinations={"orders": queue_url},
     )
-    relay.reset()  # Deletes the pending and dead messages of earlier tests.
+    relay.reset()  # Deletes the messages of earlier tests.
     return relay

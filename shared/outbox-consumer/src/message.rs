@@ -1,7 +1,9 @@
 //! A message as the relay sent it, found in a record: raw, wrapped by SNS or an event bus, or a `CloudEvents` body.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use thiserror::Error;
@@ -25,7 +27,7 @@ pub struct Message {
     pub body: String,
     /// Where the body is, if it was too large for its queue.
     pub pointer: Option<Pointer>,
-    /// What came with it, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`, and the headers.
+    /// What came with it, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`, `tracestate`, and the headers.
     pub attributes: BTreeMap<String, String>,
     /// Its message group, if SQS was told one.
     pub message_group: Option<String>,
@@ -37,6 +39,24 @@ impl Message {
     /// An attribute's value: the `message_type`, for one.
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes.get(name).map(String::as_str)
+    }
+
+    /// The payload of a message that was enqueued as bytes. If it was sent as base64, this decodes it, also from a `CloudEvents`
+    /// object. Otherwise it is the `body`. `None` if the message is marked as base64 but has none.
+    pub fn bytes(&self) -> Option<Cow<'_, [u8]>> {
+        #[derive(Deserialize)]
+        struct CloudEvent {
+            #[serde(alias = "data")] // Relays of earlier releases put it there.
+            data_base64: String,
+        }
+        if self.attribute("content_transfer_encoding") != Some("base64") {
+            return Some(Cow::Borrowed(self.body.as_bytes()));
+        }
+        let decoded = match serde_json::from_str::<CloudEvent>(&self.body) {
+            Ok(event) => BASE64_STANDARD.decode(event.data_base64),
+            Err(_) => BASE64_STANDARD.decode(&self.body),
+        };
+        decoded.ok().map(Cow::Owned)
     }
 
     /// Finds it in a record. The attribute `message_id` counts first, then the wrapper of SNS or a bus, then a `CloudEvents` id.
@@ -153,10 +173,10 @@ fn bus_event(body: &str) -> Option<Contents> {
         data: Box<RawValue>,
     }
     let Detail { metadata, data } = serde_json::from_str::<Event>(body).ok()?.detail;
-    // A number keeps its digits, as in an attribute of SQS.
+    // A string loses its quotes. A number keeps its digits, as in an attribute of SQS.
     let text = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
     let attributes = metadata.into_iter().map(|(name, value)| (name, text(value.get())));
-    Some((data.get().to_owned(), attributes.collect()))
+    Some((text(data.get()), attributes.collect()))
 }
 
 fn identity(body: &str, attributes: &BTreeMap<String, String>) -> Result<Uuid, Unreadable> {
@@ -271,6 +291,25 @@ mod tests {
         assert_eq!((message.pointer, &*message.body), (Some(expected), body));
         assert_eq!(message.message_id.to_string(), ID);
         assert_eq!(read(&notification("many"), &json!({})), Err(Unreadable::Pointer));
+    }
+
+    #[test]
+    fn bytes_are_decoded_however_they_were_wrapped() {
+        let marked = json!({ "message_id": text(ID), "content_transfer_encoding": text("base64") });
+        let metadata = json!({ "message_id": ID, "content_transfer_encoding": "base64" });
+        let event =
+            json!({ "detail-type": "t", "detail": { "metadata": metadata, "data": "AP8=" } });
+        for (body, attributes) in [
+            ("AP8=", &marked),
+            (r#"{"specversion":"1.0","data_base64":"AP8="}"#, &marked),
+            (r#"{"specversion":"1.0","data":"AP8="}"#, &marked),
+            (&event.to_string(), &json!({})),
+        ] {
+            assert_eq!(*read(body, attributes).unwrap().bytes().unwrap(), [0, 255], "{body}");
+        }
+        assert_eq!(read("not base64", &marked).unwrap().bytes(), None);
+        let unmarked = read("AP8=", &json!({ "message_id": text(ID) })).unwrap();
+        assert_eq!(*unmarked.bytes().unwrap(), *b"AP8=");
     }
 
     #[test]

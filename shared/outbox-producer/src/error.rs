@@ -17,6 +17,14 @@ pub enum Error {
         /// An example of a valid value.
         hint: Option<String>,
     },
+    /// The message id already names a message of another type. Give each event its own, as with
+    /// [`message_id_for`](crate::message_id_for).
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Conflict {
+        /// Names the message id, the type and the destination.
+        reason: String,
+    },
     /// Any other failure, such as a lost connection, a missing grant or a missing schema.
     #[error("database error{}", describe(.0))]
     Database(#[from] tokio_postgres::Error),
@@ -32,6 +40,9 @@ impl Error {
                 reason: db.message().to_owned(),
                 hint: db.hint().map(str::to_owned),
             },
+            Some(db) if db.code().code() == "OB002" => {
+                Self::Conflict { reason: db.message().to_owned() }
+            }
             _ => Self::Database(error),
         }
     }

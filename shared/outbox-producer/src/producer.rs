@@ -1,11 +1,14 @@
-//! Enqueue and receive, each in the application's own transaction.
+//! An application's calls, which all run in the transaction that it passes.
 
 use std::sync::LazyLock;
+use std::time::SystemTime;
 
 use outbox::NewMessage;
 use tokio_postgres::GenericClient;
+use tokio_postgres::types::{Json, Type};
 use uuid::Uuid;
 
+use crate::change::{self, Change, MessageKey};
 use crate::error::Error;
 use crate::schema::Schema;
 use crate::sql;
@@ -14,7 +17,8 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 
 /// Enqueues a message in the caller's transaction and returns its row id.
 ///
-/// If the destination already has a message with this message id, it inserts nothing and returns that row's id.
+/// If the destination already has a message with this message id, it inserts nothing and returns that row's id. If that
+/// message has another type, the server only warns. Prefer [`enqueue_strict`], which fails then.
 ///
 /// # Errors
 /// [`Error::Refused`] for an invalid message, otherwise [`Error::Database`].
@@ -23,6 +27,65 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 /// A dropped future may have inserted the row. Roll the transaction back.
 pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Result<i64, Error> {
     DEFAULT.enqueue(client, message).await
+}
+
+/// Like [`enqueue`], but fails if the message id already names a message of another type.
+///
+/// # Errors
+/// [`Error::Refused`] for an invalid message, [`Error::Conflict`] for such a message id, otherwise [`Error::Database`].
+pub async fn enqueue_strict<C: GenericClient>(
+    client: &C,
+    message: &NewMessage,
+) -> Result<i64, Error> {
+    DEFAULT.enqueue_strict(client, message).await
+}
+
+/// Like [`enqueue_strict`], with these bytes in place of the message's own payload.
+///
+/// JSON and other text is sent as it is. Anything else is sent as base64, with the attribute `content_transfer_encoding`.
+///
+/// # Errors
+/// See [`enqueue_strict`].
+pub async fn enqueue_bytes<C: GenericClient>(
+    client: &C,
+    message: &NewMessage,
+    payload: &[u8],
+) -> Result<i64, Error> {
+    DEFAULT.enqueue_bytes(client, message, payload).await
+}
+
+/// Enqueues all messages in one round trip, and returns their row ids in the same order. It locks their groups first.
+///
+/// # Errors
+/// See [`enqueue_strict`]. After an error, none of them is enqueued.
+pub async fn enqueue_many<C: GenericClient>(
+    client: &C,
+    messages: &[NewMessage],
+) -> Result<Vec<i64>, Error> {
+    DEFAULT.enqueue_many(client, messages).await
+}
+
+/// Deletes a message in the caller's transaction, unless a relay has ever claimed it. The rest of its group goes on without it.
+///
+/// # Errors
+/// [`Error::Database`].
+pub async fn cancel<C: GenericClient>(
+    client: &C,
+    message: impl Into<MessageKey<'_>>,
+) -> Result<Change, Error> {
+    DEFAULT.cancel(client, message).await
+}
+
+/// Sets the earliest time to send a message, unless a relay has ever claimed it. A past time means now.
+///
+/// # Errors
+/// [`Error::Database`].
+pub async fn reschedule<C: GenericClient>(
+    client: &C,
+    message: impl Into<MessageKey<'_>>,
+    available_at: impl Into<SystemTime>,
+) -> Result<Change, Error> {
+    DEFAULT.reschedule(client, message, available_at).await
 }
 
 /// Locks the groups of these messages until the caller's transaction ends. It only locks for destinations with commit order.
@@ -54,10 +117,14 @@ pub async fn receive<C: GenericClient>(
     DEFAULT.receive(client, consumer, message_id).await
 }
 
-/// [`enqueue`], [`lock_groups`] and [`receive`] for a schema that is not named `outbox`.
+/// This crate's functions for a schema that is not named `outbox`.
 #[derive(Clone, Debug)]
 pub struct Producer {
     enqueue: String,
+    enqueue_strict: String,
+    enqueue_many: String,
+    cancel: String,
+    reschedule: String,
     lock_groups: String,
     receive: String,
 }
@@ -67,6 +134,10 @@ impl Producer {
     pub fn new(schema: &Schema) -> Self {
         Self {
             enqueue: sql::statement(sql::ENQUEUE, schema),
+            enqueue_strict: sql::statement(sql::ENQUEUE_STRICT, schema),
+            enqueue_many: sql::statement(sql::ENQUEUE_MANY, schema),
+            cancel: sql::statement(sql::CANCEL, schema),
+            reschedule: sql::statement(sql::RESCHEDULE, schema),
             lock_groups: sql::statement(sql::LOCK_GROUPS, schema),
             receive: sql::statement(sql::RECEIVE, schema),
         }
@@ -83,6 +154,75 @@ impl Producer {
     ) -> Result<i64, Error> {
         let id = sql::enqueue(client, &self.enqueue, message, &message.headers).await;
         id.map_err(Error::of_enqueue)
+    }
+
+    /// Enqueues a message in this schema, and fails on a conflict.
+    ///
+    /// # Errors
+    /// See [`enqueue_strict`].
+    pub async fn enqueue_strict<C: GenericClient>(
+        &self,
+        client: &C,
+        message: &NewMessage,
+    ) -> Result<i64, Error> {
+        let id = sql::enqueue(client, &self.enqueue_strict, message, &message.headers).await;
+        id.map_err(Error::of_enqueue)
+    }
+
+    /// Enqueues bytes in this schema.
+    ///
+    /// # Errors
+    /// See [`enqueue_bytes`].
+    pub async fn enqueue_bytes<C: GenericClient>(
+        &self,
+        client: &C,
+        message: &NewMessage,
+        payload: &[u8],
+    ) -> Result<i64, Error> {
+        let (statement, payload) = (&self.enqueue_strict, (&payload as _, Type::BYTEA));
+        let id = sql::enqueue_payload(client, statement, message, payload, &message.headers).await;
+        id.map_err(Error::of_enqueue)
+    }
+
+    /// Enqueues many messages in this schema.
+    ///
+    /// # Errors
+    /// See [`enqueue_many`].
+    pub async fn enqueue_many<C: GenericClient>(
+        &self,
+        client: &C,
+        messages: &[NewMessage],
+    ) -> Result<Vec<i64>, Error> {
+        let params = [(&Json(messages) as _, Type::JSONB)];
+        let row = client.query_typed_one(&self.enqueue_many, &params).await;
+        Ok(row.map_err(Error::of_enqueue)?.get("ids"))
+    }
+
+    /// Cancels a message in this schema.
+    ///
+    /// # Errors
+    /// See [`cancel`].
+    pub async fn cancel<C: GenericClient>(
+        &self,
+        client: &C,
+        message: impl Into<MessageKey<'_>>,
+    ) -> Result<Change, Error> {
+        Ok(change::run(client, &self.cancel, message.into(), None).await?)
+    }
+
+    /// Reschedules a message in this schema.
+    ///
+    /// # Errors
+    /// See [`reschedule`].
+    pub async fn reschedule<C: GenericClient>(
+        &self,
+        client: &C,
+        message: impl Into<MessageKey<'_>>,
+        available_at: impl Into<SystemTime>,
+    ) -> Result<Change, Error> {
+        let available_at = available_at.into();
+        let time = Some((&available_at as _, Type::TIMESTAMPTZ));
+        Ok(change::run(client, &self.reschedule, message.into(), time).await?)
     }
 
     /// Locks the groups of these messages in this schema.

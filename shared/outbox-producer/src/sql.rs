@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use outbox::NewMessage;
 use serde::Serialize;
-use tokio_postgres::types::{Json, Type};
+use tokio_postgres::types::{Json, ToSql, Type};
 use tokio_postgres::{Error, GenericClient};
 use uuid::Uuid;
 
@@ -13,6 +13,12 @@ use crate::schema::Schema;
 pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
 pub const LOCK_GROUPS: &str = include_str!("sql/lock_groups.sql");
 pub const RECEIVE: &str = include_str!("sql/receive.sql");
+pub(crate) const ENQUEUE_STRICT: &str = include_str!("sql/enqueue_strict.sql");
+pub(crate) const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
+pub(crate) const CANCEL: &str = include_str!("sql/cancel.sql");
+pub(crate) const RESCHEDULE: &str = include_str!("sql/reschedule.sql");
+
+pub(crate) type Param<'a> = (&'a (dyn ToSql + Sync), Type);
 
 /// A file's SQL for that schema. Comments are removed, except the first line, which names the statement.
 pub fn statement(file: &str, schema: &Schema) -> String {
@@ -32,10 +38,20 @@ pub async fn enqueue<C: GenericClient>(
     message: &NewMessage,
     headers: &(impl Serialize + Debug + Sync + ?Sized),
 ) -> Result<i64, Error> {
+    enqueue_payload(client, statement, message, (&message.payload, Type::TEXT), headers).await
+}
+
+pub(crate) async fn enqueue_payload<C: GenericClient>(
+    client: &C,
+    statement: &str,
+    message: &NewMessage,
+    payload: Param<'_>,
+    headers: &(impl Serialize + Debug + Sync + ?Sized),
+) -> Result<i64, Error> {
     let params = [
         (&message.destination as _, Type::TEXT),
         (&message.message_type as _, Type::TEXT),
-        (&message.payload as _, Type::TEXT),
+        payload,
         (&message.message_group as _, Type::TEXT),
         (&message.message_id as _, Type::UUID),
         (&Json(headers) as _, Type::JSONB),

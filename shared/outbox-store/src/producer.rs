@@ -19,7 +19,7 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 /// there is [`Producer`].
 ///
 /// With a message id that was enqueued to this destination before, it inserts nothing and returns that row's id; the
-/// rest of the message is not compared. Without one, each call makes a message.
+/// server warns if the type differs. Without one, each call makes a message.
 ///
 /// # Errors
 /// [`Error::Database`]; the transaction is aborted, as after any failed statement. With the code 22023 the message could
@@ -51,6 +51,7 @@ pub async fn receive<C: GenericClient>(
 pub struct Producer {
     enqueue: String,
     enqueued_before: String,
+    other_types: String,
     lock_groups: String,
     receive: String,
 }
@@ -61,6 +62,7 @@ impl Producer {
         Self {
             enqueue: schema.statement(outbox_producer::sql::ENQUEUE),
             enqueued_before: schema.statement(include_str!("enqueued_before.sql")),
+            other_types: schema.statement(include_str!("other_types.sql")),
             lock_groups: schema.statement(outbox_producer::sql::LOCK_GROUPS),
             receive: schema.statement(outbox_producer::sql::RECEIVE),
         }
@@ -111,6 +113,31 @@ impl Producer {
             [(&message_ids as _, Type::UUID_ARRAY), (&destinations as _, Type::TEXT_ARRAY)];
         let rows = client.query_typed(&self.enqueued_before, &params).await?;
         Ok(rows.iter().map(|row| row.get("id")).collect())
+    }
+
+    /// For each message, whether its message id names a message of another type.
+    ///
+    /// # Errors
+    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
+    #[doc(hidden)]
+    pub async fn other_types<C: GenericClient>(
+        &self,
+        client: &C,
+        messages: &[&NewMessage],
+    ) -> Result<Vec<bool>, Error> {
+        if messages.is_empty() {
+            return Ok(Vec::new());
+        }
+        let message_ids: Vec<_> = messages.iter().map(|it| it.message_id).collect();
+        let destinations: Vec<_> = messages.iter().map(|it| &it.destination).collect();
+        let types: Vec<_> = messages.iter().map(|it| &it.message_type).collect();
+        let params = [
+            (&message_ids as _, Type::UUID_ARRAY),
+            (&destinations as _, Type::TEXT_ARRAY),
+            (&types as _, Type::TEXT_ARRAY),
+        ];
+        let rows = client.query_typed(&self.other_types, &params).await?;
+        Ok(rows.iter().map(|row| row.get("has_other_type")).collect())
     }
 
     /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial` says that the transaction has other

@@ -212,6 +212,7 @@ queries! {
         takes_writes() -> [takes_writes];
         enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];
         enqueued_before(UUID_ARRAY, TEXT_ARRAY) -> [id];
+        other_types(UUID_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [has_other_type];
         lock_groups(TEXT_ARRAY, TEXT_ARRAY, BOOL) -> [];
         receive(TEXT, UUID) -> [is_first];
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::attribute::{Attribute, AttributeType};
+use crate::bytes;
 use crate::defect::Defect;
 use crate::destination::Destination;
 use crate::message::Message;
@@ -86,10 +87,16 @@ impl<'a> Bus<'a> {
 }
 
 /// An event's `detail`. Events have no attributes, so these go under `metadata`. The payload goes under `data`, as stored.
-pub(crate) fn detail(payload: &str, attributes: &[Attribute]) -> Result<String, Defect> {
-    if !serde_json::from_str::<&RawValue>(payload).is_ok_and(|it| it.get().starts_with('{')) {
+/// Bytes in base64 become a JSON string there.
+pub(crate) fn detail(message: &Message, attributes: &[Attribute]) -> Result<String, Defect> {
+    let payload = &message.payload;
+    let quote = if bytes::is_base64(message) {
+        "\""
+    } else if serde_json::from_str::<&RawValue>(payload).is_ok_and(|it| it.get().starts_with('{')) {
+        ""
+    } else {
         return Err(Defect::NOT_AN_OBJECT);
-    }
+    };
     let mut metadata = BTreeMap::new();
     for Attribute { name, data_type, value } in attributes {
         let value = match data_type {
@@ -99,7 +106,7 @@ pub(crate) fn detail(payload: &str, attributes: &[Attribute]) -> Result<String, 
         metadata.insert(name, value.map_err(|_| Defect::Headers)?);
     }
     let metadata = serde_json::to_string(&metadata).map_err(|_| Defect::Headers)?;
-    Ok(format!(r#"{{"metadata":{metadata},"data":{payload}}}"#))
+    Ok(format!(r#"{{"metadata":{metadata},"data":{quote}{payload}{quote}}}"#))
 }
 
 #[cfg(test)]

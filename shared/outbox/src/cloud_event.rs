@@ -6,6 +6,7 @@
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use crate::bytes;
 use crate::check;
 use crate::defect::Defect;
 use crate::envelope::Source;
@@ -71,7 +72,9 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
     ] {
         attribute(place, text.unwrap_or_default())?;
     }
+    let is_base64 = bytes::is_base64(message);
     let is_json = match context.datacontenttype {
+        _ if is_base64 => false,
         Some(content_type) if says_json(content_type) => {
             check_json(&message.payload).map(|()| true)?
         }
@@ -82,7 +85,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
     let mut event = Vec::with_capacity(message.payload.len() + 640);
     serde_json::to_writer(&mut event, &context).expect("texts are JSON, and a Vec takes them");
     event.pop();
-    event.extend_from_slice(b",\"data\":");
+    event.extend_from_slice(if is_base64 { b",\"data_base64\":" } else { b",\"data\":" });
     if is_json {
         event.extend_from_slice(message.payload.as_bytes());
     } else {

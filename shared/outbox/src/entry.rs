@@ -115,6 +115,13 @@ impl Entry {
             }
         }
         check::size(bytes, destination)?;
+        if let Some(tracestate) = attributes.tracestate(message) {
+            let has_room = attributes.own.len() + attributes.headers.len() < MAX_ATTRIBUTES;
+            if has_room && bytes + tracestate.bytes() <= destination.max_bytes {
+                bytes += tracestate.bytes();
+                attributes.own.push(tracestate);
+            }
+        }
         Ok(Parts { envelope, pointer, attributes: attributes.into_vec(), bytes })
     }
 
@@ -123,13 +130,20 @@ impl Entry {
         destination: &Destination,
         bus: Bus<'_>,
     ) -> Result<Parts, Defect> {
-        let attributes = Attributes::of(message, &message.content_type)?.into_vec();
-        let detail = bus::detail(&message.payload, &attributes)?;
-        // One byte extra, because a request to a bus must stay below the limit.
-        let bytes =
-            bus.source(destination).len() + bus.detail_type(message).len() + detail.len() + 1;
-        check::size(bytes, destination)?;
-        Ok(Parts { envelope: Some(detail), pointer: None, attributes, bytes })
+        let with = |attributes: Attributes| {
+            let attributes = attributes.into_vec();
+            let detail = bus::detail(message, &attributes)?;
+            // One byte extra, because a request to a bus must stay below the limit.
+            let bytes =
+                bus.source(destination).len() + bus.detail_type(message).len() + detail.len() + 1;
+            check::size(bytes, destination)?;
+            Ok(Parts { envelope: Some(detail), pointer: None, attributes, bytes })
+        };
+        let attributes = Attributes::of(message, &message.content_type)?;
+        let Some(tracestate) = attributes.tracestate(message) else { return with(attributes) };
+        let mut traced = attributes.clone();
+        traced.own.push(tracestate);
+        with(traced).or_else(|_: Defect| with(attributes))
     }
 }
 
@@ -149,6 +163,7 @@ struct Pointer {
 }
 
 /// The attributes of a message.
+#[derive(Clone)]
 struct Attributes {
     /// The relay's own, the most needed first.
     own: Vec<Attribute>,
@@ -197,6 +212,14 @@ impl Attributes {
         }
         self.own.truncate(MAX_ATTRIBUTES - self.headers.len());
         Ok(())
+    }
+
+    /// The attribute `tracestate`, if it may go with these. Callers add it last and only if it fits, so it never costs a message.
+    fn tracestate(&self, message: &Message) -> Option<Attribute> {
+        let tracestate = Attribute::string("tracestate", message.tracestate.as_deref()?);
+        let is_traced = self.own.iter().any(|it| it.name == "traceparent");
+        let is_taken = self.headers.iter().any(|it| it.name == tracestate.name);
+        (is_traced && !is_taken && check::attributes([&tracestate]).is_ok()).then_some(tracestate)
     }
 
     fn bytes(&self) -> usize {
@@ -370,6 +393,36 @@ mod tests {
         ] {
             assert_eq!(own(n_headers, content_type, traceparent), expected, "{n_headers} headers");
         }
+    }
+
+    #[test]
+    fn tracestate_travels_with_traceparent_while_there_is_room() {
+        let sent = |message: &Message, destination: &Destination| {
+            let entry = Entry::prepare(message.clone(), destination).unwrap();
+            let bytes: usize = entry.attributes.iter().map(Attribute::bytes).sum();
+            assert_eq!(entry.bytes, entry.body().len() + bytes);
+            let states = entry.attributes.into_iter().filter(|it| it.name == "tracestate");
+            states.map(|it| it.value).collect::<String>()
+        };
+        let message = Message { tracestate: Some("acme=1".into()), ..traced(TRACEPARENT) };
+        let with_headers = |n_headers| {
+            let headers: Vec<_> = (0..n_headers).map(|n| format!(r#""h{n}": "x""#)).collect();
+            Message { headers: format!("{{{}}}", headers.join(",")), ..message.clone() }
+        };
+        for (message, expected) in [
+            (with_headers(5), "acme=1"),
+            (with_headers(6), ""),
+            (Message { traceparent: None, ..message.clone() }, ""),
+            (Message { tracestate: Some(String::new()), ..message.clone() }, ""),
+            (Message { tracestate: Some("acme=\u{1}".into()), ..message.clone() }, ""),
+            (Message { headers: r#"{"tracestate": "mine"}"#.into(), ..message.clone() }, "mine"),
+        ] {
+            assert_eq!(sent(&message, &queue("q")), expected, "{message:?}");
+        }
+
+        let max_bytes = Entry::prepare(message.clone(), &queue("q")).unwrap().bytes;
+        assert_eq!(sent(&message, &Destination { max_bytes, ..queue("q") }), "acme=1");
+        assert_eq!(sent(&message, &Destination { max_bytes: max_bytes - 1, ..queue("q") }), "");
     }
 
     /// A header that has the name of an attribute which is not sent by the relay is the producer's.

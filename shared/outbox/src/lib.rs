@@ -14,6 +14,7 @@
 mod attribute;
 mod backoff;
 mod bus;
+mod bytes;
 mod check;
 mod claim_check;
 mod cloud_event;

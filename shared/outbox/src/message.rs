@@ -39,7 +39,7 @@ pub struct NewMessage {
     /// W3C trace context of the producer, sent on as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traceparent: Option<String>,
-    /// W3C trace state of the producer: kept with the row, and sent in the envelope `cloudevents`.
+    /// W3C trace state of the producer: sent with `traceparent` while there is room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tracestate: Option<String>,
     /// Media type of the payload; `application/json` when left out.
@@ -150,7 +150,7 @@ pub struct Message {
     pub correlation_id: Option<String>,
     /// The producer's trace context.
     pub traceparent: Option<String>,
-    /// The producer's trace state; only where an envelope may tell it.
+    /// The producer's trace state.
     pub tracestate: Option<String>,
     /// When it was enqueued; only where an envelope may tell it.
     pub created_at: Option<Timestamp>,

@@ -1,5 +1,6 @@
 //! The verdict over a campaign. [`Findings::violations`] lists the counts that must be 0.
 
+mod cancels;
 mod copies;
 mod delivery;
 mod journal;
@@ -13,7 +14,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use anyhow::ensure;
 use serde::Serialize;
 
-use crate::history::{Change, ChangeKind, Ended, History, Message, Receipt, Request, Transaction};
+use crate::history::{
+    CancelOutcome, Change, ChangeKind, Ended, History, Message, Receipt, Request, Transaction,
+};
 
 /// How many examples are told of each finding.
 const EXAMPLES: usize = 5;
@@ -35,7 +38,7 @@ pub struct Findings {
     pub fault_kinds: usize,
     /// The same, by kind.
     pub faults_by_kind: BTreeMap<String, usize>,
-    /// Committed, and neither received, nor dead for a cause, nor discarded. Also a row whose payload is missing.
+    /// Committed, and neither received, nor dead for a cause, nor discarded, nor cancelled. Also a row whose payload is missing.
     pub lost: usize,
     /// Received, though not committed, or never enqueued.
     pub phantom: usize,
@@ -65,10 +68,16 @@ pub struct Findings {
     pub stale_marks: usize,
     /// Neither dispatched nor dead long after the last fault.
     pub stuck: usize,
-    /// Deleted before they were dispatched, and not by an operator.
+    /// Deleted before they were dispatched, and neither by an operator nor by a cancel.
     pub purged_undispatched: usize,
     /// Dead, though the endpoint would have taken them.
     pub dead_without_cause: usize,
+    /// Messages that a committed cancel deleted.
+    pub cancelled: usize,
+    /// Cancels that were told "too late".
+    pub cancelled_too_late: usize,
+    /// Cancels whose answer was false, such as "cancelled" for a message that was sent.
+    pub wrong_cancels: usize,
     /// How often the machine stood still for longer than a lease.
     pub standstills: usize,
     /// Some of the messages behind the counts.
@@ -82,7 +91,7 @@ impl Findings {
     }
 
     /// What must be 0, by the name that it has in summary.json.
-    pub fn violations(&self) -> [(&'static str, usize); 12] {
+    pub fn violations(&self) -> [(&'static str, usize); 13] {
         [
             ("lost", self.lost),
             ("phantom", self.phantom),
@@ -96,6 +105,7 @@ impl Findings {
             ("stuck", self.stuck),
             ("purged_undispatched", self.purged_undispatched),
             ("dead_without_cause", self.dead_without_cause),
+            ("wrong_cancels", self.wrong_cancels),
         ]
     }
 
@@ -111,6 +121,8 @@ impl Findings {
 struct Traces<'a> {
     message: &'a Message,
     is_committed: bool,
+    /// Whether a cancel was told "cancelled", and committed.
+    is_cancelled: bool,
     /// With their places in the order of acceptance.
     receipts: Vec<(usize, &'a Receipt)>,
     /// The requests that carried it, in order of arrival.
@@ -155,6 +167,7 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
     findings.messages = traces.values().filter(|traces| traces.is_committed).count();
 
     delivery::check(history, &traces, &mut findings);
+    cancels::check(history, &traces, &mut findings);
     order::check(history, &traces, &mut findings);
     requests::check(history, &traces, &mut findings);
     journal::check(&traces, &mut findings);
@@ -181,8 +194,21 @@ fn traces(history: &History) -> anyhow::Result<HashMap<&str, Traces<'_>>> {
     for message in &history.messages {
         let is_committed = history.bookings.contains_key(&message.transaction);
         let (receipts, requests, changes) = (Vec::new(), Vec::new(), Vec::new());
-        let of_it = Traces { message, is_committed, receipts, requests, changes, status: None };
+        let of_it = Traces {
+            message,
+            is_committed,
+            is_cancelled: false,
+            receipts,
+            requests,
+            changes,
+            status: None,
+        };
         traces.insert(&message.message_id, of_it);
+    }
+    for cancel in history.cancels.iter().filter(|it| it.outcome == CancelOutcome::Cancelled) {
+        if let Some(of_it) = traces.get_mut(cancel.message_id.as_str()) {
+            of_it.is_cancelled |= history.bookings.contains_key(&cancel.transaction);
+        }
     }
     for (place, receipt) in history.receipts.iter().enumerate() {
         if let Some(of_it) = traces.get_mut(receipt.message_id.as_str()) {

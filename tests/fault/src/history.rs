@@ -53,6 +53,28 @@ pub struct Message {
     pub digest: String,
 }
 
+/// An answer of `outbox.cancel`. `cancels.tsv`: message id, transaction, outcome.
+#[derive(Clone, Debug)]
+pub struct Cancel {
+    /// The message that was to be cancelled.
+    pub message_id: String,
+    /// The number of its transaction. It has a booking if it committed.
+    pub transaction: u64,
+    /// What the producer was told.
+    pub outcome: CancelOutcome,
+}
+
+/// What `outbox.cancel` returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CancelOutcome {
+    /// It deleted the message.
+    Cancelled,
+    /// A relay has claimed the message.
+    TooLate,
+    /// The message was gone.
+    NotFound,
+}
+
 /// An entry that the endpoint accepted. `receipts.tsv`, in order of acceptance: moment, message id, target, group id,
 /// deduplication id, digest, sender, the broker's id, what became of the answer.
 #[derive(Clone, Debug)]
@@ -174,6 +196,8 @@ pub struct History {
     pub transactions: HashMap<u64, Transaction>,
     /// In no order.
     pub messages: Vec<Message>,
+    /// In no order.
+    pub cancels: Vec<Cancel>,
     /// In order of acceptance.
     pub receipts: Vec<Receipt>,
     /// In order of arrival.

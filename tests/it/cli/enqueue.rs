@@ -163,3 +163,16 @@ async fn a_file_that_is_not_there_is_wrong_usage() {
     assert_eq!(ended.code, Some(2));
     assert!(super::sentence(&ended).contains("/nowhere/events.ndjson"), "{}", ended.output);
 }
+
+#[tokio::test]
+async fn a_line_of_another_type_under_a_known_message_id_gets_a_warning() {
+    let db = Database::fresh().await;
+    let id = uuid::Uuid::new_v4();
+    let lines = ["placed", "placed", "paid"].map(|message_type| {
+        json!({ "destination": "orders", "message_type": message_type, "payload": "{}", "message_id": id })
+            .to_string()
+    });
+    let (code, said) = enqueue(&db.url_as("outbox_producer").await, &lines.join("\n"), &[]).await;
+    assert_eq!(code, Some(0), "{said}");
+    assert!(said.contains("line 3: not enqueued") && !said.contains("line 2"), "{said}");
+}

@@ -54,6 +54,44 @@ async fn a_payload_may_be_json_or_jsonb_and_a_group_a_number_or_a_uuid() {
     }
 }
 
+/// The functions for other types must never compete with those for text, whatever a driver makes of the other arguments.
+#[tokio::test]
+async fn a_correlation_id_may_be_a_number_or_a_uuid_and_no_call_is_ambiguous() {
+    let db = Database::fresh().await;
+    let producer = connect_as(&db, "outbox_producer").await;
+    let uuid = "6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d";
+    let as_uuid = format!("'{uuid}'::uuid");
+    let correlation_ids = [
+        ("NULL", None),
+        ("'007'", Some("007")),
+        ("'007'::text", Some("007")),
+        ("'007'::varchar", Some("007")),
+        ("42", Some("42")),
+        ("42::bigint", Some("42")),
+        ("NULL::bigint", None),
+        (&as_uuid, Some(uuid)),
+    ];
+    for text in ["", "::text", "::varchar", "::char(1)"] {
+        for payload in ["", "::text", "::varchar", "::json", "::jsonb", "::bytea"] {
+            let required = format!("'d'{text}, 't'{text}, '{{}}'{payload}");
+            for group in ["", ", NULL", ", 'g'", ", 'g'::varchar", ", 7", ", gen_random_uuid()"] {
+                let call = |rest: &str| format!("outbox.enqueue({required}{group}{rest})");
+                let calls =
+                    correlation_ids.map(|(id, _)| call(&format!(", correlation_id => {id}")));
+                let sql = format!("SELECT {}, ARRAY[{}]", call(""), calls.join(", "));
+                let ids: Vec<i64> = producer.query_one(&sql, &[]).await.expect(&sql).get(1);
+                let stored = "SELECT array_agg(correlation_id ORDER BY id) FROM outbox.message WHERE id = ANY ($1)";
+                let row = db.client.query_one(stored, &[&ids]).await.unwrap();
+                assert_eq!(
+                    row.get::<_, Vec<Option<&str>>>(0),
+                    correlation_ids.map(|it| it.1),
+                    "{sql}"
+                );
+            }
+        }
+    }
+}
+
 /// What a driver is told of parameters without a type decides how it encodes them.
 #[tokio::test]
 async fn parameters_without_a_type_are_text_as_ever() {
@@ -61,6 +99,7 @@ async fn parameters_without_a_type_are_text_as_ever() {
     for (call, types) in [
         ("outbox.enqueue($1, $2, $3)", &[Type::TEXT; 3][..]),
         ("outbox.enqueue($1, $2, $3, $4)", &[Type::TEXT; 4]),
+        ("outbox.enqueue($1, $2, $3, correlation_id => $4)", &[Type::TEXT; 4]),
         (
             "outbox.enqueue(destination => $1, message_type => 't', payload => $2, message_group => $3,
                             message_id => $4, headers => $5, available_at => $6)",

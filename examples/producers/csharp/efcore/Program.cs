@@ -18,12 +18,13 @@ static async Task PlaceOrderAsync(Order order)
         shop.Orders.Add(new ShopOrder { Id = order.Id, Customer = order.Customer, Cents = order.Cents });
         await shop.SaveChangesAsync();
     }
-    // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
     // Each {} is a bound parameter: ExecuteSqlAsync takes a FormattableString. Never ExecuteSqlRawAsync with $"".
     await shop.Database.ExecuteSqlAsync($"""
         SELECT outbox.enqueue(
             destination => 'orders', message_type => 'order.placed.v1', payload => {order.Event()},
-            message_group => {order.Id}, message_id => {order.Id}, correlation_id => {"order-" + order.Id}
+            message_group => {order.Id}, message_id => outbox.message_id_for('order.placed.v1', {order.Id}),
+            correlation_id => {"order-" + order.Id}
         )
         """);
 

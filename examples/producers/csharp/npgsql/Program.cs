@@ -20,12 +20,13 @@ async Task PlaceOrderAsync(Order order)
     };
     await insert.ExecuteNonQueryAsync();
 
-    // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
     await using var enqueue = new NpgsqlCommand(
         """
         SELECT outbox.enqueue(
             destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-            message_group => $2, message_id => $2, correlation_id => $3
+            message_group => $2, message_id => outbox.message_id_for('order.placed.v1', $2),
+            correlation_id => $3
         )
         """,
         connection, transaction)

@@ -19,6 +19,10 @@ def outbox_relay_config() -> Relay:
 
 @pytest.fixture
 def outbox_relay(outbox_relay_config: Relay) -> Iterator[Relay]:
-    """A real relay that runs during the test, on a migrated database. Call its drain() before you read a queue."""
+    """A real relay that runs during the test, on a migrated database. Call its drain() before you read a queue.
+
+    After the test, the sent messages are deleted from the outbox.
+    """
     with outbox_relay_config as relay:
         yield relay
+    relay._delete_sent()

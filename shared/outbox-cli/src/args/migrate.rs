@@ -30,8 +30,8 @@ pub(crate) struct Migrate {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Layout {
-    /// V7__outbox_v17_install.sql
+    /// V7__outbox_v18_install.sql
     Flyway,
-    /// 20270115093000_outbox_v17_install/migration.sql
+    /// 20270115093000_outbox_v18_install/migration.sql
     Prisma,
 }

@@ -107,10 +107,20 @@ async fn enqueue(
                         None => producer.enqueue(&transaction, message).await,
                     },
                 );
-            for ((line, _), answer) in chunk.messages.iter().zip(future::join_all(inserts).await) {
+            let answers = future::join_all(inserts).await;
+            let (mut repeated_lines, mut repeated) = (Vec::new(), Vec::new());
+            for ((line, written), answer) in chunk.messages.iter().zip(answers) {
                 let id = answer.map_err(|error| refused(context, *line, &error))?;
-                if ids.insert(id) { n_messages += 1 } else { n_there += 1 }
+                if ids.insert(id) {
+                    n_messages += 1;
+                } else {
+                    n_there += 1;
+                    repeated_lines.push(*line);
+                    repeated.push(&written.message);
+                }
             }
+            let other_types = producer.other_types(&transaction, &repeated).await;
+            warn_of_other_types(&repeated_lines, &other_types.map_err(failed)?, progress);
             if chunk.ends_transaction {
                 break;
             }
@@ -131,6 +141,14 @@ async fn enqueue(
         progress.set_message(enqueued.with_rate(started));
     }
     Ok(())
+}
+
+/// Such a line is another event and not a retry, so it is lost unless it gets its own message id.
+fn warn_of_other_types(lines: &[u64], other_types: &[bool], progress: &ProgressBar) {
+    for (line, _) in lines.iter().zip(other_types).filter(|(_, is_other)| **is_other) {
+        let problem = "not enqueued: its message_id already names a message of another type";
+        progress.suspend(|| warn(Some(&format!("line {line}: {problem}"))));
+    }
 }
 
 /// The file, or standard input, with a progress bar that shows on a terminal only.

@@ -74,7 +74,7 @@ pub struct Terms<'a> {
     /// Most bytes of payloads and headers, so that they fit into memory. One message comes whatever its size, or one without
     /// and one with a group.
     pub max_bytes: u64,
-    /// Whether each message comes with what only an envelope tells: when it was enqueued, and its trace state.
+    /// Whether each message comes with the time when it was enqueued, which only an envelope needs.
     pub for_envelopes: bool,
 }
 

@@ -10,7 +10,7 @@
 --   $8 bigint[]  of each the id to go on after, for fresh messages. Whatever lies before it waits for a claim that begins
 --                there: a lower id can commit later. It skips the messages that this run has claimed already.
 --   $9 bigint    most bytes of payloads and headers; the first message comes in any case
---   $10 boolean  whether to return created_at and tracestate, which only an envelope tells; else they are NULL
+--   $10 boolean  whether to return created_at, which only an envelope needs; else it is NULL
 -- Returns the leased messages in order of id, with their attempt number; lost_claims counts the claims in a row before
 -- this one that ended without an outcome (a lease that stands in the row is that of one), was_alone tells whether
 -- isolate.sql announced it, has_failed whether an attempt failed since it was enqueued or redriven, is_fresh whether it was never
@@ -97,7 +97,7 @@ leased AS (
               m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
               m.first_failed_at IS NOT NULL AS has_failed,
               CASE WHEN $10::boolean THEN m.created_at END AS created_at,
-              CASE WHEN $10::boolean THEN m.tracestate END AS tracestate,
+              m.tracestate,
               m.available_at IS NULL AS is_fresh
 )
 SELECT id, message_id, destination, message_type, message_group,

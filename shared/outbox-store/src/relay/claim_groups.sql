@@ -9,7 +9,7 @@
 --   $7 text[]    groups, each once
 --   $8 integer[] quota of each: most messages to lease
 --   $9 bigint    most bytes of payloads and headers; the first message comes in any case
---   $10 boolean  whether to return created_at and tracestate, which only an envelope tells; else they are NULL
+--   $10 boolean  whether to return created_at, which only an envelope needs; else it is NULL
 -- Returns what claim.sql returns, but for is_fresh.
 -- Uses message_group_idx, message_pkey.
 -- Never leases more than the quotas, nor a message while an earlier one of its group is unfinished and not in this
@@ -99,7 +99,7 @@ leased AS (
               m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
               m.first_failed_at IS NOT NULL AS has_failed,
               CASE WHEN $10::boolean THEN m.created_at END AS created_at,
-              CASE WHEN $10::boolean THEN m.tracestate END AS tracestate
+              m.tracestate
 )
 SELECT id, message_id, destination, message_type, message_group,
        coalesce(payload, '') AS payload,

@@ -51,6 +51,7 @@ pub enum Cure {
 enum Kind {
     Schema,
     Table,
+    Domain,
     Column,
     Default,
     NotNull,

@@ -31,6 +31,10 @@ WITH place AS (
     FROM relations
     WHERE relkind <> 'v'
     UNION ALL
+    SELECT 1, 'domain', t.typname::text, NULL, format_type(t.typbasetype, t.typtypmod), NULL, NULL, NULL, t.typowner
+    FROM place
+    JOIN pg_catalog.pg_type AS t ON t.typnamespace = place.oid AND t.typtype = 'd'
+    UNION ALL
     SELECT 2, 'column', name, table_name,
            format_type(atttypid, atttypmod) || CASE WHEN attcollation = 'pg_catalog."C"'::regcollation THEN ' COLLATE "C"' ELSE '' END
                || CASE WHEN attidentity <> '' THEN ' GENERATED AS IDENTITY' ELSE '' END,

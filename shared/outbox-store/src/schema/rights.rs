@@ -155,6 +155,20 @@ const PRODUCER: &[Right] = &[
     ("EXECUTE", "next_ids", ""),
     ("EXECUTE", "lock_groups", ""),
     ("EXECUTE", "lock_destination", ""),
+    ("EXECUTE", "enqueue_strict", ""),
+    ("EXECUTE", "enqueue_many", ""),
+    ("EXECUTE", "message_id_for", ""),
+    ("EXECUTE", "insert_message", ""),
+    ("EXECUTE", "is_plain_message", ""),
+    ("EXECUTE", "repeated_id", ""),
+    ("EXECUTE", "has_other_type", ""),
+    ("EXECUTE", "encode_bytes", ""),
+    ("EXECUTE", "encode_payloads", ""),
+    ("EXECUTE", "shape_problem", ""),
+    ("EXECUTE", "cancel", ""),
+    ("EXECUTE", "reschedule", ""),
+    ("EXECUTE", "change_unclaimed", ""),
+    ("EXECUTE", "enqueued_in_transaction", ""),
 ];
 
 #[rustfmt::skip]

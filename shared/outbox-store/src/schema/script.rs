@@ -35,6 +35,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V15__serializable_upsert"),
     migration!("V16__one_table"),
     migration!("V17__groups"),
+    migration!("V18__producers"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.

@@ -105,3 +105,25 @@ fn an_event_must_be_smaller_than_one_mebibyte() {
     assert!(padded(room).is_ok());
     assert_eq!(padded(room + 1).unwrap_err().code(), "too_large");
 }
+
+#[test]
+fn bytes_in_base64_become_a_json_string() {
+    let headers = r#"{"content_transfer_encoding": "base64"}"#.into();
+    let unmarked = Message { payload: "AP8=".into(), ..message(1) };
+    let entry = prepare(Message { headers, ..unmarked.clone() }).unwrap();
+    let detail: Value = serde_json::from_str(entry.body()).unwrap();
+    assert_eq!(detail["data"], "AP8=");
+    assert_eq!(detail["metadata"]["content_transfer_encoding"], "base64");
+    assert_eq!(prepare(unmarked).unwrap_err().code(), "payload_not_json");
+}
+
+#[test]
+fn tracestate_is_left_out_of_an_event_that_it_would_make_too_large() {
+    let has_tracestate = |tracestate: String| {
+        let (traceparent, tracestate) = (Some("00-aa-bb-01".into()), Some(tracestate));
+        let entry = prepare(Message { traceparent, tracestate, ..message(1) }).unwrap();
+        entry.body().contains(r#""tracestate":"#)
+    };
+    assert!(has_tracestate("acme=1".into()));
+    assert!(!has_tracestate("x".repeat(1 << 20)));
+}

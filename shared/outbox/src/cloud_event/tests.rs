@@ -192,3 +192,15 @@ fn the_source_of_a_destination_is_a_uri_whatever_its_name() {
     assert_eq!(odd.as_str(), "/outbox/a%20b%2F%C3%A9%25");
     assert_eq!(Source::parse(odd.as_str()), Ok(odd));
 }
+
+#[test]
+fn bytes_in_base64_go_into_data_base64() {
+    let marked = |payload: &str| {
+        event(|m| {
+            m.headers = r#"{"content_transfer_encoding": "base64"}"#.into();
+            m.payload = payload.into();
+        })
+    };
+    assert!(marked("AP8=").ends_with(r#","data_base64":"AP8="}"#));
+    assert!(marked("{}").ends_with(r#","data":{}}"#), "the header alone does not make it base64");
+}

@@ -13,7 +13,8 @@ pub(super) fn check(
     for of_it in traces.values().filter(|of_it| of_it.is_committed) {
         let id = &of_it.message.message_id;
         let is_waiting = matches!(of_it.status, Some("pending" | "claimed"));
-        let is_given_up = of_it.status == Some("dead") || of_it.has(ChangeKind::Discarded);
+        let is_given_up =
+            of_it.status == Some("dead") || of_it.has(ChangeKind::Discarded) || of_it.is_cancelled;
         if is_waiting {
             findings.stuck += 1;
             findings.example("stuck", format!("{id} at {}", of_it.message.destination));

@@ -28,7 +28,7 @@ pub(super) fn check(traces: &HashMap<&str, Traces<'_>>, findings: &mut Findings)
                     findings.dead_without_cause += 1;
                     findings.example("dead_without_cause", change.message_id.clone());
                 }
-                ChangeKind::Vanished => {
+                ChangeKind::Vanished if !of_it.is_cancelled => {
                     findings.purged_undispatched += 1;
                     findings.example("purged_undispatched", change.message_id.clone());
                 }

@@ -1,5 +1,6 @@
 //! Each promise, broken by hand in a history that is whole otherwise: the checker finds it, and nothing else.
 
+mod cancels;
 mod groups;
 
 use std::collections::HashMap;
@@ -15,6 +16,7 @@ fn whole() -> History {
     History {
         transactions: [(1, transaction(110)), (2, transaction(210))].into(),
         messages: vec![message("a", 1, 100), message("b", 2, 200)],
+        cancels: Vec::new(),
         receipts: vec![receipt("a", 300), receipt("b", 310)],
         requests: vec![request(300, &["a"], &[]), request(310, &["b"], &[])],
         faults: Vec::new(),

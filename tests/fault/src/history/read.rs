@@ -7,8 +7,8 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 
 use super::{
-    Change, ChangeKind, Destination, Ended, Fault, History, Message, Receipt, Request, Row,
-    Transaction,
+    Cancel, CancelOutcome, Change, ChangeKind, Destination, Ended, Fault, History, Message,
+    Receipt, Request, Row, Transaction,
 };
 
 /// The fields of a line.
@@ -91,6 +91,17 @@ fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()>
             other => bail!("{other:?} is no end of a transaction"),
         };
         history.transactions.insert(number, Transaction { ended, ended_at: f.number()? });
+        Ok(())
+    })?;
+    each(directory, "cancels.tsv", |f| {
+        let (message_id, transaction) = (f.owned()?, f.number()?);
+        let outcome = match f.text()? {
+            "cancelled" => CancelOutcome::Cancelled,
+            "too_late" => CancelOutcome::TooLate,
+            "not_found" => CancelOutcome::NotFound,
+            other => bail!("{other:?} is no outcome of a cancel"),
+        };
+        history.cancels.push(Cancel { message_id, transaction, outcome });
         Ok(())
     })?;
     each(directory, "messages.tsv", |f| {

@@ -1,6 +1,6 @@
 //! An order and its message in one transaction, by tokio-postgres and the project's own crate `outbox-producer`.
 
-use outbox_producer::NewMessage;
+use outbox_producer::{NewMessage, message_id_for};
 use shop::Order;
 use shop::wake::wake;
 use tokio_postgres::types::Type;
@@ -17,12 +17,12 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
             &[(id, Type::UUID), (customer, Type::TEXT), (cents, Type::INT4)],
         )
         .await?;
-    // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
     let message = NewMessage::new("orders", "order.placed.v1", order.event())
         .in_group(order.id.to_string())
-        .with_message_id(order.id)
+        .with_message_id(message_id_for("order.placed.v1", order.id))
         .with_correlation_id(format!("order-{}", order.id));
-    outbox_producer::enqueue(&transaction, &message).await?;
+    outbox_producer::enqueue_strict(&transaction, &message).await?;
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
     wake();

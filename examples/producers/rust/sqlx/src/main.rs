@@ -16,11 +16,12 @@ async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Re
     .bind(order.cents)
     .execute(&mut *transaction)
     .await?;
-    // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
     sqlx::query(
         "SELECT outbox.enqueue(
              destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-             message_group => $2, message_id => $2, correlation_id => $3
+             message_group => $2, message_id => outbox.message_id_for('order.placed.v1', $2),
+             correlation_id => $3
          )",
     )
     .persistent(false)

@@ -16,12 +16,13 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
             &[(id, Type::UUID), (customer, Type::TEXT), (cents, Type::INT4)],
         )
         .await?;
-    // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
     transaction
         .query_typed_one(
             "SELECT outbox.enqueue(
                  destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-                 message_group => $2, message_id => $2, correlation_id => $3
+                 message_group => $2, message_id => outbox.message_id_for('order.placed.v1', $2),
+                 correlation_id => $3
              )",
             &[(&order.event(), Type::TEXT), (id, Type::UUID), (&format!("order-{id}"), Type::TEXT)],
         )

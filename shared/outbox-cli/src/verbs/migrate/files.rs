@@ -18,7 +18,7 @@ const FOR_SCHEMA: &str = "_for_schema_";
 /// SQL that a tool runs as one migration.
 #[derive(Serialize)]
 pub(super) struct Script {
-    /// As a file of `sql/migrations` is named: `V17__install`.
+    /// As a file of `sql/migrations` is named: `V18__install`.
     pub(super) name: String,
     pub(super) sql: String,
 }

@@ -10,6 +10,7 @@
 --   $8 text     reason
 --   $9 text     the destination that they must have, or NULL for any: reroute.sql has just sent them there
 -- Returns n_messages. Payload, group and id stay, and the message id unless a fresh one is asked for; attempts start anew.
+-- claimed_by stays too, so that outbox.cancel knows that the target may have the message.
 -- At a rate the messages fall due in order of id, so that a group keeps its order. Those without a group take turns with
 -- fresh ones, as retries do, so that a large redrive does not hold live traffic back.
 -- Uses message_pkey, or message_dead_idx where the server skips through it for the ids (PostgreSQL 18). Waits for no
@@ -44,7 +45,6 @@ redriven AS (
         lost_claims = 0,
         locked_until = NULL,
         claim_token = NULL,
-        claimed_by = NULL,
         first_failed_at = NULL,
         last_error_code = NULL,
         last_error = NULL

@@ -21,6 +21,10 @@ pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> 
     let (is_harmful, cure) = match kind {
         Kind::Grant | Kind::Schema => return None,
         Kind::Table | Kind::Column => (true, Cure::ByHand(RESTORE.to_owned())),
+        Kind::Domain => {
+            let sql = format!("CREATE DOMAIN {} AS {definition}", qualified(name, schema));
+            (true, migrate(sql.clone(), sql))
+        }
         Kind::NotNull => {
             (false, run(&format!("ALTER TABLE {table} ALTER {} SET NOT NULL", column(name))))
         }
@@ -47,6 +51,7 @@ pub(super) fn changed(expected: &Object, found: &Object, schema: &Schema) -> Opt
         Kind::Schema => return Some(owner_shut_out(found, schema)),
         Kind::Table => (true, run(&format!("ALTER TABLE {object} SET {definition}"))),
         Kind::Column => (true, Cure::ByHand(format!("Change it back to {definition}"))),
+        Kind::Domain => (true, drop_and_migrate(&format!("DOMAIN {object} CASCADE"))),
         Kind::Default => (false, run(&set_default(expected, schema))),
         Kind::Constraint => (
             definition.starts_with("PRIMARY KEY"),
@@ -138,7 +143,7 @@ fn owner_shut_out(found: &Object, schema: &Schema) -> Difference {
 
 fn difference(object: &Object, what: &str, is_harmful: bool, cure: Cure) -> Difference {
     let subject = match object.kind {
-        Kind::Function => "functions",
+        Kind::Function | Kind::Domain => "functions",
         Kind::View => "views",
         Kind::Trigger => "triggers",
         Kind::Index => "indexes",
@@ -152,6 +157,7 @@ const fn word(kind: Kind) -> &'static str {
     match kind {
         Kind::Schema => "schema",
         Kind::Table => "table",
+        Kind::Domain => "domain",
         Kind::Column => "column",
         Kind::Default => "the default of",
         Kind::NotNull => "NOT NULL on",

@@ -18,6 +18,7 @@ pub(crate) struct Log {
     pub(crate) directory: PathBuf,
     transactions: Sheet,
     messages: Sheet,
+    cancels: Sheet,
     requests: Sheet,
     receipts: Sheet,
     faults: Sheet,
@@ -41,6 +42,7 @@ impl Log {
             directory: directory.to_owned(),
             transactions: sheet("transactions")?,
             messages: sheet("messages")?,
+            cancels: sheet("cancels")?,
             requests: sheet("requests")?,
             receipts: sheet("receipts")?,
             faults: sheet("faults")?,
@@ -56,6 +58,10 @@ impl Log {
 
     pub(crate) fn message(&self, fields: &[&dyn Display]) {
         self.messages.line(fields);
+    }
+
+    pub(crate) fn cancel(&self, fields: &[&dyn Display]) {
+        self.cancels.line(fields);
     }
 
     pub(crate) fn request(&self, fields: &[&dyn Display]) {
@@ -92,7 +98,8 @@ impl Log {
 
     /// Everything is in the files when this returns.
     pub(crate) fn flush(&self) -> anyhow::Result<()> {
-        let of_work = [&self.transactions, &self.messages, &self.requests, &self.receipts];
+        let of_work =
+            [&self.transactions, &self.messages, &self.cancels, &self.requests, &self.receipts];
         let of_machine = [&self.faults, &self.deadlines, &self.pulse];
         for sheet in of_work.into_iter().chain(of_machine) {
             sheet.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?;

@@ -7,11 +7,12 @@
 //! ```
 //!
 //! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
-//! `faults.rs` the faults, `wakes.rs` the wake queue; `log.rs` writes the history.
+//! `canceller.rs` the cancels, `faults.rs` the faults, `wakes.rs` the wake queue; `log.rs` writes the history.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 
 mod broker;
+mod canceller;
 mod cluster;
 mod destination;
 mod faults;
@@ -203,6 +204,7 @@ async fn run(world: &Arc<World>, args: &Args, began: Instant) -> anyhow::Result<
             ending.spawn(producer::produce(Arc::clone(world), number, Work::Racing(destination)));
         }
     }
+    ending.spawn(canceller::cancel(Arc::clone(world)));
     ending.spawn(faults::inject(Arc::clone(world)));
 
     let mut told = Instant::now();

@@ -17,7 +17,7 @@ use crate::destination;
 use crate::faults::Long;
 
 /// What must be 0.
-const VIOLATIONS: [&str; 12] = [
+const VIOLATIONS: [&str; 13] = [
     "lost",
     "phantom",
     "altered",
@@ -30,6 +30,7 @@ const VIOLATIONS: [&str; 12] = [
     "stuck",
     "purged_undispatched",
     "dead_without_cause",
+    "wrong_cancels",
 ];
 
 /// From how long on a campaign must have had some of everything, and how much that is.
@@ -94,6 +95,9 @@ impl Summary {
         for kind in Long::ALL.map(Long::name) {
             ensure!(!self.0["faults_by_kind"][kind].is_null(), "no {kind} lasted to its end");
         }
+        for name in ["cancelled", "cancelled_too_late"] {
+            ensure!(self.number(name) > 0, "too few cancels: {name} is 0");
+        }
         // `--again` may read a summary from before wakes existed.
         if let Some(wakes) = self.0.get("wakes") {
             for name in ["invocations_succeeded", "producer_lost", "relay_delayed_lost"] {
@@ -132,6 +136,8 @@ impl Summary {
             "standstills",
             "overtaking",
             "contended",
+            "cancelled",
+            "cancelled_too_late",
         ];
         for name in facts {
             println!("{name:>20}  {}", self.number(name));

@@ -11,7 +11,8 @@ final class WithJdbc {
     private static final String ENQUEUE = """
             SELECT outbox.enqueue(
                 destination => 'orders', message_type => 'order.placed.v1', payload => ?,
-                message_group => ?, message_id => ?, correlation_id => ?
+                message_group => ?, message_id => outbox.message_id_for('order.placed.v1', ?),
+                correlation_id => ?
             )""";
 
     static void placeOrder(Connection connection, Order order) throws SQLException {
@@ -23,7 +24,7 @@ final class WithJdbc {
             insert.setInt(3, order.cents());
             insert.executeUpdate();
 
-            // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+            // The message id comes from the event's type and the order's id, so a retry inserts nothing.
             enqueue.setString(1, order.event());
             enqueue.setObject(2, order.id());
             enqueue.setObject(3, order.id());

@@ -33,11 +33,12 @@ final class WithSpring {
             jdbc.update(
                     "INSERT INTO shop_order (id, customer, cents) VALUES (?, ?, ?) ON CONFLICT (id) DO NOTHING",
                     order.id(), order.customer(), order.cents());
-            // The order's id is its message's too: called again, this returns the first row's id and inserts nothing.
+            // The message id comes from the event's type and the order's id, so a retry inserts nothing.
             jdbc.queryForObject("""
                     SELECT outbox.enqueue(
                         destination => 'orders', message_type => 'order.placed.v1', payload => ?,
-                        message_group => ?, message_id => ?, correlation_id => ?
+                        message_group => ?, message_id => outbox.message_id_for('order.placed.v1', ?),
+                        correlation_id => ?
                     )""",
                     Long.class, order.event(), order.id(), order.id(), "order-" + order.id());
             TransactionSynchronizationManager.registerSynchronization(WAKE_AFTER_COMMIT);

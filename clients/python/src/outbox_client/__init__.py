@@ -1,0 +1,32 @@
+"""Enqueues messages in a Postgres outbox, in your own transaction, and reads them on the consumer's side."""
+
+from ._calls import CancelOutcome, RescheduleOutcome
+from ._consumer import ReceivedMessage, read_message
+from ._errors import MessageIdConflict, MessageRefused, NotInTransaction, OutboxError, SetupError, UnreadableMessage
+from ._message import Message, message_id_for
+from ._outbox import AsyncOutbox, Outbox
+from ._schema import SCHEMA_VERSION, install_sql, roles_sql, upgrade_sql
+from ._wake import flush, flush_after
+
+__all__ = [
+    "SCHEMA_VERSION",
+    "AsyncOutbox",
+    "CancelOutcome",
+    "Message",
+    "MessageIdConflict",
+    "MessageRefused",
+    "NotInTransaction",
+    "Outbox",
+    "OutboxError",
+    "ReceivedMessage",
+    "RescheduleOutcome",
+    "SetupError",
+    "UnreadableMessage",
+    "flush",
+    "flush_after",
+    "install_sql",
+    "message_id_for",
+    "read_message",
+    "roles_sql",
+    "upgrade_sql",
+]

@@ -1,0 +1,89 @@
+"""What each call sends, and how its result is read. Nothing here touches a connection, so sync and async code share it."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Generic, Literal, TypeVar, cast
+from uuid import UUID
+
+from ._errors import MessageRefused
+from ._json import to_json
+from ._message import Message, arguments_of, current_trace, timestamp
+
+T = TypeVar("T")
+
+CancelOutcome = Literal["cancelled", "too_late", "not_found"]
+RescheduleOutcome = Literal["rescheduled", "too_late", "not_found"]
+
+
+@dataclass(slots=True)
+class Call(Generic[T]):
+    """A statement in the folder `sql`. Each returns one text, from which `read` makes the result."""
+
+    name: str
+    arguments: dict[str, Any] = field(repr=False)
+    read: Callable[[str], T]
+    needs_wake: Callable[[T], bool] = lambda _: False
+    needs_transaction: bool = True
+    role: str = "outbox_producer"
+
+    def __post_init__(self) -> None:
+        # Each driver fails in its own way on text that Postgres can't store.
+        for name, value in self.arguments.items():
+            if value is not None and not _is_storable(value):
+                raise MessageRefused(f"{name} must be text without NUL or lone surrogates", name)
+
+
+def _is_storable(value: object) -> bool:
+    if not isinstance(value, str) or "\0" in value:
+        return False
+    if value.isascii():
+        return True
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        return False
+    return True
+
+
+def enqueue(message: Message) -> Call[int]:
+    arguments = arguments_of(message, current_trace())
+    if "headers" in arguments:
+        arguments["headers"] = to_json(arguments["headers"], "headers")
+    return Call("enqueue", arguments, int, needs_wake=lambda _: True)
+
+
+def enqueue_many(messages: Iterable[Message]) -> Call[list[int]]:
+    trace = current_trace()
+    array = to_json([arguments_of(message, trace) for message in messages], "messages")
+    return Call("enqueue_many", {"messages": array}, _read_ids, needs_wake=lambda ids: len(ids) > 0)
+
+
+def _read_ids(text: str) -> list[int]:
+    return [int(id) for id in text.split(",") if id]
+
+
+def cancel(id: int | None, destination: str | None, message_id: UUID | str | None) -> Call[CancelOutcome]:
+    arguments = _selection(id, destination, message_id)
+    # The rest of the message's group may be free now.
+    return Call("cancel", arguments, lambda text: cast(CancelOutcome, text), needs_wake=lambda it: it == "cancelled")
+
+
+def reschedule(
+    id: int | None, destination: str | None, message_id: UUID | str | None, available_at: datetime | None
+) -> Call[RescheduleOutcome]:
+    arguments = _selection(id, destination, message_id)
+    arguments["available_at"] = None if available_at is None else timestamp(available_at)
+    return Call("reschedule", arguments, lambda text: cast(RescheduleOutcome, text), needs_wake=lambda it: it == "rescheduled")
+
+
+def _selection(id: int | None, destination: str | None, message_id: UUID | str | None) -> dict[str, Any]:
+    if isinstance(id, int) and destination is None and message_id is None:
+        return {"id": str(id)}
+    if id is None and destination is not None and message_id is not None:
+        return {"destination": destination, "message_id": str(message_id)}
+    raise TypeError("pass either the number that enqueue returned, or both destination= and message_id=")
+
+
+def receive(consumer: str, message_id: UUID | str) -> Call[bool]:
+    return Call("receive", {"consumer": consumer, "message_id": str(message_id)}, lambda text: text == "true", role="outbox_consumer")

@@ -1,0 +1,167 @@
+"""Finds the relay's message in what a consumer receives, however it was wrapped."""
+
+import json
+from base64 import b64decode
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+from uuid import UUID
+
+from ._errors import UnreadableMessage
+from ._raw_json import as_text, members
+
+_ENCODING = "content_transfer_encoding"
+_POINTER_SIZE = "ExtendedPayloadSize"
+
+# The attribute that each field of a CloudEvent stands for.
+_CLOUD_EVENT_FIELDS = {
+    "id": "message_id",
+    "type": "message_type",
+    "datacontenttype": "content_type",
+    "correlationid": "correlation_id",
+    "traceparent": "traceparent",
+    "tracestate": "tracestate",
+}
+
+
+@dataclass(frozen=True)
+class ReceivedMessage:
+    """A message as it was enqueued. `attributes` has the headers, and others such as `correlation_id` and `traceparent`."""
+
+    message_id: UUID
+    message_type: str | None
+    message_group: str | None
+    body: bytes = field(repr=False)
+    attributes: Mapping[str, str] = field(repr=False)
+
+    def text(self) -> str:
+        return self.body.decode()
+
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+
+@dataclass
+class _Parcel:
+    """A message while its wrappers are removed."""
+
+    body: str
+    attributes: dict[str, str]
+    group: str | None = None
+
+
+def read_message(record: Mapping[str, Any], *, s3: Any = None, bucket: str | None = None) -> ReceivedMessage:
+    """Reads a record of an SQS or SNS event, an EventBridge event, or a message from `receive_message`.
+
+    To fetch large bodies, pass a boto3 client as `s3` and name your `bucket`. Raises UnreadableMessage.
+    """
+    parcel = _open_record(record)
+    if "message_id" not in parcel.attributes:
+        _unwrap_notification(parcel)
+    if "message_id" not in parcel.attributes:
+        _unwrap_bus_event(parcel)
+    if _POINTER_SIZE in parcel.attributes:
+        _fetch_body(parcel, s3, bucket)
+    _unwrap_cloud_event(parcel)
+    message_id, body = _message_id(parcel), _decoded(parcel)
+    return ReceivedMessage(message_id, parcel.attributes.get("message_type"), parcel.group, body, parcel.attributes)
+
+
+def _open_record(record: Mapping[str, Any]) -> _Parcel:
+    record = getattr(record, "raw_event", record)  # Powertools
+    if "body" in record:  # SQS, through Lambda
+        group = (record.get("attributes") or {}).get("MessageGroupId")
+        return _Parcel(record["body"], _values(record.get("messageAttributes"), "stringValue"), group)
+    if "Body" in record:  # SQS, polled
+        group = (record.get("Attributes") or {}).get("MessageGroupId")
+        return _Parcel(record["Body"], _values(record.get("MessageAttributes"), "StringValue"), group)
+    if "Sns" in record:
+        return _Parcel(record["Sns"]["Message"], _values(record["Sns"].get("MessageAttributes"), "Value"))
+    if "detail-type" in record:
+        return _Parcel(json.dumps(record, ensure_ascii=False, separators=(",", ":")), {})
+    raise TypeError('expected an EventBridge event, or one record of SQS or SNS, such as event["Records"][0]')
+
+
+def _values(attributes: Mapping[str, Any] | None, key: str) -> dict[str, str]:
+    return {name: attribute[key] for name, attribute in (attributes or {}).items() if isinstance(attribute.get(key), str)}
+
+
+def _unwrap_notification(parcel: _Parcel) -> None:
+    """SNS wraps a message for a subscription without raw message delivery."""
+    if as_text(members(parcel.body).get("Type", "")) != "Notification":
+        return
+    notification = json.loads(parcel.body)
+    attributes = notification.get("MessageAttributes", {})
+    has_attributes = isinstance(attributes, dict) and all(isinstance(attribute, dict) for attribute in attributes.values())
+    if not has_attributes or not isinstance(notification.get("Message"), str):
+        raise UnreadableMessage("the SNS notification has a malformed Message or MessageAttributes", "malformed_notification")
+    parcel.body, parcel.attributes = notification["Message"], _values(attributes, "Value")
+
+
+def _unwrap_bus_event(parcel: _Parcel) -> None:
+    event = members(parcel.body)
+    detail = members(event.get("detail", ""))
+    if "detail-type" in event and "metadata" in detail and "data" in detail:
+        parcel.body = as_text(detail["data"])
+        parcel.attributes = {name: as_text(value) for name, value in members(detail["metadata"]).items()}
+
+
+def _fetch_body(parcel: _Parcel, s3: Any, bucket: str | None) -> None:
+    try:
+        _, place = json.loads(parcel.body)
+        named_bucket, key, size = place["s3BucketName"], place["s3Key"], int(parcel.attributes.pop(_POINTER_SIZE))
+    except (ValueError, TypeError, KeyError):
+        raise UnreadableMessage(f"the message has {_POINTER_SIZE}, but its body is not an S3 pointer", "malformed_pointer") from None
+    if s3 is None or bucket is None:
+        raise UnreadableMessage("the body is in S3, so pass s3= and bucket= to read_message", "body_in_s3")
+    # Anyone who may send to the queue can name any bucket.
+    if named_bucket != bucket:
+        raise UnreadableMessage(f"the body is in another bucket than {bucket}", "body_in_s3")
+    body = s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+    if len(body) != size:
+        raise UnreadableMessage(f"the S3 object's size differs from {_POINTER_SIZE}; check whether it was overwritten", "body_in_s3")
+    parcel.body = body.decode()
+
+
+def _unwrap_cloud_event(parcel: _Parcel) -> None:
+    event = members(parcel.body) if '"specversion"' in parcel.body else {}
+    if "specversion" not in event or "id" not in event:
+        return
+    fields = {attribute: as_text(event[name]) for name, attribute in _CLOUD_EVENT_FIELDS.items() if name in event}
+    if parcel.attributes.get("message_id", fields["message_id"]) != fields["message_id"]:
+        return  # The payload is a CloudEvent of the producer's own.
+    parcel.attributes |= fields
+    if "partitionkey" in event:
+        parcel.group = as_text(event["partitionkey"])
+    if "data_base64" in event:
+        parcel.body, parcel.attributes[_ENCODING] = as_text(event["data_base64"]), "base64"
+    elif _is_json(fields.get("content_type", "application/json")) and _ENCODING not in parcel.attributes:
+        parcel.body = event.get("data", "")
+    else:
+        parcel.body = as_text(event.get("data", ""))
+
+
+def _is_json(content_type: str) -> bool:
+    return content_type.partition(";")[0].strip().lower().endswith(("/json", "+json"))
+
+
+def _message_id(parcel: _Parcel) -> UUID:
+    if "message_id" not in parcel.attributes:
+        advice = 'poll with MessageAttributeNames=["All"], and check whether another sender uses this queue'
+        raise UnreadableMessage(f"the message has no message_id; {advice}", "no_message_id")
+    try:
+        return UUID(parcel.attributes["message_id"])
+    except ValueError:
+        raise UnreadableMessage(
+            "the message_id is not a UUID; check whether another sender uses this queue", "message_id_not_uuid"
+        ) from None
+
+
+def _decoded(parcel: _Parcel) -> bytes:
+    try:
+        if parcel.attributes.get(_ENCODING) != "base64":
+            return parcel.body.encode()
+        del parcel.attributes[_ENCODING]  # A consumer that enqueues these attributes again must not mark its payload as base64.
+        return b64decode(parcel.body, validate=True)
+    except ValueError:
+        raise UnreadableMessage("the body is not valid text or base64", "body") from None

@@ -1,0 +1,65 @@
+"""The package's errors, and the database errors that become one of them."""
+
+from typing import Any
+
+
+class OutboxError(Exception):
+    """The base of this package's errors. None of them quotes a payload."""
+
+
+class NotInTransaction(OutboxError):
+    """The call would have been committed on its own, apart from your other changes."""
+
+
+class SetupError(OutboxError):
+    """The outbox's schema is missing or too old, or the login may not use it."""
+
+
+class MessageRefused(OutboxError):
+    """The message could never be sent, so a retry won't help. `field` names the argument at fault, if it is known."""
+
+    def __init__(self, text: str, field: str | None = None) -> None:
+        super().__init__(text)
+        self.field = field
+
+
+class MessageIdConflict(MessageRefused):
+    """The `message_id` already belongs to a message of another type."""
+
+
+class UnreadableMessage(OutboxError):
+    """A consumer's record holds no usable message. `code` names the cause, such as `no_message_id`."""
+
+    def __init__(self, text: str, code: str) -> None:
+        super().__init__(text, code)
+        self.code = code
+
+    def __str__(self) -> str:
+        return str(self.args[0])
+
+
+def raise_as_ours(error: BaseException, role: str) -> None:
+    """Raises this package's error for a database error, if there is one. `role` is the one that the statement needs.
+
+    The original is hidden, because its details and SQLAlchemy's list of parameters can quote the payload.
+    """
+    sqlstate, text, column = _diagnose(error)
+    if sqlstate == "OB002":
+        raise MessageIdConflict(text, "message_id") from None
+    if sqlstate.startswith("22"):
+        raise MessageRefused(text, column) from None
+    if sqlstate in ("3F000", "42883", "42P01"):
+        raise SetupError(f"the outbox's schema is missing or too old, so run the migrations ({text})") from None
+    if sqlstate == "42501":
+        raise SetupError(f"{text}; the login needs: GRANT {role} TO your_login") from None
+
+
+def _diagnose(error: Any) -> tuple[str, str, str | None]:
+    """Returns the SQLSTATE, message and column of the driver's error, which Django and SQLAlchemy keep as the cause of theirs."""
+    while error is not None:
+        if diag := getattr(error, "diag", None):  # psycopg 3 and 2
+            return diag.sqlstate or "", diag.message_primary, diag.column_name
+        if hasattr(error, "column_name"):  # asyncpg
+            return error.sqlstate or "", error.message, error.column_name
+        error = error.__cause__
+    return "", "", None

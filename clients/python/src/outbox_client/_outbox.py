@@ -1,0 +1,122 @@
+"""`Outbox` and `AsyncOutbox`: they build each call, and give it to the adapter of the connection."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+from . import _calls
+from ._adapters import async_adapter_for, sync_adapter_for
+from ._calls import CancelOutcome, RescheduleOutcome
+from ._message import Message, Options
+from ._schema import schema_name
+from ._wake import waker_for
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class _Base:
+    def __init__(self, *, schema: str | None = None, wake_queue_url: str | None = None, sqs: Any = None) -> None:
+        """The defaults are the variables OUTBOX_SCHEMA and OUTBOX_WAKE_QUEUE_URL. `sqs` is a boto3 client of your own for the wakes."""
+        self._schema = schema_name(schema)
+        url = os.environ.get("OUTBOX_WAKE_QUEUE_URL") if wake_queue_url is None else wake_queue_url
+        self._waker = waker_for(url, sqs) if url else None
+
+    def wake(self) -> None:
+        """Wakes the relay after a commit that this package can't see. It returns at once and never fails."""
+        if self._waker:
+            self._waker.wake()
+
+
+class Outbox(_Base):
+    """The outbox for psycopg 3, psycopg2 and SQLAlchemy. It holds no connection, so one object serves all threads.
+
+    Each method takes your connection or session, and raises NotInTransaction unless that is in a transaction.
+    """
+
+    def enqueue(self, connection: object, destination: str, message_type: str, payload: object, **options: Unpack[Options]) -> int:
+        """Enqueues a message and returns its row id. A `str` or `bytes` payload arrives as it is, and any other becomes JSON."""
+        call = _calls.enqueue(Message(destination, message_type, payload, **options))
+        return sync_adapter_for(connection).run(call, self._schema, self._waker)
+
+    def enqueue_many(self, connection: object, messages: Iterable[Message]) -> list[int]:
+        """Enqueues all messages in one statement, and returns their row ids in the same order."""
+        call = _calls.enqueue_many(messages)
+        return sync_adapter_for(connection).run(call, self._schema, self._waker)
+
+    def cancel(
+        self, connection: object, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
+    ) -> CancelOutcome:
+        """Deletes a message, unless a relay has claimed it. Pass its row id, or its destination and message id."""
+        call = _calls.cancel(id, destination, message_id)
+        return sync_adapter_for(connection).run(call, self._schema, self._waker)
+
+    def reschedule(
+        self,
+        connection: object,
+        id: int | None = None,
+        *,
+        destination: str | None = None,
+        message_id: UUID | str | None = None,
+        available_at: datetime | None,
+    ) -> RescheduleOutcome:
+        """Changes when a message is due, unless a relay has claimed it. `None` means now."""
+        call = _calls.reschedule(id, destination, message_id, available_at)
+        return sync_adapter_for(connection).run(call, self._schema, self._waker)
+
+    def receive(self, connection: object, consumer: str, message_id: UUID | str) -> bool:
+        """Returns True the first time that this consumer sees the message. Do the work in the same transaction."""
+        call = _calls.receive(consumer, message_id)
+        return sync_adapter_for(connection).run(call, self._schema, self._waker)
+
+    def transaction(self, connection: object, **options: Any) -> AbstractContextManager[None]:
+        """The driver's own transaction block, followed by a wake. It is for psycopg 3 and 2, which have no commit hook."""
+        return sync_adapter_for(connection).transaction(**options)
+
+
+class AsyncOutbox(_Base):
+    """`Outbox` for asyncpg, and for the async classes of psycopg 3 and SQLAlchemy."""
+
+    async def enqueue(self, connection: object, destination: str, message_type: str, payload: object, **options: Unpack[Options]) -> int:
+        """Enqueues a message and returns its row id. A `str` or `bytes` payload arrives as it is, and any other becomes JSON."""
+        call = _calls.enqueue(Message(destination, message_type, payload, **options))
+        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+
+    async def enqueue_many(self, connection: object, messages: Iterable[Message]) -> list[int]:
+        """Enqueues all messages in one statement, and returns their row ids in the same order."""
+        call = _calls.enqueue_many(messages)
+        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+
+    async def cancel(
+        self, connection: object, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
+    ) -> CancelOutcome:
+        """Deletes a message, unless a relay has claimed it. Pass its row id, or its destination and message id."""
+        call = _calls.cancel(id, destination, message_id)
+        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+
+    async def reschedule(
+        self,
+        connection: object,
+        id: int | None = None,
+        *,
+        destination: str | None = None,
+        message_id: UUID | str | None = None,
+        available_at: datetime | None,
+    ) -> RescheduleOutcome:
+        """Changes when a message is due, unless a relay has claimed it. `None` means now."""
+        call = _calls.reschedule(id, destination, message_id, available_at)
+        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+
+    async def receive(self, connection: object, consumer: str, message_id: UUID | str) -> bool:
+        """Returns True the first time that this consumer sees the message. Do the work in the same transaction."""
+        call = _calls.receive(consumer, message_id)
+        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+
+    def transaction(self, connection: object, **options: Any) -> AbstractAsyncContextManager[None]:
+        """The driver's own transaction block, followed by a wake. It is for asyncpg and psycopg 3, which have no commit hook."""
+        return async_adapter_for(connection).transaction(**options)

@@ -1,0 +1,61 @@
+"""The system checks."""
+
+from collections.abc import Sequence
+from importlib.util import find_spec
+from typing import Any
+
+from django.core.checks import CheckMessage, Error, Warning
+from django.db import connections, router
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.migrations.loader import MigrationLoader
+
+from .._schema import SCHEMA_VERSION
+from . import _database, _settings
+
+_APP = "outbox_client"
+
+
+def check_settings(**_: Any) -> list[CheckMessage]:
+    found: list[CheckMessage] = []
+    if not any(connection.vendor == "postgresql" for connection in connections.all()):
+        found.append(Error("The outbox needs a PostgreSQL database in DATABASES.", id=f"{_APP}.E001"))
+    try:
+        _settings.schema()
+    except ValueError as error:
+        found.append(Error(f"OUTBOX_SCHEMA is invalid: {error}.", id=f"{_APP}.E002"))
+    url = _settings.wake_queue_url()
+    if url and not url.startswith(("https://", "http://")):
+        found.append(Error("OUTBOX_WAKE_QUEUE_URL is not a URL.", hint="Use the stack's output WakeQueueUrl.", id=f"{_APP}.E003"))
+    if url and find_spec("boto3") is None:
+        found.append(Error("OUTBOX_WAKE_QUEUE_URL is set, but boto3 is not installed.", hint="pip install boto3", id=f"{_APP}.E004"))
+    return found
+
+
+def check_database(*, databases: Sequence[str] | None = None, **_: Any) -> list[CheckMessage]:
+    """These are only warnings, because `migrate` runs them first and would stop at an error."""
+    try:
+        _settings.schema()
+    except ValueError:
+        return []  # check_settings reports it.
+    chosen = [connections[alias] for alias in databases or () if router.allow_migrate(alias, _APP)]
+    return [warning for connection in chosen if connection.vendor == "postgresql" and (warning := _problem_of(connection))]
+
+
+def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:
+    where = f"the database {connection.alias!r}"
+    access = _database.access(connection)
+    if access == "stranger":
+        return Warning(f"The login may not use the outbox in {where}.", hint="GRANT outbox_producer TO your_login", id=f"{_APP}.W001")
+    if (access == "missing" or _database.version(connection) < SCHEMA_VERSION) and _is_migrated(connection):
+        return Warning(
+            f"The outbox in {where} is missing or too old, although its migrations are recorded.",
+            hint=f"Check OUTBOX_SCHEMA. To install it again, run `manage.py migrate {_APP} zero`, and then `manage.py migrate`.",
+            id=f"{_APP}.W002",
+        )
+    return None
+
+
+def _is_migrated(connection: BaseDatabaseWrapper) -> bool:
+    loader = MigrationLoader(connection)
+    last = loader.graph.leaf_nodes(_APP)
+    return bool(last) and last[0] in loader.applied_migrations

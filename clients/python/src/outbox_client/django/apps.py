@@ -1,0 +1,39 @@
+"""Connects the app to Django."""
+
+import os
+
+from django.apps import AppConfig
+from django.core import checks
+from django.core.signals import request_finished
+from django.db import connections, router
+from django.db.migrations.loader import MigrationLoader
+from django.db.models.signals import post_migrate
+
+from .._wake import flush
+from ._checks import check_database, check_settings
+from ._database import migrate
+
+
+class OutboxConfig(AppConfig):
+    name = "outbox_client.django"
+    label = "outbox_client"
+    verbose_name = "Outbox"
+
+    def ready(self) -> None:
+        checks.register(check_settings)
+        checks.register(check_database, checks.Tags.database)
+        post_migrate.connect(_install_without_migrations, sender=self)
+        request_finished.connect(_flush_on_lambda)
+
+
+def _install_without_migrations(sender: AppConfig, using: str, **_: object) -> None:
+    """Tests may turn migrations off, as `pytest --no-migrations` does."""
+    module, _is_explicit = MigrationLoader.migrations_module(sender.label)
+    if module is None and router.allow_migrate(using, sender.label):
+        migrate(connections[using])
+
+
+def _flush_on_lambda(**_: object) -> None:
+    """Lambda freezes the process after the response, and with it the thread that sends wakes."""
+    if "AWS_LAMBDA_FUNCTION_NAME" in os.environ:
+        flush()

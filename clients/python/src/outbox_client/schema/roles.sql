@@ -1,0 +1,1 @@
+../../../../../sql/schema/roles.sql

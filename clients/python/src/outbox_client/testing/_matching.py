@@ -1,0 +1,137 @@
+"""The messages in the outbox, and which of them a test means."""
+
+import json
+from base64 import b64decode
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+from .._calls import Call
+from .._errors import MessageRefused
+from .._json import to_json
+from .._message import Options
+
+__tracebackhide__ = True  # pytest shows the test's own line.
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_MOST_LISTED = 20
+
+
+@dataclass(frozen=True)
+class EnqueuedMessage:
+    """A row of the outbox. `payload` is parsed if it is JSON, and `body` has the bytes that a consumer gets."""
+
+    id: int
+    message_id: UUID
+    destination: str
+    message_type: str
+    payload: Any
+    body: bytes
+    message_group: str | None
+    headers: dict[str, Any]
+    available_at: datetime | None
+    correlation_id: str | None
+    traceparent: str | None
+    tracestate: str | None
+    content_type: str
+
+
+class Fields(Options, total=False):
+    """What a test may ask of a message besides its destination and type."""
+
+    payload: object
+
+
+def may_read_all() -> Call[bool]:
+    return Call("may_read", {}, lambda text: text == "true", needs_transaction=False)
+
+
+def read_all(*, is_allowed: bool) -> Call[list[EnqueuedMessage]]:
+    if is_allowed:
+        return Call("enqueued", {}, _read_rows, needs_transaction=False)
+    # A producer's login sees only the messages of its open transaction. Without one, the outbox would always look empty.
+    return Call("enqueued_in_transaction", {}, _read_rows)
+
+
+def delete_all() -> Call[int]:
+    return Call("clear", {}, int, needs_transaction=False, role="the_owner_of_the_outbox")
+
+
+def _read_rows(text: str) -> list[EnqueuedMessage]:
+    return [_read(row) for row in json.loads(text)]
+
+
+def _read(row: dict[str, Any]) -> EnqueuedMessage:
+    if row["headers"].get("content_transfer_encoding") == "base64":
+        del row["headers"]["content_transfer_encoding"]
+        row["body"] = row["payload"] = b64decode(row["payload"])
+    else:
+        row["body"] = row["payload"].encode()
+        if "json" in row["content_type"].lower():
+            with suppress(ValueError):
+                row["payload"] = json.loads(row["payload"])
+    if row["available_at"] is not None:
+        row["available_at"] = _EPOCH + timedelta(microseconds=int(Decimal(row["available_at"]) * 1_000_000))
+    row["message_id"] = UUID(row["message_id"])
+    return EnqueuedMessage(**row)
+
+
+class Search:
+    """Compares the messages with what a test asks for."""
+
+    def __init__(self, messages: list[EnqueuedMessage], destination: str | None, message_type: str | None, fields: Fields) -> None:
+        # A misspelt field would match nothing, and so satisfy assert_not_enqueued.
+        if unknown := set(fields) - Fields.__optional_keys__:
+            raise TypeError(f"a message has no field {', '.join(sorted(unknown))}")
+        named = {"destination": destination, "message_type": message_type}
+        self._wanted = {name: value for name, value in named.items() if value is not None} | dict(fields)
+        self._messages = messages
+        self.matches = [it for it in messages if all(_has(it, name, value) for name, value in self._wanted.items())]
+
+    def assert_one(self) -> EnqueuedMessage:
+        if len(self.matches) != 1:
+            raise AssertionError(f"expected one message with {self._wanted}, but found {len(self.matches)}. {self._list(self._messages)}")
+        return self.matches[0]
+
+    def assert_none(self) -> None:
+        if self.matches:
+            raise AssertionError(f"expected no message with {self._wanted}, but found {len(self.matches)}. {self._list(self.matches)}")
+
+    def _list(self, messages: list[EnqueuedMessage]) -> str:
+        if not messages:
+            return "The outbox is empty."
+        others = [name for name in self._wanted if name not in ("destination", "message_type", "payload")]
+        lines = ["The outbox has:" if len(messages) <= _MOST_LISTED else f"The last {_MOST_LISTED} of {len(messages)}:"]
+        for it in messages[-_MOST_LISTED:]:
+            fields = [f"{name}={getattr(it, name)!r}" for name in others]
+            lines.append(" ".join([f"  {it.destination} {it.message_type} {it.payload!r:.300}", *fields]))
+        return "\n".join(lines)
+
+
+def _has(message: EnqueuedMessage, name: str, wanted: object) -> bool:
+    actual = getattr(message, name)
+    if name == "payload" and isinstance(wanted, str | bytes):
+        return message.body == (wanted.encode() if isinstance(wanted, str) else wanted)
+    if name in ("payload", "headers"):
+        return _contains(actual, wanted)
+    if name in ("message_id", "message_group", "correlation_id") and isinstance(wanted, str | int | UUID):
+        return actual is not None and str(actual) == str(wanted)
+    return bool(wanted == actual)
+
+
+def _contains(actual: object, wanted: object) -> bool:
+    """A dict may have more keys than the test names. Other objects are compared as they would be enqueued."""
+    if isinstance(wanted, dict):
+        return isinstance(actual, dict) and all(str(key) in actual and _contains(actual[str(key)], value) for key, value in wanted.items())
+    if isinstance(wanted, list | tuple):
+        return isinstance(actual, list) and len(actual) == len(wanted) and all(map(_contains, actual, wanted))
+    # The first comparison lets matchers such as unittest.mock.ANY work.
+    if wanted == actual:
+        return True
+    try:
+        return bool(json.loads(to_json(wanted, "payload")) == actual)
+    except MessageRefused:
+        return False

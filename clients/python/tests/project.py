@@ -1,0 +1,36 @@
+"""A user's project: a folder outside the checkout, with an environment of its own."""
+
+import os
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+from .servers import CHECKOUT
+
+
+def output_of(*command: str, **environment: str) -> str:
+    return subprocess.run(command, env=os.environ | environment, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+class Project:
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        venv = folder / ".venv"
+        subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "PYTEST"))}
+        self.environment = inherited | {
+            "PATH": f"{venv}/bin:{os.environ['PATH']}",
+            "VIRTUAL_ENV": str(venv),
+            "UV_CONSTRAINT": str(CHECKOUT / "clients/python/requirements.txt"),
+        }
+
+    def run(self, script: str) -> str:
+        """Runs shell commands. uv stands in for pip, which would take a minute."""
+        command = ["bash", "-euo", "pipefail", "-c", f'pip() {{ uv pip "$@"; }}\n{script}']
+        done = subprocess.run(command, cwd=self.folder, env=self.environment, capture_output=True, text=True, timeout=300)
+        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def python(self, code: str) -> str:
+        return self.run(f"python -c {shlex.quote(code)}")

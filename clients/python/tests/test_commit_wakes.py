@@ -1,0 +1,78 @@
+"""Which commits wake the relay, with every library and a real queue."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+import pytest
+
+from outbox_client import MessageRefused
+
+from .clients import Client, Undo
+from .queues import Queue
+
+
+@pytest.fixture
+def waking(owners_client: Client, queue: Queue, owner: Any) -> Iterator[Client]:
+    with owners_client.configured(wake_queue_url=queue.url):
+        yield owners_client
+
+
+def enqueue(client: Client, payload: str = "{}") -> Any:
+    return client.call("enqueue", "orders", "t", payload)
+
+
+def test_only_the_outermost_commit_wakes(waking: Client, queue: Queue) -> None:
+    with waking.transaction():
+        with waking.savepoint():
+            enqueue(waking)
+        with suppress(Undo), waking.savepoint():
+            enqueue(waking)
+            raise Undo
+        assert queue.bodies() == []
+    assert queue.bodies() == ["wake"]
+
+
+def test_nothing_that_was_rolled_back_wakes(waking: Client, queue: Queue) -> None:
+    with suppress(Undo), waking.transaction():
+        with waking.savepoint():
+            enqueue(waking)
+        raise Undo
+    with waking.transaction(), suppress(Undo), waking.savepoint():
+        with waking.savepoint():
+            enqueue(waking)
+        raise Undo
+    assert queue.bodies() == []
+
+
+def test_a_failed_commit_does_not_wake(waking: Client, queue: Queue) -> None:
+    with pytest.raises(Exception, match="duplicate key"), waking.transaction():
+        waking.execute("CREATE TEMPORARY TABLE once (n integer UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+        waking.execute("INSERT INTO once VALUES (1), (1)")
+        enqueue(waking)
+    assert queue.bodies() == []
+
+
+def test_a_commit_that_postgres_turns_into_a_rollback_does_not_wake(waking: Client, queue: Queue) -> None:
+    with waking.transaction():
+        enqueue(waking)
+        with suppress(MessageRefused):
+            enqueue(waking, payload="")
+    # asyncpg doesn't report that the transaction was aborted.
+    assert queue.bodies() == (["wake"] if waking.is_asyncpg else [])
+
+
+def test_cancel_and_reschedule_wake_only_if_they_change_something(waking: Client, queue: Queue) -> None:
+    with waking.configured(wake_queue_url=""), waking.transaction():
+        id = enqueue(waking)
+    with waking.transaction():
+        waking.call("cancel", 0)
+        waking.call("reschedule", 0, available_at=None)
+        waking.call("enqueue_many", [])
+    assert queue.bodies() == []
+    with waking.transaction():
+        waking.call("reschedule", id, available_at=None)
+    assert queue.bodies() == ["wake"]
+    with waking.transaction():
+        waking.call("cancel", id)
+    assert queue.bodies() == ["wake"]

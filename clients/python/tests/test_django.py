@@ -1,0 +1,102 @@
+"""The Django app: its migrations, checks and hooks."""
+
+import io
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+from unittest import mock
+
+import pytest
+from django.core import checks
+from django.core.management import call_command
+from django.core.signals import request_finished
+from django.db.migrations.loader import MigrationLoader
+from django.test import override_settings
+
+from outbox_client import SCHEMA_VERSION
+
+from . import servers
+from .clients import DjangoClient
+from .project import output_of
+from .queues import Queue
+
+
+@pytest.fixture
+def project(empty_url: str) -> Iterator[DjangoClient]:
+    with closing(DjangoClient(empty_url, False)) as client:
+        yield client
+
+
+def assert_up_to_date(url: str, **environment: str) -> None:
+    assert "up to date" in output_of("outbox", "migrate", "--check", OUTBOX_DATABASE_URL=url, **environment)
+
+
+def manage(project: DjangoClient, *command: str, **options: Any) -> None:
+    call_command(*command, database=project.alias, stdout=io.StringIO(), **options)
+
+
+def problems(*clients: DjangoClient) -> list[str | None]:
+    return [found.id for found in checks.run_checks(databases=[client.alias for client in clients])]
+
+
+def test_django_has_a_migration_for_the_latest_schema_version() -> None:
+    ((_, last),) = MigrationLoader(None).graph.leaf_nodes("outbox_client")
+    assert last.endswith(f"_schema_{SCHEMA_VERSION}")
+
+
+def test_django_installs_the_outbox_and_keeps_it_when_going_back(project: DjangoClient, empty_url: str) -> None:
+    with override_settings(OUTBOX_SCHEMA="100% mine"):
+        assert problems(project) == []
+        for target in ([], ["outbox_client", "zero"], []):
+            manage(project, "migrate", *target)
+            assert_up_to_date(empty_url, OUTBOX_SCHEMA="100% mine")
+        assert problems(project) == []
+    assert problems(project) == ["outbox_client.W002"]
+
+
+def test_django_upgrades_an_outbox_that_it_did_not_install(project: DjangoClient, empty_url: str) -> None:
+    for version in range(1, 16):
+        (file,) = (servers.CHECKOUT / "sql/migrations").glob(f"V{version}__*.sql")
+        servers.execute(empty_url, file.read_text("utf-8"))
+    project.execute("SELECT outbox.enqueue('orders', 'old', '{}')")
+    manage(project, "migrate")
+    assert_up_to_date(empty_url)
+    project.helper("assert_enqueued", "orders", "old")
+
+
+def test_django_installs_without_migrations_and_flush_empties_the_outbox(project: DjangoClient) -> None:
+    manage(project, "flush", interactive=False)  # There is no outbox yet.
+    with override_settings(MIGRATION_MODULES={"outbox_client": None}):
+        manage(project, "migrate")
+    with project.transaction():
+        project.call("enqueue", "orders", "t", {})
+    with mock.patch("builtins.input", return_value="no"):
+        manage(project, "flush")
+    project.helper("assert_enqueued")
+    manage(project, "flush", interactive=False)
+    project.helper("assert_not_enqueued")
+
+
+def test_djangos_checks_find_bad_settings_and_a_missing_grant(owner_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    with servers.login(owner_url) as url, closing(DjangoClient(url, False)) as stranger:
+        assert problems(stranger) == ["outbox_client.W001"]
+        monkeypatch.setitem(sys.modules, "boto3", None)
+        with override_settings(OUTBOX_SCHEMA="it's", OUTBOX_WAKE_QUEUE_URL="arn:aws:sqs:us-east-1:1:wake"):
+            assert problems(stranger) == ["outbox_client.E002", "outbox_client.E003", "outbox_client.E004"]
+    with mock.patch("django.db.connections.all", return_value=[mock.Mock(vendor="sqlite")]):
+        assert problems() == ["outbox_client.E001"]
+
+
+def test_on_lambda_a_django_request_ends_only_after_its_wake(
+    owner_url: str, queue: Queue, sqs: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with closing(DjangoClient(owner_url, False)) as client, client.configured(wake_queue_url=queue.url):
+        with client.transaction():
+            client.call("enqueue", "orders", "t", {})
+        assert queue.bodies() == ["wake"]  # Building the SQS client could outlast the flush on a busy machine.
+        monkeypatch.setenv("AWS_LAMBDA_FUNCTION_NAME", "shop")
+        with client.transaction():
+            client.call("enqueue", "orders", "t", {})
+        request_finished.send(None)
+        assert len(sqs.receive_message(QueueUrl=queue.url)["Messages"]) == 1

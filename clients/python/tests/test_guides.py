@@ -1,0 +1,73 @@
+"""Follows each guide as a reader would, in a new project.
+
+A block of `sh` is run. A block of `python` starts with a comment that names its file, and is added to the end of that file.
+"""
+
+import re
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+
+from . import servers
+from .project import Project
+from .queues import Queue
+
+
+def page(name: str) -> str:
+    return (servers.CHECKOUT / "docs" / name).read_text("utf-8")
+
+
+def blocks(text: str) -> list[tuple[str, str]]:
+    return re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+
+
+def follow(project: Project, text: str) -> None:
+    for language, code in blocks(text):
+        if language == "sh":
+            project.run(code)
+        else:
+            named = re.match(r"# (\S+\.py)\b", code)
+            assert language == "python" and named, f"this block is neither sh nor a Python file:\n{code}"
+            with (project.folder / named[1]).open("a", encoding="utf-8") as file:
+                file.write(f"\n{code}")
+
+
+@pytest.fixture
+def project(tmp_path: Path, wheel: Path, empty_url: str, queue: Queue) -> Iterator[Project]:
+    shutil.copy(wheel, tmp_path)
+    project, server = Project(tmp_path), urlsplit(empty_url)
+    project.environment |= {
+        "DATABASE_URL": empty_url,
+        "PGHOST": str(server.hostname),
+        "PGPORT": str(server.port or 5432),
+        "PGUSER": str(server.username),
+        "PGPASSWORD": str(server.password),
+        "PGDATABASE": server.path[1:],
+        "OUTBOX_WAKE_QUEUE_URL": queue.url,
+        # These two stand in for the wheel outbox-relay, which takes minutes to compile.
+        "PYTHONPATH": str(servers.CHECKOUT / "shared/outbox-admin/python"),
+        "PYTEST_PLUGINS": "outbox_relay.pytest_plugin",
+    }
+    yield project
+    servers.execute(servers.SERVER_URL, f"DROP DATABASE IF EXISTS test_{server.path[1:]} WITH (FORCE)")
+
+
+def test_the_django_guide_works_and_its_tests_pass_again_on_the_reused_database(project: Project, queue: Queue) -> None:
+    follow(project, page("django.md"))
+    assert "2 passed" in project.run("pytest --ds config.settings --reuse-db")
+    assert queue.bodies() == ["wake", "wake"]  # From the two runs of the test that commits.
+
+
+def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:
+    follow(project, page("sqlalchemy.md"))
+    assert queue.bodies() == ["wake"]
+
+
+def test_a_django_service_needs_at_most_15_lines() -> None:
+    text = page("django.md")
+    own_part = text[text.index("## Install the schema") : text.index("## Test with a real relay")]
+    lines = [line for language, code in blocks(own_part) if language == "python" for line in code.splitlines()]
+    assert 0 < len([line for line in lines if line and not line.startswith("#")]) <= 15

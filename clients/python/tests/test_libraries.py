@@ -1,0 +1,154 @@
+"""Ways to use a library that the shared suite doesn't cover."""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+
+import asyncpg
+import psycopg
+import psycopg2
+import pytest
+from sqlalchemy import Engine, create_engine, event, exc, make_url
+from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
+
+from outbox_client import AsyncOutbox, Outbox
+from outbox_client._adapters import block
+from outbox_client.testing import assert_enqueued, assert_not_enqueued, enqueued
+
+from .queues import Queue
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Order(Base):
+    __tablename__ = "shop_order"
+    id: Mapped[int] = mapped_column(primary_key=True)
+
+
+@pytest.fixture
+def outbox(queue: Queue, owner: Any) -> Outbox:
+    return Outbox(wake_queue_url=queue.url)
+
+
+@pytest.fixture
+def engine(owner_url: str) -> Iterator[Engine]:
+    engine = create_engine(make_url(owner_url).set(drivername="postgresql+psycopg"))
+    Base.metadata.create_all(engine)
+    yield engine
+    engine.dispose()
+
+
+@pytest.mark.parametrize("connect", [psycopg.connect, psycopg2.connect])
+def test_a_drivers_implicit_transaction_counts(connect: Any, outbox: Outbox, owner_url: str, owner: Any, queue: Queue) -> None:
+    with closing(connect(owner_url)) as connection:
+        outbox.enqueue(connection, "orders", "t", {})
+        assert_not_enqueued(owner)
+        connection.commit()
+    outbox.wake()
+    assert_enqueued(owner)
+    assert queue.bodies() == ["wake"]
+
+
+def test_a_block_inside_the_drivers_own_cannot_wake_and_warns_once(
+    outbox: Outbox, owner: Any, queue: Queue, caplog: pytest.LogCaptureFixture
+) -> None:
+    block._warn_once.cache_clear()
+    for _ in range(2):
+        with owner.transaction(), outbox.transaction(owner):
+            outbox.enqueue(owner, "orders", "t", {})
+    (warning,) = caplog.messages
+    assert "outbox.transaction()" in warning
+    assert queue.bodies() == []
+
+
+def test_psycopgs_quiet_rollbacks_do_not_wake(outbox: Outbox, owner: Any, queue: Queue) -> None:
+    with outbox.transaction(owner, force_rollback=True):
+        outbox.enqueue(owner, "orders", "t", {})
+    with outbox.transaction(owner):
+        outbox.enqueue(owner, "orders", "t", {})
+        raise psycopg.Rollback
+    assert_not_enqueued(owner)
+    assert queue.bodies() == []
+
+
+@pytest.mark.parametrize("cursor_factory", [psycopg.RawCursor, psycopg.ClientCursor])
+def test_psycopgs_other_cursors_and_its_pipeline_work(
+    cursor_factory: Any, outbox: Outbox, owner_url: str, owner: Any, queue: Queue
+) -> None:
+    with psycopg.connect(owner_url, cursor_factory=cursor_factory) as connection, connection.pipeline(), outbox.transaction(connection):
+        outbox.enqueue(connection, "orders", "t", {}, message_group=7)
+    assert_enqueued(owner, message_group=7)
+    assert queue.bodies() == ["wake"]
+
+
+def test_tasks_that_share_asyncpgs_pool_keep_their_transactions_apart(owner_url: str, owner: Any, queue: Queue) -> None:
+    outbox = AsyncOutbox(wake_queue_url=queue.url)
+
+    async def place(pool: Any, n: int) -> None:
+        async with pool.acquire() as connection, outbox.transaction(connection, isolation="repeatable_read"):
+            await outbox.enqueue(connection, "orders", "t", n)
+            assert n % 2 == 0
+
+    async def main() -> None:
+        async with asyncpg.create_pool(owner_url, min_size=2, max_size=2) as pool:
+            await asyncio.gather(*(place(pool, n) for n in range(6)), return_exceptions=True)
+            with pytest.raises(TypeError, match="got a Pool"):
+                await outbox.enqueue(pool, "orders", "t", {})
+
+    asyncio.run(main())
+    assert sorted(message.payload for message in enqueued(owner)) == [0, 2, 4]
+    assert queue.bodies()
+
+
+def test_the_wrong_kind_of_connection_is_explained(outbox: Outbox, engine: Engine, owner: Any) -> None:
+    with pytest.raises(TypeError, match="connection or session of your transaction"):
+        outbox.enqueue(engine, "orders", "t", {})
+    with pytest.raises(TypeError, match="not async"):
+        asyncio.run(AsyncOutbox().enqueue(owner, "orders", "t", {}))
+    with Session(engine) as session, pytest.raises(TypeError, match="commit hook"):
+        outbox.transaction(session)
+
+
+def test_a_session_that_joins_a_transaction_wakes_with_the_real_commit(outbox: Outbox, engine: Engine, queue: Queue) -> None:
+    with engine.begin() as connection:
+        with Session(connection, join_transaction_mode="create_savepoint") as session:
+            outbox.enqueue(session, "orders", "t", {})
+            session.commit()
+        assert queue.bodies() == []
+    assert queue.bodies() == ["wake"]
+
+
+def test_scoped_sessions_work(outbox: Outbox, engine: Engine, owner: Any, queue: Queue) -> None:
+    session = scoped_session(sessionmaker(engine))
+    outbox.enqueue(session, "orders", "sync", {})
+    session.commit()
+
+    async def main() -> None:
+        async_engine = create_async_engine(engine.url)
+        session = async_scoped_session(async_sessionmaker(async_engine), asyncio.current_task)
+        await AsyncOutbox().enqueue(session, "orders", "async", {})
+        await session.commit()
+        await async_engine.dispose()
+
+    asyncio.run(main())
+    assert [message.message_type for message in enqueued(owner)] == ["sync", "async"]
+    assert queue.bodies() == ["wake"]
+
+
+def test_a_session_is_flushed_first_and_its_errors_stay_its_own(outbox: Outbox, engine: Engine) -> None:
+    with Session(engine) as session:
+        session.add(Order(id=2**40))
+        with pytest.raises(exc.DataError):
+            outbox.enqueue(session, "orders", "t", {})
+
+
+def test_a_flush_event_may_enqueue(outbox: Outbox, engine: Engine, owner: Any, queue: Queue) -> None:
+    with Session(engine) as session, session.begin():
+        event.listen(session, "after_flush", lambda *_: outbox.enqueue(session, "orders", "t", {}))
+        session.add(Order())
+    assert_enqueued(owner)
+    assert queue.bodies() == ["wake"]

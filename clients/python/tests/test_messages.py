@@ -1,0 +1,100 @@
+"""Python's values as arguments."""
+
+import enum
+import pickle
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+import pydantic
+import pytest
+
+from outbox_client import Message, MessageRefused, Outbox, SetupError, UnreadableMessage, message_id_for
+from outbox_client.testing import assert_enqueued
+
+from . import servers
+from .cases import each_case
+from .clients import CLIENTS
+
+outbox = Outbox()
+
+
+class Colour(enum.Enum):
+    RED = "red"
+
+
+@dataclass
+class Line:
+    price: Decimal
+    colour: Colour
+
+
+class Customer(pydantic.BaseModel):
+    born: date
+
+
+def test_common_objects_become_json(owner: Any) -> None:
+    payload = [UUID(int=1), datetime(2030, 1, 2, tzinfo=timezone.utc), Line(Decimal("1.10"), Colour.RED), Customer(born=date(2000, 1, 2))]
+    with outbox.transaction(owner):
+        outbox.enqueue(owner, "orders", "t", [*payload, "é\uffff"])
+    assert assert_enqueued(owner).body.decode() == (
+        '["00000000-0000-0000-0000-000000000001","2030-01-02T00:00:00+00:00",{"price":"1.10","colour":"red"},{"born":"2000-01-02"},"é\\uffff"]'
+    )
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [
+        ("payload", {"n": float("nan")}),
+        ("payload", {"n": object()}),
+        ("payload", "\ud800"),
+        ("payload", ["\ud800"]),
+        ("available_at", datetime(2030, 1, 2)),
+        ("available_at", "tomorrow"),
+        ("destination", 7),
+    ],
+    ids=ascii,
+)
+def test_a_value_that_postgres_cannot_take_is_refused(owner: Any, field: str, value: object) -> None:
+    fields: dict[str, Any] = {"destination": "orders", "message_type": "t", "payload": {}, field: value}
+    with pytest.raises(MessageRefused) as refused, outbox.transaction(owner):
+        outbox.enqueue(owner, **fields)
+    assert refused.value.field == field
+
+
+@pytest.mark.parametrize("selection", [{}, {"id": UUID(int=1)}, {"message_id": UUID(int=1)}, {"id": 1, "destination": "orders"}])
+def test_cancel_needs_exactly_one_way_to_find_the_message(owner: Any, selection: dict[str, Any]) -> None:
+    with pytest.raises(TypeError, match="pass either"):
+        outbox.cancel(owner, **selection)
+
+
+def test_a_login_without_the_role_is_told_the_grant(owner_url: str) -> None:
+    with servers.login(owner_url) as url, closing(CLIENTS["psycopg"](url, False)) as client:
+        with pytest.raises(SetupError, match="GRANT outbox_producer"), client.transaction():
+            client.call("enqueue", "orders", "t", {})
+        with pytest.raises(SetupError, match="GRANT outbox_consumer"), client.transaction():
+            client.call("receive", "billing", UUID(int=1))
+
+
+@each_case("message_ids")
+def test_a_message_id_is_derived_as_in_sql(case: Any) -> None:
+    assert message_id_for(case["message_type"], case["key"]) == UUID(case["message_id"])
+
+
+def test_an_unsaved_row_has_no_message_id() -> None:
+    unsaved: Any = None
+    with pytest.raises(ValueError, match="None"):
+        message_id_for("order.placed.v1", unsaved)
+
+
+def test_a_message_does_not_print_its_payload() -> None:
+    assert "secret" not in repr(Message("orders", "t", "secret", headers={"token": "secret"}))
+
+
+@pytest.mark.parametrize("error", [MessageRefused("text", "payload"), UnreadableMessage("text", "body")])
+def test_an_error_survives_a_trip_to_another_process(error: Exception) -> None:
+    copy = pickle.loads(pickle.dumps(error))
+    assert (str(copy), vars(copy)) == ("text", vars(error))

@@ -1,0 +1,31 @@
+"""The schema's SQL."""
+
+import sys
+from typing import Any
+
+import pytest
+
+from outbox_client import SCHEMA_VERSION, install_sql, upgrade_sql
+from outbox_client._schema import render
+
+from .cases import each_case
+from .project import output_of
+
+
+@each_case("schemas")
+def test_the_schemas_name_is_replaced(case: Any) -> None:
+    assert render(case["sql"], case["schema"]) == case["rendered"]
+
+
+@pytest.mark.parametrize("options", [[], ["--roles"], ["--from", str(SCHEMA_VERSION - 1)]])
+def test_the_sql_is_what_the_program_prints(options: list[str]) -> None:
+    ours = output_of(sys.executable, "-m", "outbox_client", *options, OUTBOX_SCHEMA='My-"Schema')
+    assert ours.strip() == output_of("outbox", "migrate", "--print-sql", *options, OUTBOX_SCHEMA='My-"Schema').strip()
+
+
+def test_a_bad_name_or_too_old_a_version_is_refused() -> None:
+    for name in ("it's", "a\nb", "é" * 32):
+        with pytest.raises(ValueError, match="schema's name"):
+            install_sql(schema=name)
+    with pytest.raises(ValueError, match="outbox migrate"):
+        upgrade_sql(8)

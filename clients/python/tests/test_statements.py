@@ -1,0 +1,95 @@
+"""What each library sends: how often, to which schema, and what its errors show."""
+
+import select
+import socket
+import threading
+import traceback
+from collections.abc import Generator
+from contextlib import closing, contextmanager
+from typing import Any
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import pytest
+from opentelemetry import trace
+
+from outbox_client import Message, MessageRefused, install_sql, testing
+
+from . import servers
+from .clients import CLIENTS, Client
+
+ODD_SCHEMA = 'My "odd" :name %s {id} $1'
+
+
+@pytest.fixture(scope="module")
+def odd_schema(owner_url: str) -> str:
+    servers.execute(owner_url, install_sql(schema=ODD_SCHEMA))
+    return ODD_SCHEMA
+
+
+@contextmanager
+def counting_proxy(url: str) -> Generator[tuple[str, list[str]]]:
+    """Passes one connection on. The list gets an entry each time the other side starts to speak."""
+    server, turns = urlsplit(url), ["server"]
+
+    def forward() -> None:
+        with listener.accept()[0] as client, socket.create_connection((server.hostname, server.port or 5432)) as database:
+            while True:
+                source = select.select([client, database], [], [])[0][0]
+                if not (data := source.recv(65536)):
+                    return
+                speaker, target = ("client", database) if source is client else ("server", client)
+                if turns[-1] != speaker:
+                    turns.append(speaker)
+                target.sendall(data)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=forward, daemon=True).start()
+        yield servers.with_port(url, listener.getsockname()[1]), turns
+
+
+@pytest.mark.parametrize("name", CLIENTS)
+def test_each_call_takes_one_round_trip(name: str, producer_url: str, owner: Any) -> None:
+    calls: list[tuple[str, list[object], dict[str, object]]] = [
+        ("enqueue", ["orders", "t", {}], {}),
+        ("enqueue_many", [[Message("orders", "t", {}, message_group=n) for n in range(5)]], {}),
+        ("cancel", [0], {}),
+        ("reschedule", [0], {"available_at": None}),
+        ("receive", ["billing", uuid4()], {}),
+    ]
+    with counting_proxy(producer_url) as (url, turns), closing(CLIENTS[name](url, False)) as client, client.transaction():
+        for method, args, kwargs in calls:
+            client.call(method, *args, **kwargs)  # The first call also carries BEGIN, and asyncpg prepares it.
+            before = len(turns)
+            client.call(method, *args, **kwargs)
+            assert turns[before:] == ["client", "server"], method
+
+
+def test_a_schema_may_have_any_name(owners_client: Client, owner: Any, odd_schema: str) -> None:
+    with owners_client.configured(schema=odd_schema), owners_client.transaction():
+        id = owners_client.call("enqueue", "orders", "t", {})
+    assert testing.enqueued(owner, schema=odd_schema)[-1].id == id
+    testing.assert_not_enqueued(owner)
+
+
+def test_a_refusal_does_not_show_the_payload(owners_client: Client) -> None:
+    secret = uuid4().hex
+    with pytest.raises(MessageRefused) as refused, owners_client.transaction():
+        owners_client.call("enqueue_many", [Message("orders", "t", f"{secret}\0")])
+    assert secret not in "".join(traceback.format_exception(refused.value))
+
+
+def test_other_errors_stay_the_librarys_own(owners_client: Client) -> None:
+    with pytest.raises(Exception, match="read-only transaction") as failed, owners_client.transaction():
+        owners_client.execute("SET TRANSACTION READ ONLY")
+        owners_client.call("enqueue", "orders", "t", {})
+    assert not type(failed.value).__module__.startswith("outbox_client")
+
+
+def test_the_current_trace_travels_unless_another_is_given(owners_client: Client, owner: Any) -> None:
+    context = trace.SpanContext(0xABC, 0xDEF, False, trace.TraceFlags(1), trace.TraceState([("acme", "1")]))
+    with trace.use_span(trace.NonRecordingSpan(context)), owners_client.transaction():
+        owners_client.call("enqueue", "orders", "t", {})
+        owners_client.call("enqueue_many", [Message("orders", "t", {}), Message("orders", "t", {}, traceparent="mine")])
+    current = (f"00-{0xABC:032x}-{0xDEF:016x}-01", "acme=1")
+    assert [(it.traceparent, it.tracestate) for it in testing.enqueued(owner)] == [current, current, ("mine", None)]

@@ -1,0 +1,40 @@
+# shellcheck shell=bash
+# Sourced by this package's scripts.
+
+package=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+checkout=$(cd "$package/../.." && pwd -P)
+
+# Several checks use this folder at the same time, so only one of them installs or compiles in it.
+locked() { (flock 9 && "$@" 9<&-) 9<"$package/package.json"; }
+
+# install_dependencies FOLDER: runs npm ci, unless the lock file is unchanged.
+install_dependencies() {
+    local stamp
+    if grep --quiet '"resolved"' "$1/package-lock.json"; then
+        echo "$1/package-lock.json names a registry. Write it again with npm install, and keep .npmrc as it is." >&2
+        return 1
+    fi
+    stamp=$(cksum <"$1/package-lock.json")
+    [[ $(cat "$1/node_modules/.stamp" 2>/dev/null) != "$stamp" ]] || return 0
+    (cd "$1" && npm ci --prefer-offline --no-audit --no-fund --loglevel error >&2) && printf '%s' "$stamp" >"$1/node_modules/.stamp"
+}
+
+# Installs the packed package into the folder test, compiles the tests, and sets their environment.
+prepare_tests() {
+    [[ -n ${DATABASE_URL:-} && -n ${AWS_ENDPOINT_URL:-} ]] || { set -a && source_local_env && set +a; }
+    unset -v "${!OUTBOX_@}" AWS_PROFILE
+    export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test AWS_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
+    export NO_PROXY=127.0.0.1,${NO_PROXY:-} no_proxy=127.0.0.1,${no_proxy:-}
+    # Prisma downloads its migration engine even to generate a client, unless it is told where one is.
+    export PRISMA_SCHEMA_ENGINE_BINARY=/bin/true CHECKPOINT_DISABLE=1
+    PATH=$package/test/node_modules/.bin:$package/node_modules/.bin:$PATH
+    install_dependencies "$package/test"
+    "$package/install-into" "$package/test"
+    cd "$package/test" || return
+    prisma generate --schema schema.prisma >/dev/null
+    rm -rf dist
+    tsc
+}
+
+# shellcheck disable=SC1091 # make up writes the file.
+source_local_env() { source "$checkout/.local/env"; }

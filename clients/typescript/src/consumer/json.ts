@@ -1,0 +1,50 @@
+export type JsonObject = Record<string, unknown>;
+
+export function asObject(value: unknown): JsonObject | undefined {
+  return typeof value === "object" && value !== null && !Array.isArray(value) ? (value as JsonObject) : undefined;
+}
+
+export function asString(value: unknown): string | undefined {
+  return typeof value === "string" ? value : undefined;
+}
+
+/** Undefined if the text is not JSON. The parser's own error would quote the payload. */
+export function parse(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The text of each member of a valid JSON object. Parsing and printing a member would round its long numbers. */
+export function rawMembers(json: string): Map<string, string> {
+  const members = new Map<string, string>();
+  let name: string | undefined;
+  let start = 0;
+  let depth = 0;
+  for (let at = 0; at < json.length; at++) {
+    const character = json[at];
+    if (character === '"') {
+      const end = endOfString(json, at);
+      name ??= JSON.parse(json.slice(at, end + 1));
+      at = end;
+    } else if (depth === 1 && character === ":") {
+      start = at + 1;
+    } else if (depth === 1 && (character === "," || character === "}")) {
+      if (name !== undefined) members.set(name, json.slice(start, at).trim());
+      name = undefined;
+    } else if (character === "{" || character === "[") {
+      depth++;
+    } else if (character === "}" || character === "]") {
+      depth--;
+    }
+  }
+  return members;
+}
+
+function endOfString(json: string, start: number): number {
+  let at = start + 1;
+  while (at < json.length && json[at] !== '"') at += json[at] === "\\" ? 2 : 1;
+  return at;
+}

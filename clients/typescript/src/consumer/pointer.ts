@@ -1,0 +1,30 @@
+// Fetches a body that the relay has stored in S3.
+
+import type { AwsClient } from "../aws-client.js";
+import { SetupError, UnreadableMessageError } from "../errors.js";
+import { asObject, asString, parse } from "./json.js";
+
+let defaultClient: AwsClient | undefined;
+
+/** Anyone who may send to the queue can name any bucket in a pointer. So the body is read only from the consumer's own. */
+export async function fetchBody(pointer: string, size: string, bucket: string | undefined, s3: AwsClient | undefined): Promise<string> {
+  const parsed = parse(pointer);
+  const place = Array.isArray(parsed) ? asObject(parsed[1]) : undefined;
+  const key = asString(place?.s3Key);
+  if (key === undefined || !/^\d+$/.test(size)) {
+    throw new UnreadableMessageError("malformed_pointer", "the message has ExtendedPayloadSize, but its body is not an S3 pointer");
+  }
+  if (!bucket) throw new UnreadableMessageError("body_in_s3", "the message's body is in S3: pass the option bucket to readMessage");
+  if (place?.s3BucketName !== bucket) throw new UnreadableMessageError("body_in_s3", `the body is in another bucket than ${bucket}`);
+
+  const sdk = await import("@aws-sdk/client-s3").catch((cause) => {
+    throw new SetupError("install @aws-sdk/client-s3 to read bodies from S3", { cause });
+  });
+  if (!s3) defaultClient ??= new sdk.S3Client();
+  const object = await (s3 ?? defaultClient)?.send(new sdk.GetObjectCommand({ Bucket: bucket, Key: key }));
+  const bytes = await (object as { Body: { transformToByteArray(): Promise<Uint8Array> } }).Body.transformToByteArray();
+  if (bytes.length !== Number(size)) {
+    throw new UnreadableMessageError("body_in_s3", "the S3 object's size differs from ExtendedPayloadSize: was it overwritten?");
+  }
+  return Buffer.from(bytes).toString();
+}

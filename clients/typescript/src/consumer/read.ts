@@ -1,0 +1,70 @@
+import type { AwsClient } from "../aws-client.js";
+import { UnreadableMessageError } from "../errors.js";
+import { UUID } from "../message-id.js";
+import { openCloudEvent } from "./cloud-event.js";
+import { asObject, asString, type JsonObject, parse } from "./json.js";
+import { fetchBody } from "./pointer.js";
+import { unwrapRecord } from "./transport.js";
+
+export interface ReadOptions {
+  /** The bucket of the destination's `claim_check`. Without it, a message whose body is in S3 is unreadable. */
+  bucket?: string | undefined;
+  /** The `S3Client` for that bucket. The default is one with the SDK's default settings. */
+  s3?: AwsClient | undefined;
+}
+
+export interface ReceivedMessage {
+  /** The same in every copy of the message, unlike the id that SQS gives it. */
+  messageId: string;
+  messageType: string | undefined;
+  messageGroup: string | undefined;
+  /** The headers and the relay's own attributes, such as `correlation_id`, `content_type` and `traceparent`. */
+  attributes: Record<string, string>;
+  /** The payload's bytes. */
+  body: Buffer;
+  text(): string;
+  json<T = unknown>(): T;
+}
+
+/**
+ * Reads a message from an SQS record of Lambda, a message of `ReceiveMessage` or sqs-consumer, an SNS record of Lambda, or an
+ * EventBridge event. It may fetch the body from S3, so call it before you open a transaction.
+ */
+export async function readMessage(record: object, { bucket, s3 }: ReadOptions = {}): Promise<ReceivedMessage> {
+  const fields: JsonObject = asObject(record) ?? {};
+  const sent = unwrapRecord(fields);
+  const size = sent.attributes.ExtendedPayloadSize;
+  if (size !== undefined) sent.body = await fetchBody(sent.body, size, bucket, s3);
+  const event = openCloudEvent(sent);
+  const contents = event ?? sent;
+  // These two describe the transport, and would be wrong on a message that the consumer enqueues with the same headers.
+  const { content_transfer_encoding: encoding, ExtendedPayloadSize: _, ...attributes } = contents.attributes;
+
+  const body = Buffer.from(contents.body, encoding === "base64" ? "base64" : "utf8");
+  return {
+    messageId: messageIdIn(attributes),
+    messageType: attributes.message_type,
+    messageGroup: asString(asObject(fields.attributes ?? fields.Attributes)?.MessageGroupId) ?? event?.messageGroup,
+    attributes,
+    body,
+    text: () => body.toString(),
+    json<T>() {
+      const value = parse(body.toString());
+      if (value === undefined) throw new UnreadableMessageError("body", "the message's body is not JSON");
+      return value as T;
+    },
+  };
+}
+
+function messageIdIn({ message_id: messageId }: Record<string, string>): string {
+  if (messageId === undefined) {
+    throw new UnreadableMessageError(
+      "no_message_id",
+      'the record has no message_id: pass one record at a time, and if you poll, request the message attributes "All"',
+    );
+  }
+  if (!UUID.test(messageId)) {
+    throw new UnreadableMessageError("message_id_not_uuid", "the message_id is not a UUID: check whether another sender uses this queue");
+  }
+  return messageId.toLowerCase();
+}

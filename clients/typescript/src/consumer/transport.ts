@@ -1,0 +1,61 @@
+// Finds the body and the attributes that the relay sent, whichever AWS services have wrapped them since.
+
+import { UnreadableMessageError } from "../errors.js";
+import { asObject, asString, type JsonObject, parse, rawMembers } from "./json.js";
+
+export interface Contents {
+  body: string;
+  attributes: Record<string, string>;
+}
+
+export function unwrapRecord(record: JsonObject): Contents {
+  const notification = asObject(record.Sns);
+  let contents: Contents;
+  if (notification) contents = fromNotification(notification);
+  else if ("detail-type" in record) contents = { body: JSON.stringify(record), attributes: {} };
+  else contents = fromSqs(record);
+
+  // With a message_id, the body is the relay's own, even if it looks like a wrapper.
+  if (contents.attributes.message_id === undefined) {
+    const wrapper = asObject(parse(contents.body));
+    if (wrapper?.Type === "Notification") contents = fromNotification(wrapper);
+  }
+  if (contents.attributes.message_id === undefined) contents = fromBusEvent(contents.body) ?? contents;
+  return contents;
+}
+
+/** Lambda's records have names in lower case, and those of ReceiveMessage in upper case. */
+function fromSqs(record: JsonObject): Contents {
+  const attributes = Object.entries(asObject(record.messageAttributes ?? record.MessageAttributes) ?? {}).flatMap(([name, attribute]) => {
+    const value = asString(asObject(attribute)?.stringValue ?? asObject(attribute)?.StringValue);
+    return value === undefined ? [] : [[name, value]];
+  });
+  return { body: asString(record.body ?? record.Body) ?? "", attributes: Object.fromEntries(attributes) };
+}
+
+function fromNotification(notification: JsonObject): Contents {
+  const text = (value: unknown): string => {
+    if (typeof value === "string") return value;
+    throw new UnreadableMessageError(
+      "malformed_notification",
+      "malformed SNS notification: Message and every Value in MessageAttributes must be strings",
+    );
+  };
+  const attributes = Object.entries(asObject(notification.MessageAttributes) ?? {});
+  return {
+    body: text(notification.Message),
+    attributes: Object.fromEntries(attributes.map(([name, attribute]) => [name, text(asObject(attribute)?.Value)])),
+  };
+}
+
+function fromBusEvent(body: string): Contents | undefined {
+  const event = asObject(parse(body));
+  if (!event || !("detail-type" in event) || !asObject(asObject(event.detail)?.metadata)) return undefined;
+  const detail = rawMembers(rawMembers(body).get("detail") ?? "");
+  const data = detail.get("data");
+  if (data === undefined) return undefined;
+  // A number keeps its digits. The data is an object, or a string of base64.
+  const text = (json: string): string => (json.startsWith('"') ? JSON.parse(json) : json);
+  const metadata = [...rawMembers(detail.get("metadata") ?? "")];
+  return { body: text(data), attributes: Object.fromEntries(metadata.map(([name, value]) => [name, text(value)])) };
+}

@@ -1,0 +1,40 @@
+// Turns the database's errors into this package's. They get no `cause`, because drivers keep the payload in their errors.
+
+import { MessageIdConflictError, MessageRefusedError, SetupError } from "./errors.js";
+
+/** The places where the libraries put Postgres's own error. */
+interface DriverError {
+  code?: unknown;
+  message?: string;
+  cause?: DriverError;
+  meta?: DriverError & { driverAdapterError?: { cause?: { originalCode?: string; originalMessage?: string } } };
+}
+
+/** Returns the error to throw. Any that is not about the outbox, such as a deadlock, stays the driver's own. */
+export function translate(error: unknown): unknown {
+  const { code, message = "" } = unwrap(error ?? {});
+  // Some libraries put the statement before Postgres's message, or its hint after it.
+  const [refusal, column] = /not (?:enqueued|rescheduled): (?:messages\[\d+\]\.)?(\w+).*/.exec(message) ?? [];
+  const field = column?.replace(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
+
+  if (code === "OB002") {
+    return new MessageIdConflictError(refusal ?? "not enqueued: message_id already names a message of another type", "messageId");
+  }
+  if (typeof code === "string" && code.startsWith("22")) {
+    return new MessageRefusedError(refusal ?? `Postgres can't read one of the values (SQLSTATE ${code})`, field);
+  }
+  if (code === "42883" || code === "3F000" || code === "42P01") {
+    return new SetupError(`the outbox's schema is missing or too old (SQLSTATE ${code}): run your migrations`);
+  }
+  if (code === "42501") {
+    return new SetupError("this login lacks a right on the outbox: GRANT outbox_producer to enqueue, or outbox_consumer to receive");
+  }
+  return error;
+}
+
+function unwrap(error: DriverError): DriverError {
+  const prisma = error.meta?.driverAdapterError?.cause;
+  if (prisma) return { code: prisma.originalCode, message: prisma.originalMessage ?? "" };
+  // Prisma before version 7 uses `meta`, and Drizzle uses `cause`.
+  return error.meta ?? error.cause ?? error;
+}

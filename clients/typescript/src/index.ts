@@ -1,0 +1,14 @@
+export type { Adapter, Row } from "./adapter.js";
+export { type ReadOptions, type ReceivedMessage, readMessage } from "./consumer/read.js";
+export {
+  MessageIdConflictError,
+  MessageRefusedError,
+  NotInTransactionError,
+  OutboxError,
+  SetupError,
+  UnreadableMessageError,
+} from "./errors.js";
+export type { Message } from "./message.js";
+export { messageIdFor } from "./message-id.js";
+export { Outbox, type OutboxOptions } from "./outbox.js";
+export type { MessageRef } from "./statements.js";

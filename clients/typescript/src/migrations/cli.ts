@@ -1,0 +1,38 @@
+#!/usr/bin/env node
+
+import { parseArgs } from "node:util";
+import { schemaName } from "../schema-name.js";
+import { installSql, rolesSql, upgradeSql } from "./index.js";
+import { writePrismaMigrations } from "./prisma-folder.js";
+
+const HELP = `Prints the SQL that installs the outbox. It doesn't connect to a database.
+
+  --from VERSION   print the upgrade from this schema version instead
+  --roles          print only the SQL that creates the four roles
+  --prisma FOLDER  write the migrations that this folder of Prisma Migrate lacks
+  --schema NAME    the schema's name (default: OUTBOX_SCHEMA, or else outbox)`;
+
+function run(): string {
+  const text = { type: "string" } as const;
+  const flag = { type: "boolean" } as const;
+  const { values } = parseArgs({ options: { from: text, roles: flag, prisma: text, schema: text, help: { ...flag, short: "h" } } });
+  if (values.help) return HELP;
+  if (values.roles && (values.from ?? values.prisma) !== undefined) throw new Error("--roles can't be combined with --from or --prisma");
+  if (values.roles) return rolesSql();
+  if (values.from !== undefined && !/^[1-9]\d*$/.test(values.from)) throw new Error("--from takes a schema version, such as 15");
+
+  const schema = schemaName(values.schema);
+  const from = values.from === undefined ? undefined : Number(values.from);
+  if (values.prisma !== undefined) {
+    const paths = writePrismaMigrations(values.prisma, schema, from);
+    return paths.map((path) => `wrote ${path}`).join("\n") || "up to date";
+  }
+  return from === undefined ? installSql({ schema }) : upgradeSql(from, { schema }).join("\n");
+}
+
+try {
+  console.log(run().trimEnd());
+} catch (error) {
+  console.error(`outbox-relay-client: ${error instanceof Error ? error.message : error}`);
+  process.exitCode = 2;
+}

@@ -1,0 +1,79 @@
+// Sends wakes in the background. After a failure, the relay's timer sends the messages instead.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { AwsClient } from "./aws-client.js";
+import { regionOf } from "./region.js";
+
+/** At most twenty wakes a second. */
+const PAUSE_MS = 50;
+const TIMEOUT_MS = 2000;
+
+type Send = (abortSignal: AbortSignal) => Promise<unknown>;
+
+export class Waker {
+  readonly #send: Promise<Send>;
+  readonly #warn: (message: string) => void;
+  #last = Promise.resolve();
+  #isQueued = false;
+  #isFailing = false;
+  #nextSendAt = 0;
+
+  /** `warn` must not throw. */
+  constructor(queueUrl: string, sqs: AwsClient | undefined, warn: (message: string) => void) {
+    this.#warn = warn;
+    // Loading the SDK keeps the event loop busy, so it is done at startup and not in the first request.
+    this.#send = connect(queueUrl, sqs);
+    this.#send.catch((error) => this.#failed(error));
+  }
+
+  /** Returns at once. Calls during a send share one more wake after it. */
+  wake(): void {
+    if (this.#isQueued) return;
+    this.#isQueued = true;
+    this.#last = this.#last.then(() => this.#sendQueued()).catch((error) => this.#failed(error));
+  }
+
+  /** Resolves when the pending wakes have been sent or have failed, or after the timeout. */
+  async flush(timeoutMs: number): Promise<void> {
+    await within(timeoutMs, () => this.#last).catch(() => {});
+  }
+
+  async #sendQueued(): Promise<void> {
+    const pause = this.#nextSendAt - performance.now();
+    if (pause > 0) await sleep(pause);
+    this.#nextSendAt = performance.now() + PAUSE_MS;
+    this.#isQueued = false;
+    await within(TIMEOUT_MS, await this.#send);
+    this.#isFailing = false;
+  }
+
+  /** Warns once for a series of failures. */
+  #failed(error: NodeJS.ErrnoException | undefined): void {
+    if (this.#isFailing) return;
+    this.#isFailing = true;
+    const cause = typeof error?.code === "string" ? error.code : error?.name;
+    this.#warn(`could not wake the relay: ${cause?.endsWith("MODULE_NOT_FOUND") ? "install @aws-sdk/client-sqs" : cause}`);
+  }
+}
+
+async function connect(queueUrl: string, given: AwsClient | undefined): Promise<Send> {
+  // Bundlers accept a missing package only if its import has a `catch`.
+  const sdk = await import("@aws-sdk/client-sqs").catch((error) => Promise.reject(error));
+  const region = regionOf(queueUrl);
+  // By default the SDK prefers the queue's host to AWS_ENDPOINT_URL, and warns on every call where they differ.
+  const sqs: AwsClient = given ?? new sdk.SQSClient({ maxAttempts: 2, useQueueUrlAsEndpoint: false, ...(region && { region }) });
+  return (abortSignal) => sqs.send(new sdk.SendMessageCommand({ QueueUrl: queueUrl, MessageBody: "wake" }), { abortSignal });
+}
+
+/** Rejects at the timeout even if the work ignores the signal, as the SDK does while it looks for credentials. */
+function within(timeoutMs: number, work: (signal: AbortSignal) => Promise<unknown>): Promise<unknown> {
+  const controller = new AbortController();
+  let timer: NodeJS.Timeout;
+  return new Promise((resolve, reject) => {
+    timer = setTimeout(() => {
+      reject(new DOMException("no answer in time", "TimeoutError"));
+      controller.abort();
+    }, timeoutMs);
+    work(controller.signal).then(resolve, reject);
+  }).finally(() => clearTimeout(timer));
+}

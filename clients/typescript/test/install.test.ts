@@ -1,0 +1,87 @@
+// Installs the package outside the checkout, as a user would, and delivers a message there.
+
+import assert from "node:assert/strict";
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, type TestContext, test } from "node:test";
+import { createQueue } from "./support/aws.js";
+import { createDatabase } from "./support/database.js";
+import { inCheckout, run } from "./support/environment.js";
+
+const work = mkdtempSync(join(tmpdir(), "outbox-install-"));
+after(() => rmSync(work, { recursive: true }));
+
+// tsc turns this into an ES module as app.mts, and into CommonJS as app.cts.
+const APP = `
+import { messageIdFor } from "outbox-relay-client";
+import { installSql } from "outbox-relay-client/migrations";
+import { createOutbox } from "outbox-relay-client/pg";
+import { Relay } from "outbox-relay-client/testing";
+import { Pool } from "pg";
+
+const [databaseUrl, endpointUrl, queueUrl, payload] = process.argv.slice(2);
+
+async function main(): Promise<void> {
+  const pool = new Pool({ connectionString: databaseUrl });
+  await pool.query(installSql());
+  // The SDK is not installed, which may cost only the wake.
+  const outbox = createOutbox(pool, { wakeQueueUrl: queueUrl, logger: { warn: console.log } });
+  const message = { destination: "orders", messageType: "t", messageId: messageIdFor("t", payload), payload };
+  await outbox.transaction((tx) => outbox.enqueue(tx, message));
+  await new Relay({ databaseUrl, endpointUrl, destinations: { orders: queueUrl } }).drain();
+  await pool.end();
+}
+main();
+`;
+
+const npm = (cwd: string, ...args: string[]) => run("npm", [...args, "--prefer-offline", "--no-audit", "--no-fund"], { cwd });
+
+async function install(name: string, source: string): Promise<string> {
+  const project = join(work, name);
+  mkdirSync(project);
+  writeFileSync(join(project, "package.json"), "{}");
+  await npm(project, "install", source, "pg@8.23.1", "@types/pg@8.23.1", "@types/node@20.19.25");
+  return project;
+}
+
+async function assertDelivers(t: TestContext, cwd: string): Promise<void> {
+  const queue = await createQueue(t);
+  const database = await createDatabase({ isEmpty: true });
+  t.after(() => database.drop());
+  for (const file of ["app.mts", "app.cts"]) writeFileSync(join(cwd, file), APP);
+  await run("tsc", ["--strict", "--module", "node16", "--types", "node", "app.mts", "app.cts"], { cwd });
+  for (const file of ["app.mjs", "app.cjs"]) {
+    const args = [database.ownerUrl, new URL(queue.url).origin, queue.url, file];
+    // The flag keeps CommonJS from loading the ES modules, as in Jest and older versions of Node.
+    const output = await run("node", ["--no-experimental-require-module", file, ...args], { cwd });
+    assert.equal(output, "outbox: could not wake the relay: install @aws-sdk/client-sqs\n");
+    assert.deepEqual(
+      (await queue.receive()).map((message) => message.Body),
+      [file],
+    );
+  }
+}
+
+test("the packed file installs and delivers", async (t) => {
+  const file = (await run(inCheckout("clients/typescript/build"), [work])).trim();
+  const cwd = await install("from-file", join(work, file));
+  await assertDelivers(t, cwd);
+  await run("esbuild", ["app.mjs", "--bundle", "--platform=node", "--outfile=bundle.cjs"], { cwd });
+});
+
+test("a git URL installs and delivers, also from the lock file", async (t) => {
+  // A repository with the working tree's files, so that the test also covers changes that are not committed yet.
+  const repository = join(work, "repository");
+  const list = ["ls-files", "--cached", "--others", "--exclude-standard", "LICENSE", ".gitignore", "sql", "clients/typescript"];
+  for (const file of (await run("git", list, { cwd: inCheckout("") })).trim().split("\n")) cpSync(inCheckout(file), join(repository, file));
+  const git = (...args: string[]) => run("git", ["-c", "user.name=test", "-c", "user.email=test@localhost", ...args], { cwd: repository });
+  await git("init");
+  await git("add", ".");
+  await git("commit", "--message", "A copy");
+  const url = `git+file://${repository}#${(await git("rev-parse", "HEAD")).trim()}::path:clients/typescript`;
+
+  const cwd = await install("from-git", url);
+  await npm(cwd, "ci");
+  await assertDelivers(t, cwd);
+});

@@ -1,0 +1,82 @@
+// JavaScript's own values, message ids and the trace context.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { context, createTraceState, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { messageIdFor } from "outbox-relay-client";
+import { createOutbox } from "outbox-relay-client/pg";
+import { assertEnqueued } from "outbox-relay-client/testing";
+import { cases, messageOf } from "./support/cases.js";
+import { createDatabase } from "./support/database.js";
+
+const database = await createDatabase();
+after(() => database.drop());
+const outbox = createOutbox(database.owner);
+
+async function stored(fields: Record<string, unknown>) {
+  return assertEnqueued(outbox, { id: await outbox.transaction((tx) => outbox.enqueue(tx, messageOf(fields))) });
+}
+
+test("messageIdFor gives the ids of the shared cases", () => {
+  for (const { message_type, key, message_id } of cases.message_ids) assert.equal(messageIdFor(message_type, key), message_id);
+  assert.equal(messageIdFor("t", 42n), messageIdFor("t", 42));
+});
+
+test("messageIdFor refuses a key that would be the same for every event", () => {
+  for (const key of [undefined, null, {}, Number.NaN]) assert.throws(() => messageIdFor("t", key as string), TypeError);
+});
+
+test("a bigint and a Date in a payload become strings", async () => {
+  const { payload } = await stored({ payload: { id: 9007199254740993n, at: new Date(0) } });
+  assert.deepEqual(payload, { id: "9007199254740993", at: "1970-01-01T00:00:00.000Z" });
+});
+
+test("a view on a larger buffer sends only its own bytes", async () => {
+  const { buffer } = new Uint8Array([1, 255, 254, 4]);
+  assert.deepEqual((await stored({ payload: new Uint8Array(buffer, 1, 2) })).body, Buffer.from([255, 254]));
+  assert.deepEqual((await stored({ payload: buffer })).body, Buffer.from([1, 255, 254, 4]));
+});
+
+test("a value that would be changed or lost is refused", async () => {
+  const circular: Record<string, unknown> = {};
+  circular.self = circular;
+  const refused = {
+    payload: [undefined, circular, Promise.resolve(1), new Map([[1, 2]]), () => {}, "\ud83d"],
+    destination: [undefined],
+    messageGroup: [{}, Number.NaN],
+    availableAt: ["2099-01-01", new Date(Number.NaN)],
+    headers: [new Map([["a", "b"]]), { a: Number.NaN }, { a: true }],
+    messageGroupId: ["a misspelt field"],
+  };
+  for (const [field, values] of Object.entries(refused)) {
+    for (const value of values) await assert.rejects(stored({ [field]: value }), { name: "MessageRefusedError", field });
+  }
+});
+
+test("a login without the right gets a SetupError", async () => {
+  const failing = outbox.transaction(async (tx) => {
+    await tx.query("SET LOCAL ROLE outbox_consumer");
+    await outbox.enqueue(tx, messageOf());
+  });
+  await assert.rejects(failing, { name: "SetupError", message: /GRANT outbox_producer/ });
+});
+
+test("the active OpenTelemetry span travels, unless the message names another", async (t) => {
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  t.after(() => context.disable());
+  const span = { traceId: "4bf92f3577b34da6a3ce929d0e0e4736", spanId: "00f067aa0ba902b7", traceFlags: 1 };
+  const traced = trace.setSpanContext(context.active(), { ...span, traceState: createTraceState("acme=1") });
+  const traceparent = `00-${span.traceId}-${span.spanId}-01`;
+
+  await context.with(traced, async () => {
+    const { id } = await stored({});
+    const [idOfMany = ""] = await outbox.transaction((tx) => outbox.enqueueMany(tx, [messageOf()]));
+    for (const each of [id, idOfMany]) await assertEnqueued(outbox, { id: each, traceparent, tracestate: "acme=1" });
+    const own = await stored({ traceparent: traceparent.replace("4bf9", "1111") });
+    assert.deepEqual([own.traceparent, own.tracestate], [traceparent.replace("4bf9", "1111"), null]);
+  });
+  assert.equal((await stored({})).traceparent, null);
+  const switchedOff = trace.setSpanContext(context.active(), INVALID_SPAN_CONTEXT);
+  assert.equal((await context.with(switchedOff, () => stored({}))).traceparent, null);
+});

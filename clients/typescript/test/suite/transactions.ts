@@ -1,0 +1,120 @@
+// A message is committed with the application's data, or not at all.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { MessageRefusedError, NotInTransactionError, OutboxError } from "outbox-relay-client";
+import { messageOf } from "../support/cases.js";
+import { Declined, payloads, type Setup } from "./setup.js";
+
+export function transactionCases(setup: Setup): void {
+  /** Writes a note and its message. */
+  async function write(tx: unknown, text: string, { thenFail = false } = {}): Promise<string> {
+    await sql(tx)`INSERT INTO note VALUES (${text}) RETURNING text`;
+    await setup.outbox.enqueue(tx, messageOf({ payload: text }));
+    if (thenFail) throw new Declined();
+    return text;
+  }
+
+  const sql = (tx: unknown) => setup.library.byHand.bind(null, tx);
+
+  async function assertCommitted(...texts: string[]): Promise<void> {
+    const { rows } = await setup.database.owner.query("SELECT text FROM note ORDER BY text");
+    assert.deepEqual({ notes: rows.map((row) => row.text), messages: await payloads(setup) }, { notes: texts, messages: texts });
+  }
+
+  test("a commit keeps the data and the message, and a rollback neither", async () => {
+    assert.equal(await setup.outbox.transaction((tx) => write(tx, "a")), "a");
+    await assert.rejects(
+      setup.outbox.transaction((tx) => write(tx, "b", { thenFail: true })),
+      Declined,
+    );
+    await assertCommitted("a");
+  });
+
+  test("the library's own transactions work too", async () => {
+    await setup.library.ownTransaction((tx) => write(tx, "a"));
+    await assert.rejects(
+      setup.library.ownTransaction((tx) => write(tx, "b", { thenFail: true })),
+      Declined,
+    );
+    await assertCommitted("a");
+  });
+
+  test("a savepoint undoes only its own message, and contains a refusal", async () => {
+    const { outbox, library } = setup;
+    await outbox.transaction(async (tx) => {
+      await library.savepoint(tx, (inner) => write(inner, "a"));
+      await assert.rejects(
+        library.savepoint(tx, (inner) => write(inner, "b", { thenFail: true })),
+        Declined,
+      );
+      await assert.rejects(
+        library.savepoint(tx, (inner) => outbox.enqueue(inner, messageOf({ payload: "" }))),
+        MessageRefusedError,
+      );
+      await write(tx, "c");
+    });
+    await assertCommitted("a", "c");
+  });
+
+  test("an outbox that is created on a transaction uses savepoints", async () => {
+    await setup.library.ownTransaction(async (tx) => {
+      const outbox = setup.library.createOutbox({}, tx);
+      await outbox.transaction((inner) => write(inner, "a"));
+      await assert.rejects(
+        outbox.transaction((inner) => write(inner, "b", { thenFail: true })),
+        Declined,
+      );
+      await assertCommitted();
+    });
+    await assertCommitted("a");
+  });
+
+  test("every call outside a transaction is refused", async () => {
+    const { outbox } = setup;
+    let ended: unknown;
+    await outbox.transaction(async (tx) => {
+      ended = tx;
+    });
+    for (const tx of [outbox.adapter.db, ended, undefined, {}]) {
+      await assert.rejects(outbox.enqueue(tx, messageOf()), NotInTransactionError);
+      await assert.rejects(outbox.enqueueMany(tx, [messageOf()]), NotInTransactionError);
+      await assert.rejects(outbox.enqueueMany(tx, []), NotInTransactionError);
+      await assert.rejects(outbox.cancel(tx, "1"), NotInTransactionError);
+      await assert.rejects(outbox.reschedule(tx, "1", new Date()), NotInTransactionError);
+      await assert.rejects(outbox.receive(tx, "revenue", randomUUID()), NotInTransactionError);
+    }
+    await assertCommitted();
+  });
+
+  test("a call that nobody awaits doesn't outlive a rollback", async () => {
+    const { outbox } = setup;
+    const forgotten: Promise<unknown>[] = [];
+    const failing = outbox.transaction(async (tx) => {
+      const enqueue = () => outbox.enqueue(tx, messageOf()).catch(() => {});
+      forgotten.push(enqueue(), new Promise(setImmediate).then(enqueue));
+      throw new Declined();
+    });
+    await assert.rejects(failing, Declined);
+    await Promise.all(forgotten);
+    await assertCommitted();
+  });
+
+  test("a serialization failure stays the library's own error, without the payload", async () => {
+    const { outbox, library } = setup;
+    const message = messageOf({ messageId: randomUUID(), payload: "s3cret" });
+    const racing = outbox.transaction(async (tx) => {
+      await sql(tx)`SELECT text FROM note`;
+      await outbox.transaction((other) => outbox.enqueue(other, message));
+      await outbox.enqueue(tx, message);
+    }, library.serializable);
+    await assert.rejects(racing, (error) => {
+      const logged = inspect(error, { depth: null });
+      assert.match(logged, /40001/);
+      assert.doesNotMatch(logged, /s3cret/);
+      return !(error instanceof OutboxError);
+    });
+  });
+}

@@ -1,0 +1,66 @@
+// When a wake is sent. wake.test.ts tests how it is sent.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { messageOf } from "../support/cases.js";
+import { Declined, type Setup } from "./setup.js";
+
+export function wakeCases(setup: Setup): void {
+  /** An outbox that notes, for each wake, how many messages another session can see at that moment. */
+  function watched() {
+    const wakes: number[] = [];
+    const warnings: string[] = [];
+    const send = async () => wakes.push((await setup.database.owner.query("SELECT FROM outbox.message")).rows.length);
+    const logger = { warn: (warning: string) => warnings.push(warning) };
+    const outbox = setup.library.createOutbox({ wakeQueueUrl: "http://127.0.0.1/unused", sqs: { send }, logger });
+    const sent = () => outbox.flush(60_000).then(() => wakes);
+    return { outbox, sent, warnings };
+  }
+
+  test("one wake follows the outermost commit", async () => {
+    const { outbox, sent, warnings } = watched();
+    await outbox.transaction(async (tx) => {
+      await setup.library.savepoint(tx, (inner) => outbox.enqueueMany(inner, [messageOf(), messageOf()]));
+      assert.deepEqual(await sent(), []);
+    });
+    assert.deepEqual(await sent(), [2]);
+    assert.deepEqual(warnings, []);
+  });
+
+  test("no wake follows a rollback, a failed commit, or a commit without a message", async () => {
+    const { outbox, sent } = watched();
+    const rollback = outbox.transaction(async (tx) => {
+      await outbox.enqueue(tx, messageOf());
+      await outbox.transaction((other) => outbox.cancel(other, "0"));
+      throw new Declined();
+    });
+    await assert.rejects(rollback, Declined);
+    const failedCommit = outbox.transaction(async (tx) => {
+      await outbox.enqueue(tx, messageOf());
+      await setup.library.byHand.bind(null, tx)`INSERT INTO note VALUES ('twice'), ('twice') RETURNING text`;
+      await outbox.enqueue(tx, messageOf());
+    });
+    await assert.rejects(failedCommit, (error) => /23505/.test(inspect(error, { depth: null })));
+    assert.deepEqual(await sent(), []);
+  });
+
+  test("a reschedule and a cancel wake the relay", async () => {
+    const id = await setup.outbox.transaction((tx) => setup.outbox.enqueue(tx, messageOf()));
+    const { outbox, sent } = watched();
+    await outbox.transaction((tx) => outbox.reschedule(tx, id, new Date()));
+    assert.deepEqual(await sent(), [1]);
+    await outbox.transaction((tx) => outbox.cancel(tx, id));
+    assert.deepEqual(await sent(), [1, 0]);
+  });
+
+  test("the library's own transaction sends no wake, and warns once", async () => {
+    const { outbox, sent, warnings } = watched();
+    await setup.library.ownTransaction(async (tx) => {
+      await outbox.enqueue(tx, messageOf());
+      await outbox.enqueue(tx, messageOf());
+    });
+    assert.deepEqual(await sent(), []);
+    assert.equal(warnings.length, 1);
+  });
+}

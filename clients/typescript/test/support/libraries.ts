@@ -1,0 +1,183 @@
+// Each database library, as the shared tests and the benchmark use it.
+
+import { PrismaPg } from "@prisma/adapter-pg";
+import { sql as drizzleSql } from "drizzle-orm";
+import { drizzle as drizzleOnPg } from "drizzle-orm/node-postgres";
+import { drizzle as drizzleOnPostgres } from "drizzle-orm/postgres-js";
+import createKnex, { type Knex } from "knex";
+import { CamelCasePlugin, Kysely, sql as kyselySql, PostgresDialect, type Transaction } from "kysely";
+import type { Outbox, OutboxOptions } from "outbox-relay-client";
+import { createOutbox as forDrizzle } from "outbox-relay-client/drizzle";
+import { createOutbox as forKnex } from "outbox-relay-client/knex";
+import { createOutbox as forKysely } from "outbox-relay-client/kysely";
+import { createOutbox as forPg } from "outbox-relay-client/pg";
+import { createOutbox as forPostgres } from "outbox-relay-client/postgres";
+import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
+import { createOutbox as forTypeorm } from "outbox-relay-client/typeorm";
+import pg from "pg";
+import postgres from "postgres";
+import postgres3 from "postgres-3";
+import { DataSource, type EntityManager } from "typeorm";
+import { type Prisma, PrismaClient } from "../generated/client.js";
+
+type Work<Tx> = (tx: Tx) => Promise<unknown>;
+
+export interface Library<Tx = unknown, Options = unknown> {
+  /** With `tx`, the outbox is created on that transaction in place of the client. */
+  createOutbox(options?: OutboxOptions, tx?: Tx): Outbox<Tx, Options>;
+  /** The library's options for a serializable transaction. */
+  serializable: Options;
+  /** A transaction that the library begins itself. */
+  ownTransaction(work: Work<Tx>): Promise<unknown>;
+  savepoint(tx: Tx, work: Work<Tx>): Promise<unknown>;
+  /** Runs SQL as a user of the library would. */
+  byHand(tx: Tx, sql: TemplateStringsArray, ...values: (string | null)[]): PromiseLike<unknown>;
+  close(): Promise<unknown>;
+}
+
+/** Checks the types of one library, and then forgets them. */
+const library = <Tx, Options>(typed: Library<Tx, Options>) => typed as Library;
+
+const numbered = (parts: TemplateStringsArray) => parts.reduce((sql, part, index) => `${sql}$${index}${part}`);
+
+const postgresJs = (url: string, isPooled: boolean) => postgres(url, { prepare: !isPooled });
+
+const TRANSACTION = { begin: "BEGIN", commit: "COMMIT", rollback: "ROLLBACK" };
+const SAVEPOINT = { begin: "SAVEPOINT s", commit: "RELEASE SAVEPOINT s", rollback: "ROLLBACK TO SAVEPOINT s" };
+
+/** Runs the work between two statements, for libraries that have no call for it. */
+async function between(
+  query: (sql: string) => Promise<unknown>,
+  { begin, commit, rollback }: typeof SAVEPOINT,
+  work: () => Promise<unknown>,
+) {
+  await query(begin);
+  try {
+    await work();
+    await query(commit);
+  } catch (error) {
+    await query(rollback);
+    throw error;
+  }
+}
+
+function onPostgresJs(sql: postgres.Sql): Library {
+  return library({
+    createOutbox: (options, tx?: postgres.TransactionSql) => forPostgres((tx ?? sql) as typeof sql, options),
+    serializable: "isolation level serializable",
+    ownTransaction: (work) => sql.begin(work),
+    savepoint: (tx, work) => tx.savepoint(work),
+    byHand: (tx, statement, ...values) => tx(statement, ...values),
+    close: () => sql.end(),
+  });
+}
+
+export const libraries: Record<string, (url: string, isPooled: boolean) => Promise<Library>> = {
+  async pg(url) {
+    const pool = new pg.Pool({ connectionString: url });
+    return library({
+      createOutbox: (options, tx?: pg.ClientBase) => forPg(tx ?? pool, options),
+      serializable: { isolationLevel: "serializable" },
+      async ownTransaction(work) {
+        const client = await pool.connect();
+        await between(
+          (sql) => client.query(sql),
+          TRANSACTION,
+          () => work(client),
+        ).finally(() => client.release());
+      },
+      savepoint: (client, work) =>
+        between(
+          (sql) => client.query(sql),
+          SAVEPOINT,
+          () => work(client),
+        ),
+      byHand: (client, sql, ...values) => client.query(numbered(sql), values),
+      close: () => pool.end(),
+    });
+  },
+
+  "postgres.js": async (url, isPooled) => onPostgresJs(postgresJs(url, isPooled)),
+
+  "postgres.js 3": async (url, isPooled) => onPostgresJs(postgres3(url, { prepare: !isPooled }) as unknown as postgres.Sql),
+
+  async Prisma(url) {
+    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }), transactionOptions: { timeout: 120_000 } });
+    return library({
+      createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
+      serializable: { isolationLevel: "Serializable" },
+      ownTransaction: (work) => prisma.$transaction(work),
+      savepoint: (tx, work) => tx.$transaction(work),
+      byHand: (tx, sql, ...values) => tx.$queryRaw(sql, ...values),
+      close: () => prisma.$disconnect(),
+    });
+  },
+
+  async "Drizzle on pg"(url) {
+    const db = drizzleOnPg(url);
+    type Tx = Parameters<Parameters<typeof db.transaction>[0]>[0];
+    return library({
+      createOutbox: (options, tx?: Tx) => forDrizzle(tx ?? db, options),
+      serializable: { isolationLevel: "serializable" },
+      ownTransaction: (work) => db.transaction(work),
+      savepoint: (tx, work) => tx.transaction(work),
+      byHand: (tx, sql, ...values) => tx.execute(drizzleSql(sql, ...values)),
+      close: () => db.$client.end(),
+    });
+  },
+
+  async "Drizzle on postgres.js"(url, isPooled) {
+    const db = drizzleOnPostgres(postgresJs(url, isPooled));
+    type Tx = Parameters<Parameters<typeof db.transaction>[0]>[0];
+    return library({
+      createOutbox: (options, tx?: Tx) => forDrizzle(tx ?? db, options),
+      serializable: { isolationLevel: "serializable" },
+      ownTransaction: (work) => db.transaction(work),
+      savepoint: (tx, work) => tx.transaction(work),
+      byHand: (tx, sql, ...values) => tx.execute(drizzleSql(sql, ...values)),
+      close: () => db.$client.end(),
+    });
+  },
+
+  async Kysely(url) {
+    const dialect = new PostgresDialect({ pool: new pg.Pool({ connectionString: url }) });
+    const db = new Kysely<object>({ dialect, plugins: [new CamelCasePlugin()] });
+    return library({
+      createOutbox: (options, tx?: Transaction<object>) => forKysely(tx ?? db, options),
+      serializable: { isolationLevel: "serializable" },
+      ownTransaction: (work) => db.transaction().execute(work),
+      savepoint: (tx, work) =>
+        between(
+          (sql) => kyselySql.raw(sql).execute(tx),
+          SAVEPOINT,
+          () => work(tx),
+        ),
+      byHand: (tx, sql, ...values) => kyselySql(sql, ...values).execute(tx),
+      close: () => db.destroy(),
+    });
+  },
+
+  async knex(url) {
+    const knex = createKnex({ client: "pg", connection: url });
+    return library({
+      createOutbox: (options, trx?: Knex.Transaction) => forKnex(trx ?? knex, options),
+      serializable: { isolationLevel: "serializable" },
+      ownTransaction: (work) => knex.transaction(work),
+      savepoint: (trx, work) => trx.transaction(work),
+      byHand: (trx, sql, ...values) => trx.raw(sql.join("?"), values),
+      close: () => knex.destroy(),
+    });
+  },
+
+  async TypeORM(url) {
+    const source = await new DataSource({ type: "postgres", url }).initialize();
+    return library({
+      createOutbox: (options, manager?: EntityManager) => forTypeorm(manager ?? source, options),
+      serializable: { isolationLevel: "SERIALIZABLE" },
+      ownTransaction: (work) => source.transaction(work),
+      savepoint: (manager, work) => manager.transaction(work),
+      byHand: (manager, sql, ...values) => manager.query(numbered(sql), values),
+      close: () => source.destroy(),
+    });
+  },
+};

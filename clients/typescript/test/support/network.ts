@@ -1,0 +1,32 @@
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Server } from "node:net";
+
+/** Listens on a free port of the loopback, and returns it. */
+export async function listen(server: Server): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return (server.address() as AddressInfo).port;
+}
+
+export function withPort(url: string, port: number): string {
+  return Object.assign(new URL(url), { hostname: "127.0.0.1", port }).href;
+}
+
+/** A proxy for Postgres that counts how often a client starts to write after the server has answered. */
+export async function countingProxy(databaseUrl: string) {
+  const { hostname, port } = new URL(databaseUrl);
+  const counter = { roundTrips: 0 };
+  const server = createServer({ noDelay: true }, (client) => {
+    const database = connect({ host: hostname, port: Number(port || 5432), noDelay: true });
+    let isAnswered = true;
+    client.on("data", () => {
+      if (isAnswered) counter.roundTrips++;
+      isAnswered = false;
+    });
+    database.on("data", () => {
+      isAnswered = true;
+    });
+    for (const socket of [client, database]) socket.on("error", () => {});
+    client.pipe(database).pipe(client);
+  });
+  return { url: withPort(databaseUrl, await listen(server)), counter, close: () => server.close() };
+}

@@ -1,0 +1,104 @@
+// The helpers of outbox-relay-client/testing.
+
+import assert from "node:assert/strict";
+import { after, beforeEach, test } from "node:test";
+import type { Message } from "outbox-relay-client";
+import { createOutbox } from "outbox-relay-client/pg";
+import { assertEnqueued, assertNotEnqueued, clear, enqueued, type Filter, Relay, withRollback } from "outbox-relay-client/testing";
+import pg from "pg";
+import { createQueue, endpoint } from "./support/aws.js";
+import { messageOf } from "./support/cases.js";
+import { createDatabase } from "./support/database.js";
+
+const database = await createDatabase();
+const outbox = createOutbox(database.owner);
+const enqueue = (message: Message) => outbox.transaction((tx) => outbox.enqueue(tx, message));
+beforeEach(() => clear(outbox));
+after(() => database.drop());
+
+test("a filter matches the values that were enqueued, and parts of objects", async () => {
+  const payload = { id: 1n, at: new Date(0), customer: { name: "Zoë", tags: ["a", "b"] } };
+  const message = messageOf({ payload, messageGroup: 7, headers: { a: "x", n: 1 }, availableAt: new Date("2099-01-01") });
+  await enqueue(message);
+  const matching: Filter[] = [message, { payload: { customer: { name: "Zoë" } } }, { headers: { n: 1 } }, { correlationId: null }];
+  for (const filter of matching) await assertEnqueued(outbox, filter);
+  const others: Filter[] = [
+    { payload: { customer: { tags: ["a"] } } },
+    { payload: { id: undefined } },
+    { payload: { at: new Date(1) } },
+    { payload: "{}" },
+    { messageGroup: 8 },
+    { messageType: "other" },
+  ];
+  for (const filter of others) await assertNotEnqueued(outbox, filter);
+});
+
+test("text and bytes are listed and matched as they were given", async () => {
+  const payloads = ["plain text", Buffer.from([0, 255])];
+  for (const payload of payloads) await enqueue(messageOf({ payload }));
+  assert.deepEqual(
+    (await enqueued(outbox)).map((message) => message.payload),
+    payloads,
+  );
+  for (const payload of payloads) await assertEnqueued(outbox, { payload });
+});
+
+test("a failed assertion lists the messages", async () => {
+  await enqueue(messageOf({ payload: { id: 1 } }));
+  await enqueue(messageOf({ payload: { id: 2 } }));
+  await assert.rejects(assertEnqueued(outbox, { payload: { id: 3 } }), { name: "AssertionError", message: /none .*\n.*id: 1.*\n.*id: 2/ });
+  await assert.rejects(assertEnqueued(outbox, { destination: "orders" }), /expected one .* found 2/);
+  await assert.rejects(assertNotEnqueued(outbox, { payload: { id: 2 } }), /expected no .* found 1\n.*id: 2/);
+});
+
+test("assertNotEnqueued can't pass by mistake", async (t) => {
+  await assert.rejects(assertNotEnqueued(outbox, { type: "t" } as Filter), /no field type/);
+  await assert.rejects(assertNotEnqueued(outbox, { messageId: undefined }), /undefined/);
+  const pool = new pg.Pool({ connectionString: database.applicationUrl });
+  t.after(() => pool.end());
+  await assert.rejects(assertNotEnqueued(createOutbox(pool)), { name: "SetupError" });
+});
+
+test("withRollback passes a test's failure on, and leaves nothing", async () => {
+  await enqueue(messageOf({ payload: "earlier" }));
+  const failing = withRollback(outbox, async (tx) => {
+    await clear(outbox, tx);
+    await outbox.enqueue(tx, messageOf());
+    await assertNotEnqueued(outbox, {}, tx);
+  });
+  await assert.rejects(failing, /found 1/);
+  assert.deepEqual(
+    (await enqueued(outbox)).map((message) => message.payload),
+    ["earlier"],
+  );
+});
+
+test("a real relay sends what the helpers list, after which a cancel is too late", async (t) => {
+  const queue = await createQueue(t);
+  const relay = new Relay({ databaseUrl: database.ownerUrl, endpointUrl: endpoint, destinations: { orders: queue.url } });
+  await enqueue(messageOf({ payload: "left by an earlier test" }));
+  await relay.migrate();
+  await clear(outbox);
+  const id = await enqueue(messageOf({ payload: "sent" }));
+  const cancelled = await enqueue(messageOf({ payload: "cancelled" }));
+  await outbox.transaction((tx) => outbox.cancel(tx, cancelled));
+  await relay.drain();
+
+  assert.deepEqual(
+    (await queue.receive()).map((message) => message.Body),
+    ["sent"],
+  );
+  await assertEnqueued(outbox, { id });
+  assert.equal(await outbox.transaction((tx) => outbox.cancel(tx, id)), "too_late");
+  assert.equal(await outbox.transaction((tx) => outbox.reschedule(tx, id, new Date())), "too_late");
+});
+
+test("drain fails if a message dies", async (t) => {
+  const destinations = { orders: { target: (await createQueue(t)).url, envelope: "cloudevents" } };
+  await enqueue(messageOf({ payload: "not JSON" }));
+  await assert.rejects(new Relay({ databaseUrl: database.ownerUrl, endpointUrl: endpoint, destinations }).drain(), /dead messages/);
+});
+
+test("a relay needs an emulator's URL", () => {
+  assert.throws(() => new Relay({ databaseUrl: database.ownerUrl, endpointUrl: "", destinations: {} }), /emulator/);
+});

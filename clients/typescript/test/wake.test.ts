@@ -1,0 +1,130 @@
+// How a wake is sent, with AWS's SDK and the emulator's SQS.
+
+import assert from "node:assert/strict";
+import dns, { lookup } from "node:dns";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { after, type TestContext, test } from "node:test";
+import { SQS } from "@aws-sdk/client-sqs";
+import { createOutbox } from "outbox-relay-client/pg";
+import { createQueue, endpoint } from "./support/aws.js";
+import { messageOf } from "./support/cases.js";
+import { createDatabase } from "./support/database.js";
+import { run } from "./support/environment.js";
+import { listen } from "./support/network.js";
+
+const PATIENT = 60_000;
+
+const database = await createDatabase();
+after(() => database.drop());
+
+const bodies = (messages: { Body?: string | undefined }[]) => messages.map((message) => message.Body);
+
+/** A server that never answers. */
+async function silentServer(t: TestContext) {
+  const server = createServer();
+  t.after(() => server.close().closeAllConnections());
+  return { server, url: `http://127.0.0.1:${await listen(server)}` };
+}
+
+test("a commit sends a wake, and a rollback none", async (t) => {
+  const queue = await createQueue(t);
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: queue.url });
+  const declined = outbox.transaction((tx) => outbox.enqueue(tx, messageOf()).then(() => Promise.reject(new Error("declined"))));
+  await assert.rejects(declined, /declined/);
+  await outbox.flush(PATIENT);
+  assert.deepEqual(await queue.receive(), []);
+
+  await outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+  assert.deepEqual(bodies(await queue.receive(20)), ["wake"]);
+});
+
+test("calls at the same time share a wake", async (t) => {
+  const queue = await createQueue(t);
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: queue.url });
+  for (let n = 0; n < 100; n++) outbox.wake();
+  await outbox.flush(PATIENT);
+  assert.deepEqual(bodies(await queue.receive(20)), ["wake"]);
+});
+
+test("a handler returns only after its wake, even if it throws", async () => {
+  let sent = 0;
+  const send = () => new Promise(setImmediate).then(() => sent++);
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: `${endpoint}/unused`, sqs: { send } });
+  const handler = outbox.flushAfter(async (event: string) => {
+    await outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+    if (event === "fail") throw new Error("failed after the commit");
+    return event;
+  });
+  assert.deepEqual([await handler("ok"), sent], ["ok", 1]);
+  await assert.rejects(handler("fail"), /failed after the commit/);
+  assert.equal(sent, 2);
+});
+
+test("a missing queue is logged once and fails nobody, even with a broken logger", async () => {
+  const warnings: string[] = [];
+  const warn = (warning: string) => {
+    warnings.push(warning);
+    throw new Error("the logger is broken");
+  };
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: `${endpoint}/000000000000/no-such-queue`, logger: { warn } });
+  for (const _ of ["first", "again"]) {
+    await outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+    await outbox.flush(PATIENT);
+  }
+  assert.equal(warnings.length, 1);
+  assert.match(String(warnings), /could not wake the relay/);
+});
+
+test("a queue that doesn't answer holds up neither the commit nor later wakes", async (t) => {
+  const { server, url } = await silentServer(t);
+  const warnings: string[] = [];
+  const logger = { warn: (warning: string) => warnings.push(warning) };
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: `${url}/0/wake`, sqs: new SQS({ endpoint: url }), logger });
+  const first = once(server, "request");
+  await outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+  await outbox.flush(0);
+  assert.deepEqual(warnings, []);
+
+  await first;
+  outbox.wake();
+  const [, response] = await once(server, "request");
+  assert.deepEqual(warnings, ["outbox: could not wake the relay: TimeoutError"]);
+  response.writeHead(400).end("{}");
+  await outbox.flush(PATIENT);
+});
+
+test("the region in the queue's URL signs the request", async (t) => {
+  const { server, url } = await silentServer(t);
+  // Whether the SDK uses this endpoint or the queue's host, the request reaches the test's own server.
+  t.mock.method(dns, "lookup", (_host: string, options: object, callback: () => void) => lookup("127.0.0.1", options, callback));
+  process.env.AWS_ENDPOINT_URL_SQS = url;
+  t.after(() => delete process.env.AWS_ENDPOINT_URL_SQS);
+  const hosts = ["sqs.eu-west-1", "sqs-fips.eu-west-1", "eu-west-1.queue", "vpce-0a.sqs.eu-west-1.vpce"];
+  for (const host of hosts) {
+    const wakeQueueUrl = `http://${host}.localhost:${new URL(url).port}/0/wake`;
+    const outbox = createOutbox(database.owner, { wakeQueueUrl, logger: { warn() {} } });
+    outbox.wake();
+    const [request, response] = await once(server, "request");
+    response.writeHead(400).end("{}");
+    assert.match(request.headers.authorization, /\/eu-west-1\/sqs\//, host);
+  }
+});
+
+test("a forked worker sends its wake before it exits", async (t) => {
+  const queue = await createQueue(t);
+  const program = `
+    import cluster from "node:cluster";
+    import { createOutbox } from "outbox-relay-client/pg";
+    const outbox = createOutbox({});
+    if (cluster.isPrimary) {
+      cluster.fork();
+    } else {
+      outbox.wake();
+      cluster.worker.disconnect();
+    }`;
+  writeFileSync("dist/forking.js", program);
+  await run("node", ["dist/forking.js"], { env: { OUTBOX_WAKE_QUEUE_URL: queue.url } });
+  assert.deepEqual(bodies(await queue.receive()), ["wake"]);
+});

@@ -1,0 +1,121 @@
+-- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
+
+-- Postgres prepares each expression anew in every transaction. So a small, plain message is accepted by this one, and skips the many of
+-- check_message. It must accept nothing that check_message refuses: 880 bytes and the attributes' names fit every limit.
+-- Postgres inlines this function, so keep it one expression.
+CREATE OR REPLACE FUNCTION outbox.is_plain_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS boolean
+LANGUAGE sql STABLE
+AS $function$
+    SELECT (headers IS NULL AND available_at IS NULL AND payload <> '' AND destination <> '*'
+            AND octet_length(destination) <@ int4range '[1, 128]'
+            AND octet_length(message_type) <@ int4range '[1, 256]'
+            AND (message_group IS NULL OR octet_length(message_group) <@ int4range '[1, 1024]')
+            AND octet_length(concat(payload, message_type, correlation_id, traceparent, content_type)) <= 880
+            AND concat(payload, message_type, correlation_id, traceparent, content_type)
+                !~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') IS TRUE
+$function$;
+COMMENT ON FUNCTION outbox.is_plain_message IS 'Part of outbox.enqueue: whether a message is so small and plain that it needs no further check.';
+
+-- It has the owner's rights, because a producer may not read a message's type.
+CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    SELECT EXISTS (
+        SELECT FROM outbox.message AS m
+        WHERE m.message_id = has_other_type.message_id
+          AND m.destination = has_other_type.destination COLLATE "C"
+          AND m.message_type <> has_other_type.message_type COLLATE "C"
+    )
+$function$;
+COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
+
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    first_id bigint;
+    problem  text;
+    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
+BEGIN
+    -- EXECUTE, because a plan kept from when the table was empty would scan it.
+    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
+    IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
+        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
+            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
+    END IF;
+
+    IF outbox.has_other_type(destination, message_id, message_type) THEN
+        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                          message_id, to_json(message_type), to_json(destination));
+        IF is_strict THEN
+            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+        END IF;
+        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+    END IF;
+    RETURN first_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
+
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+#variable_conflict use_column
+DECLARE
+    enqueued_id bigint;
+BEGIN
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
+    END IF;
+
+    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                     correlation_id, traceparent, tracestate, content_type)
+    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+    ON CONFLICT (message_id, destination) DO NOTHING
+    RETURNING m.id INTO enqueued_id;
+
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
+    END IF;
+    RETURN enqueued_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked, and returns its id.';
+
+-- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
+CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    IF (content_type IS NULL OR content_type ~* '^text/|[/+](json|xml) *(;|$)') AND headers -> 'content_transfer_encoding' IS NULL THEN
+        BEGIN
+            payload := convert_from(bytes, 'UTF8');
+            IF content_type IS NULL THEN -- The default is JSON, so the cast must succeed.
+                payload := payload::json::text;
+            END IF;
+            -- complete_message could take the second kind of text for hex.
+            IF outbox.character_problem(payload) IS NULL AND NOT starts_with(payload, E'\\x') THEN
+                RETURN;
+            END IF;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
+    payload := replace(encode(bytes, 'base64'), E'\n', '');
+    headers := coalesce(headers, '{}') || '{"content_transfer_encoding": "base64"}';
+    content_type := coalesce(content_type, 'application/octet-stream');
+END
+$function$;
+COMMENT ON FUNCTION outbox.encode_bytes IS 'Part of outbox.enqueue: the payload, headers and content type for bytes. Text stays text. Anything else becomes base64, with the header content_transfer_encoding.';
