@@ -336,22 +336,6 @@ async fn the_marks_of_a_burst_are_found_by_their_ids() {
     }
 }
 
-/// After a purge under an open snapshot, the table is large and `ANALYZE` finds almost no live rows.
-#[tokio::test]
-async fn sent_messages_are_marked_by_their_ids_when_the_statistics_count_few_rows() {
-    let db = Database::fresh().await;
-    db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
-    db.pending(20_000).await;
-    db.run("DELETE FROM outbox.message WHERE id > 5; ANALYZE outbox.message").await;
-    let session = db.connect().await;
-    statement::prepare(&session, "mark_dispatched").await;
-    session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
-    let arguments =
-        format!("{TOKEN}, '{{1,2,3,4,5,6,7,8,9,10}}', array_fill('x'::text, ARRAY[10])");
-    let plan = statement::explain(&session, "COSTS OFF", "mark_dispatched", &arguments).await;
-    assert!(!walks_the_primary_key(&plan), "{plan}");
-}
-
 /// What a message costs in WAL: the measured figures, each with a tenth for what varies.
 #[tokio::test]
 async fn a_message_costs_no_more_wal_than_the_layout_was_chosen_for() {

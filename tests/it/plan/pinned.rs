@@ -59,11 +59,11 @@ async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
     .await;
     db.insert(8, "'orders'", kinds).await;
 
-    let without = pages(&db).await;
+    let without = pages(&db, &statements()).await;
     // When a transaction of another test ends, the bookmark falls behind until its next move.
     let with = eventually("a bookmark that stays up to date", async || {
         catch_up(&store).await;
-        let with = pages(&db).await;
+        let with = pages(&db, &statements()).await;
         let is_current = "SELECT unread_from = (stored).next_id FROM outbox.read_bookmark()";
         db.value::<bool>(is_current).await.then_some(with)
     })
@@ -76,18 +76,44 @@ async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
     }
 }
 
+/// After a purge under an open snapshot, the table is large and `ANALYZE` finds almost no live rows.
+#[tokio::test]
+async fn no_mark_visits_purged_rows_when_the_statistics_count_few_rows() {
+    let db = Database::fresh().await;
+    db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
+    let pin = db.connect().await;
+    pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
+    db.pending(N_SENT.cast_signed()).await;
+    db.run("DELETE FROM outbox.message WHERE id > 5; ANALYZE outbox.message").await;
+
+    let ids = "'{1,2,3,4,5,6,7,8,9,10}'";
+    let [text, number, flag] =
+        ["'x'::text", "1::bigint", "true"].map(|value| format!("array_fill({value}, ARRAY[10])"));
+    let claim = format!("gen_random_uuid(), {ids}");
+    let marks = [
+        ("mark_dispatched", format!("{claim}, {text}")),
+        ("mark_retry", format!("{claim}, {number}, {flag}, {text}, {text}")),
+        ("mark_dead", format!("{claim}, {text}, {text}, {text}, {flag}")),
+        ("release", claim),
+        ("purge_archived", format!("0, {ids}, {text}")),
+    ];
+    for ((name, _), pages) in marks.iter().zip(pages(&db, &marks).await) {
+        assert!(pages < 100, "{name}: {pages} pages");
+    }
+}
+
 /// The pages that each statement touches, run as the store does.
-async fn pages(db: &Database) -> Vec<u64> {
+async fn pages(db: &Database, statements: &[(&str, String)]) -> Vec<u64> {
     let session = db.connect().await;
     let mut pages = Vec::new();
-    for (name, arguments) in statements() {
+    for (name, arguments) in statements {
         statement::prepare(&session, name).await;
         let mut fewest = u64::MAX;
         // The first run also reads the catalog.
         for _ in 0..2 {
             session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
             let plan =
-                statement::explain(&session, "ANALYZE, BUFFERS, COSTS OFF", name, &arguments).await;
+                statement::explain(&session, "ANALYZE, BUFFERS, COSTS OFF", name, arguments).await;
             session.batch_execute("ROLLBACK").await.unwrap();
             fewest = fewest.min(touched(&plan));
         }

@@ -8,25 +8,28 @@
 --   $6 boolean[] whether each keeps the rest of its group waiting
 -- Returns the ids that carry this claim's mark now, those of an earlier try of the same mark included.
 -- A mark that is repeated, because its answer was lost, leaves a group that was resumed meanwhile as it is.
--- Uses message_pkey; why the guard stands in a CASE: see mark_dispatched.sql.
-WITH outcome AS MATERIALIZED (
-    SELECT id, reason, error_code, error, holds_group
+-- Uses message_pkey. mark_dispatched.sql says why there is no join, and why the guard stands in a CASE.
+WITH outcomes AS MATERIALIZED (
+    SELECT jsonb_object_agg(outcome.id, outcome) AS by_id
     FROM unnest($2::bigint[], $3::text[], $4::text[], $5::text[], $6::boolean[])
         AS outcome (id, reason, error_code, error, holds_group)
 ),
 marked AS (
     UPDATE outbox.message AS m
-    SET dead_at = coalesce(m.dead_at, now()),
-        dead_reason = outcome.reason,
-        holds_group = CASE
-            WHEN m.dead_at IS NULL THEN outcome.holds_group AND m.message_group IS NOT NULL
-            ELSE m.holds_group
-        END,
-        first_failed_at = coalesce(m.first_failed_at, now()),
-        last_error_code = outcome.error_code,
-        last_error = outcome.error
-    FROM outcome
-    WHERE m.id = outcome.id
+    SET (dead_reason, holds_group, last_error_code, last_error) = (
+            SELECT outcome.reason,
+                   CASE
+                       WHEN m.dead_at IS NULL THEN outcome.holds_group AND m.message_group IS NOT NULL
+                       ELSE m.holds_group
+                   END,
+                   outcome.error_code,
+                   outcome.error
+            FROM jsonb_to_record((SELECT by_id FROM outcomes) -> m.id::text)
+                AS outcome (reason text, error_code text, error text, holds_group boolean)
+        ),
+        dead_at = coalesce(m.dead_at, now()),
+        first_failed_at = coalesce(m.first_failed_at, now())
+    WHERE m.id = ANY ($2)
       AND CASE WHEN m.claim_token = $1 THEN m.dispatched_at IS NULL END
     RETURNING m.id
 )

@@ -6,12 +6,13 @@
 -- Returns the ids of the deleted rows.
 -- Uses message_pkey. A row that was written since stays, as does one that somebody holds: it waits for no lock.
 -- Deletes nothing that is pending, claimed or dead, whatever the ids.
+-- mark_dispatched.sql says why there is no join.
 DELETE FROM outbox.message
 WHERE id = ANY (ARRAY(
     SELECT m.id
-    FROM unnest($2::bigint[], $3::text[]) AS archived (id, row_version)
-    JOIN outbox.message AS m ON m.id = archived.id
-    WHERE m.xmin::text = archived.row_version
+    FROM outbox.message AS m
+    WHERE m.id = ANY ($2::bigint[])
+      AND m.xmin::text = (SELECT jsonb_object($2::text[], $3::text[])) ->> m.id::text
       AND m.dispatched_at < now() - $1::bigint * interval '1 millisecond'
     FOR UPDATE OF m SKIP LOCKED
 ))
