@@ -30,7 +30,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     client.batch_execute("VACUUM ANALYZE").await?;
     if let Some(checkout) = &bench.baseline {
         let client = earlier::database(&bench.cluster, "baseline", Some(checkout)).await?;
-        load::fill(&client, (n + 10_000) * n_rounds).await?;
+        load::fill(&client, n_pending).await?;
         client.batch_execute("VACUUM ANALYZE").await?;
     }
 
