@@ -92,7 +92,7 @@ CREATE TABLE outbox.message (
     padding              name[],
     PRIMARY KEY (id) WITH (fillfactor = 48)
 ) WITH (fillfactor = 40, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
-        autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05);
+        autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05, autovacuum_vacuum_cost_limit = 1000);
 COMMENT ON TABLE outbox.message IS 'One row a message to publish. Insert it in the transaction of the business change.';
 COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. Not a cursor: a lower id can commit later.';
 COMMENT ON COLUMN outbox.message.message_id IS 'Identity that every copy carries; unique per destination. The nil UUID or NULL is replaced by a time-ordered UUID.';

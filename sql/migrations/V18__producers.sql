@@ -60,6 +60,14 @@ SET LOCAL client_min_messages = warning;
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
 
+-- At the default limit of 200, autovacuum sleeps for most of its cleanup after a long transaction. The owner's own limit stays.
+IF NOT EXISTS (
+    SELECT FROM pg_catalog.pg_class AS c CROSS JOIN pg_options_to_table(c.reloptions) AS setting
+    WHERE c.oid = 'outbox.message'::regclass AND setting.option_name = 'autovacuum_vacuum_cost_limit'
+) THEN
+    ALTER TABLE outbox.message SET (autovacuum_vacuum_cost_limit = 1000);
+END IF;
+
 COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last. Once it is set, outbox.cancel and outbox.reschedule are too late.';
 COMMENT ON COLUMN outbox.message.tracestate IS 'W3C trace state of the producer; sent as an attribute if there is room.';
 

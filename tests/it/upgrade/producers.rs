@@ -32,3 +32,15 @@ async fn a_login_with_direct_grants_can_still_enqueue_and_only_the_role_may_canc
     let change = outbox_producer::cancel(&producer, first).await.unwrap();
     assert_eq!(change, outbox_producer::Change::Done);
 }
+
+#[tokio::test]
+async fn the_upgrade_speeds_up_autovacuum_unless_the_owner_has_set_its_limit() {
+    let limit = "SELECT option_value FROM pg_class, pg_options_to_table(reloptions)
+                 WHERE oid = 'outbox.message'::regclass AND option_name = 'autovacuum_vacuum_cost_limit'";
+    let (untouched, tuned) = (at_version(17).await, at_version(17).await);
+    tuned.run("ALTER TABLE outbox.message SET (autovacuum_vacuum_cost_limit = 300)").await;
+    for (db, expected) in [(untouched, "1000"), (tuned, "300")] {
+        Tool::Psql.upgrade(&db).await.unwrap();
+        assert_eq!(db.value::<String>(limit).await, expected);
+    }
+}
