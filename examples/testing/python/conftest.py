@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import boto3
+import psycopg
 import pytest
+from outbox_client.testing import clear
 from outbox_relay import Relay
 
 
@@ -30,5 +32,7 @@ def outbox_relay_config(queue_url: str) -> Relay:
         endpoint_url=os.environ["AWS_ENDPOINT_URL"],
         destinations={"orders": queue_url},
     )
-    relay.reset()  # Deletes the messages of earlier tests.
+    relay.reset()
+    with psycopg.connect(os.environ["TEST_DATABASE_URL"]) as db:
+        clear(db)  # reset() keeps sent messages, and a new message with the same id would count as a retry.
     return relay

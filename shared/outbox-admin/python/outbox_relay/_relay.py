@@ -81,7 +81,7 @@ class Relay:
         self._newly_dead()
 
     def reset(self) -> None:
-        """Migrates, deletes all messages, ends pauses and closes circuit breakers. Call it before `start`.
+        """Migrates, deletes all pending and dead messages, ends pauses and closes circuit breakers. Call it before `start`.
 
         Raises RelayError if another relay or an open transaction holds a message.
         """
@@ -100,7 +100,6 @@ class Relay:
             self.run("resume", reason, "--", name)
         if status["destinations"] and (left := [backlog["destination"] for backlog in self._status()["destinations"]]):
             raise RelayError(f"messages remain for {', '.join(left)}; is another relay using this database?")
-        self._delete_sent()
 
     def start(self) -> None:
         """Starts publishing in the background."""
@@ -146,19 +145,14 @@ class Relay:
         """Runs any `outbox` command with this relay's settings and returns its output. Raises RelayError unless it exits 0."""
         return self._run(*args, problems_ok=False)
 
-    def _delete_sent(self) -> None:
-        """A sent message would show up in a later test, and a new message with its id would count as a retry."""
-        self._run("purge", problems_ok=False, OUTBOX_RETENTION_HOURS="0", OUTBOX_ARCHIVE="")
-
     def _status(self) -> dict[str, Any]:
         return json.loads(self._run("status", "--output", "json", problems_ok=True))
 
-    def _run(self, *args: str, problems_ok: bool, **settings: str) -> str:
+    def _run(self, *args: str, problems_ok: bool) -> str:
         name = " ".join(["outbox", *args])
-        environment = self._environment | settings
         try:
             done = subprocess.run(
-                [self._program, *args], env=environment, stdin=subprocess.DEVNULL, capture_output=True, timeout=self._timeout
+                [self._program, *args], env=self._environment, stdin=subprocess.DEVNULL, capture_output=True, timeout=self._timeout
             )
         except subprocess.TimeoutExpired as error:
             raise RelayError(f"{name} took more than {self._timeout} s:\n{(error.stderr or b'').decode(errors='replace')}") from None

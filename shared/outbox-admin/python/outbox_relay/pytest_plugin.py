@@ -19,10 +19,6 @@ def outbox_relay_config() -> Relay:
 
 @pytest.fixture
 def outbox_relay(outbox_relay_config: Relay) -> Iterator[Relay]:
-    """A real relay that runs during the test, on a migrated database. Call its drain() before you read a queue.
-
-    After the test, the sent messages are deleted from the outbox.
-    """
+    """A real relay that runs during the test, on a migrated database. Call its drain() before you read a queue."""
     with outbox_relay_config as relay:
         yield relay
-    relay._delete_sent()
