@@ -3,8 +3,8 @@
 import json
 import statistics
 import time
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Generator
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Any
 
@@ -20,7 +20,8 @@ from . import servers
 from .clients import CLIENTS, Client, DjangoClient, Undo, wait
 
 N_MESSAGES = 10_000
-N_SAMPLES = 500
+N_SAMPLES = 1_000
+N_ROUNDS = 3
 SQL = "SELECT outbox.enqueue_strict({}, {}, {}, message_group => {})"
 
 
@@ -66,25 +67,35 @@ def by_package(client: Client) -> Callable[[int], Any]:
     return lambda n: enqueue("orders", "order.placed.v1", payload(n), message_group=n % 20)
 
 
-def median_seconds(client: Client, *ways: Callable[[int], Any]) -> list[float]:
-    """The ways take turns with every call, so that the machine's load affects them alike."""
-    samples: list[list[float]] = [[] for _ in ways]
-    turns = [(n, way, seconds) for n in range(N_SAMPLES) for way, seconds in zip(ways, samples, strict=True)]
+def seconds_of_each(client: Client, calls: list[tuple[Callable[[int], Any], int]]) -> list[float]:
+    seconds: list[float] = []
 
-    async def take_turns() -> None:
-        for n, way, seconds in turns:
+    async def call_all() -> None:
+        for way, n in calls:
             start = time.perf_counter()
             await way(n)
             seconds.append(time.perf_counter() - start)
 
     if client.is_async:
-        wait(take_turns())
+        wait(call_all())
     else:
-        for n, way, seconds in turns:
+        for way, n in calls:
             start = time.perf_counter()
             way(n)
             seconds.append(time.perf_counter() - start)
-    return [statistics.median(seconds) for seconds in samples]
+    return seconds
+
+
+def single_calls(name: str, client: Client) -> tuple[float, float]:
+    """Returns the median seconds by package and by hand. They take turns with every call, so that the machine's load affects both."""
+    ways = by_package(client), by_hand(name, client)
+    seconds = seconds_of_each(client, [(way, n) for n in range(N_SAMPLES) for way in ways])
+    return statistics.median(seconds[0::2]), statistics.median(seconds[1::2])
+
+
+def seconds_one_by_one(client: Client) -> float:
+    way = by_package(client)
+    return sum(seconds_of_each(client, [(way, n) for n in range(N_MESSAGES)]))
 
 
 def seconds_at_once(client: Client) -> float:
@@ -93,29 +104,37 @@ def seconds_at_once(client: Client) -> float:
     return time.perf_counter() - start
 
 
-def measure(name: str, client: Client) -> dict[str, float]:
-    """One by one counts as 10,000 times the median call."""
+@contextmanager
+def on_empty_outbox(url: str, client: Client) -> Generator[None]:
+    servers.execute(url, "TRUNCATE outbox.message")
     with suppress(Undo), client.transaction():
-        ours, theirs = median_seconds(client, by_package(client), by_hand(name, client))
-        at_once = min(seconds_at_once(client) for _ in range(3))
+        yield
         raise Undo  # Nothing commits, so no wake is sent.
-    return {
-        "call_microseconds": round(ours * 1e6),
-        "call_vs_by_hand": round(ours / theirs, 2),
-        "many_vs_one_by_one": round(ours * N_MESSAGES / at_once, 1),
-    }
+
+
+def one_round(url: str, name: str) -> dict[str, float]:
+    with closing(CLIENTS[name](url, False)) as client, client.configured(wake_queue_url="https://sqs.invalid/1/wake"):
+        with on_empty_outbox(url, client):
+            ours, theirs = single_calls(name, client)
+        with on_empty_outbox(url, client):
+            one_by_one = seconds_one_by_one(client)
+        with on_empty_outbox(url, client):
+            at_once = seconds_at_once(client)
+    return {"call_microseconds": ours * 1e6, "call_vs_by_hand": ours / theirs, "many_vs_one_by_one": one_by_one / at_once}
+
+
+def medians(rounds: list[dict[str, float]]) -> dict[str, float]:
+    return {figure: round(statistics.median(it[figure] for it in rounds), 2) for figure in rounds[0]}
 
 
 def main() -> None:
     settings.configure(DATABASES={"default": {}})
     django.setup()
-    results = {}
     with servers.empty_database() as url:
         servers.execute(url, install_sql())
-        for name, connect in CLIENTS.items():
-            with closing(connect(url, False)) as client, client.configured(wake_queue_url="https://sqs.invalid/1/wake"):
-                results[name] = measure(name, client)
-            servers.execute(url, "TRUNCATE outbox.message")
+        # A round visits every library, so that a busy moment spoils only one of a library's rounds.
+        rounds = [{name: one_round(url, name) for name in CLIENTS} for _ in range(N_ROUNDS)]
+    results = {name: medians([it[name] for it in rounds]) for name in CLIENTS}
     worst = {
         "call_vs_by_hand": max(result["call_vs_by_hand"] for result in results.values()),
         "many_vs_one_by_one": min(result["many_vs_one_by_one"] for result in results.values()),
