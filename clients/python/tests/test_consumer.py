@@ -134,7 +134,12 @@ def test_a_cloud_event_needs_no_attributes() -> None:
         (lambda_record("secret", message_id="42"), "message_id_not_uuid"),
         (lambda_record('{"Type":"Notification","Message":{"secret":1}}'), "malformed_notification"),
         (lambda_record('{"Type":"Notification","Message":"secret","MessageAttributes":[]}'), "malformed_notification"),
+        (lambda_record('{"Type":"Notification","Message":' + "1" * 5000 + "}"), "malformed_notification"),
         (lambda_record("secret", message_id=ID, ExtendedPayloadSize="9"), "malformed_pointer"),
+        (lambda_record("[" * 100_000, message_id=ID, ExtendedPayloadSize="9"), "malformed_pointer"),
+        ({"body": None}, "body"),
+        ({"body": {"secret": 1}}, "body"),
+        ({"Body": "secret", "MessageAttributes": {"message_id": ID}}, "body"),
         (lambda_record(POINTER, message_id=ID, ExtendedPayloadSize="9"), "body_in_s3"),
         (lambda_record("secret!", message_id=ID, content_transfer_encoding="base64"), "body"),
     ],
@@ -153,6 +158,7 @@ def test_a_pointer_to_another_bucket_or_a_changed_object_is_refused(s3: Any, buc
         read_message(lambda_record(POINTER.replace("theirs", bucket), message_id=ID, ExtendedPayloadSize="9"), s3=s3, bucket=bucket)
 
 
-def test_a_whole_batch_is_not_a_record() -> None:
+@pytest.mark.parametrize("other", [{"Records": []}, {"Sns": {}}, '{"body": "text"}', None])
+def test_a_whole_batch_or_another_object_is_not_a_record(other: Any) -> None:
     with pytest.raises(TypeError, match="one record"):
-        read_message({"Records": []})
+        read_message(other)

@@ -11,10 +11,12 @@ import pytest
 from django.core import checks
 from django.core.management import call_command
 from django.core.signals import request_finished
+from django.db import connections
 from django.db.migrations.loader import MigrationLoader
-from django.test import override_settings
+from django.test import TransactionTestCase, override_settings
+from django.utils.connection import ConnectionProxy
 
-from outbox_client import SCHEMA_VERSION
+from outbox_client import SCHEMA_VERSION, Outbox, SetupError
 
 from . import servers
 from .clients import DjangoClient
@@ -60,22 +62,40 @@ def test_django_upgrades_an_outbox_that_it_did_not_install(project: DjangoClient
         (file,) = (servers.CHECKOUT / "sql/migrations").glob(f"V{version}__*.sql")
         servers.execute(empty_url, file.read_text("utf-8"))
     project.execute("SELECT outbox.enqueue('orders', 'old', '{}')")
+    with pytest.raises(SetupError, match="too old"), project.transaction():
+        project.call("enqueue", "orders", "t", {})
     manage(project, "migrate")
     assert_up_to_date(empty_url)
     project.helper("assert_enqueued", "orders", "old")
 
 
-def test_django_installs_without_migrations_and_flush_empties_the_outbox(project: DjangoClient) -> None:
-    manage(project, "flush", interactive=False)  # There is no outbox yet.
+def end_a_committing_test(project: DjangoClient) -> None:
+    case: Any = type("Case", (TransactionTestCase,), {"databases": {project.alias}})()
+    case._fixture_teardown()
+
+
+def test_django_installs_without_migrations_and_only_a_tests_flush_empties_the_outbox(project: DjangoClient) -> None:
+    end_a_committing_test(project)  # There is no outbox yet.
     with override_settings(MIGRATION_MODULES={"outbox_client": None}):
         manage(project, "migrate")
     with project.transaction():
         project.call("enqueue", "orders", "t", {})
-    with mock.patch("builtins.input", return_value="no"):
-        manage(project, "flush")
+    manage(project, "flush", "--no-input")
     project.helper("assert_enqueued")
-    manage(project, "flush", interactive=False)
+    end_a_committing_test(project)
     project.helper("assert_not_enqueued")
+
+
+def test_djangos_checks_accept_a_producer_or_a_consumer(owner_url: str) -> None:
+    for role in ("outbox_producer", "outbox_consumer"):
+        with servers.login(owner_url, role) as url, closing(DjangoClient(url, False)) as client:
+            assert problems(client) == []
+
+
+def test_djangos_default_connection_may_be_passed_as_it_is_imported(owner_url: str, owner: Any) -> None:
+    with closing(DjangoClient(owner_url, False)) as client, client.transaction():
+        Outbox().enqueue(ConnectionProxy(connections, client.alias), "orders", "t", {})
+        client.helper("assert_enqueued")
 
 
 def test_djangos_checks_find_bad_settings_and_a_missing_grant(owner_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -100,3 +120,13 @@ def test_on_lambda_a_django_request_ends_only_after_its_wake(
             client.call("enqueue", "orders", "t", {})
         request_finished.send(None)
         assert len(sqs.receive_message(QueueUrl=queue.url)["Messages"]) == 1
+
+
+def test_django_loads_boto3_before_the_first_transaction(queue: Queue) -> None:
+    script = """
+import sys, django, django.conf
+django.conf.settings.configure(INSTALLED_APPS=["outbox_client.django"])
+django.setup()
+print("boto3" in sys.modules)
+"""
+    assert output_of(sys.executable, "-c", script, OUTBOX_WAKE_QUEUE_URL=queue.url) == "True\n"

@@ -13,7 +13,7 @@ from sqlalchemy import Engine, create_engine, event, exc, make_url
 from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
-from outbox_client import AsyncOutbox, Outbox
+from outbox_client import AsyncOutbox, NotInTransaction, Outbox, SetupError
 from outbox_client._adapters import block
 from outbox_client.testing import assert_enqueued, assert_not_enqueued, enqueued
 
@@ -85,6 +85,17 @@ def test_psycopgs_other_cursors_and_its_pipeline_work(
     assert queue.bodies() == ["wake"]
 
 
+def test_a_pipeline_in_autocommit_mode_is_no_transaction(outbox: Outbox, owner: Any, queue: Queue) -> None:
+    with owner.pipeline():
+        owner.execute("SELECT pg_sleep(0.05)")
+        with pytest.raises(NotInTransaction):
+            outbox.enqueue(owner, "orders", "t", {})
+        with outbox.transaction(owner):
+            outbox.enqueue(owner, "orders", "t", {})
+    assert_enqueued(owner)
+    assert queue.bodies() == ["wake"]
+
+
 def test_tasks_that_share_asyncpgs_pool_keep_their_transactions_apart(owner_url: str, owner: Any, queue: Queue) -> None:
     outbox = AsyncOutbox(wake_queue_url=queue.url)
 
@@ -144,6 +155,18 @@ def test_a_session_is_flushed_first_and_its_errors_stay_its_own(outbox: Outbox, 
         session.add(Order(id=2**40))
         with pytest.raises(exc.DataError):
             outbox.enqueue(session, "orders", "t", {})
+
+
+def test_a_refused_call_does_not_flush_an_autocommit_session(outbox: Outbox, engine: Engine, owner: Any) -> None:
+    with Session(engine.execution_options(isolation_level="AUTOCOMMIT")) as session, pytest.raises(NotInTransaction):
+        session.add(Order(id=-1))
+        outbox.enqueue(session, "orders", "t", {})
+    assert owner.execute("SELECT id FROM shop_order WHERE id = -1").fetchall() == []
+
+
+def test_another_database_than_postgres_is_explained(outbox: Outbox) -> None:
+    with Session(create_engine("sqlite://")) as session, pytest.raises(SetupError, match="needs PostgreSQL"):
+        outbox.enqueue(session, "orders", "t", {})
 
 
 def test_a_flush_event_may_enqueue(outbox: Outbox, engine: Engine, owner: Any, queue: Queue) -> None:

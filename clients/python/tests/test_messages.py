@@ -26,6 +26,10 @@ class Colour(enum.Enum):
     RED = "red"
 
 
+class Event(str, enum.Enum):
+    PLACED = "placed"
+
+
 @dataclass
 class Line:
     price: Decimal
@@ -55,6 +59,14 @@ def test_common_objects_become_json(owner: Any) -> None:
         ("available_at", datetime(2030, 1, 2)),
         ("available_at", "tomorrow"),
         ("destination", 7),
+        ("payload", "a\0b"),
+        ("message_group", b"7"),
+        ("message_group", True),
+        ("correlation_id", 1.5),
+        ("headers", ["a"]),
+        ("headers", {"a": "\0"}),
+        ("headers", {"\ud800": "a"}),
+        ("headers", {"a": float("inf")}),
     ],
     ids=ascii,
 )
@@ -63,6 +75,23 @@ def test_a_value_that_postgres_cannot_take_is_refused(owner: Any, field: str, va
     with pytest.raises(MessageRefused) as refused, outbox.transaction(owner):
         outbox.enqueue(owner, **fields)
     assert refused.value.field == field
+    with pytest.raises(MessageRefused, match=rf"messages\[1\]\.{field}") as refused, outbox.transaction(owner):
+        outbox.enqueue_many(owner, [Message("orders", "t", {}), Message(**fields)])
+    assert refused.value.field == field
+
+
+def test_many_messages_must_be_messages(owner: Any) -> None:
+    messages: Any = [{"destination": "orders"}]
+    with pytest.raises(TypeError, match=r"messages\[0\] must be a Message"):
+        outbox.enqueue_many(owner, messages)
+
+
+def test_an_enum_stands_for_its_value(owner: Any) -> None:
+    red: Any = Colour.RED
+    assert message_id_for(Event.PLACED, red) == message_id_for("placed", "red")
+    with outbox.transaction(owner):
+        outbox.enqueue(owner, "orders", Event.PLACED, {}, message_group=red)
+    assert assert_enqueued(owner, "orders", "placed", message_group=red).message_group == "red"
 
 
 @pytest.mark.parametrize("selection", [{}, {"id": UUID(int=1)}, {"message_id": UUID(int=1)}, {"id": 1, "destination": "orders"}])
@@ -84,10 +113,10 @@ def test_a_message_id_is_derived_as_in_sql(case: Any) -> None:
     assert message_id_for(case["message_type"], case["key"]) == UUID(case["message_id"])
 
 
-def test_an_unsaved_row_has_no_message_id() -> None:
-    unsaved: Any = None
-    with pytest.raises(ValueError, match="None"):
-        message_id_for("order.placed.v1", unsaved)
+@pytest.mark.parametrize("key", [None, Customer(born=date(2000, 1, 2))])
+def test_neither_an_unsaved_rows_id_nor_a_model_is_a_key(key: Any) -> None:
+    with pytest.raises(MessageRefused, match=f"is a {type(key).__name__}"):
+        message_id_for("order.placed.v1", key)
 
 
 def test_a_message_does_not_print_its_payload() -> None:

@@ -74,16 +74,27 @@ def test_a_schema_may_have_any_name(owners_client: Client, owner: Any, odd_schem
 
 def test_a_refusal_does_not_show_the_payload(owners_client: Client) -> None:
     secret = uuid4().hex
-    with pytest.raises(MessageRefused) as refused, owners_client.transaction():
-        owners_client.call("enqueue_many", [Message("orders", "t", f"{secret}\0")])
-    assert secret not in "".join(traceback.format_exception(refused.value))
+    for ending in ("\0", "\1"):  # The package refuses the first, and Postgres the second.
+        with pytest.raises(MessageRefused) as refused, owners_client.transaction():
+            owners_client.call("enqueue_many", [Message("orders", "t", secret + ending)])
+        assert secret not in "".join(traceback.format_exception(refused.value))
 
 
-def test_other_errors_stay_the_librarys_own(owners_client: Client) -> None:
+def test_other_errors_stay_the_librarys_own_without_the_payload(owners_client: Client) -> None:
+    secret = uuid4().hex
     with pytest.raises(Exception, match="read-only transaction") as failed, owners_client.transaction():
         owners_client.execute("SET TRANSACTION READ ONLY")
-        owners_client.call("enqueue", "orders", "t", {})
+        owners_client.call("enqueue", "orders", "t", secret)
     assert not type(failed.value).__module__.startswith("outbox_client")
+    assert secret not in "".join(traceback.format_exception(failed.value))
+
+
+@pytest.mark.parametrize("name", ["psycopg", "psycopg_async", "psycopg2", "asyncpg", "sqlalchemy_connection"])
+def test_a_closed_connection_is_reported_as_closed(name: str, producer_url: str) -> None:
+    client = CLIENTS[name](producer_url, False)
+    client.close()
+    with pytest.raises(Exception, match="closed"):
+        client.call("enqueue", "orders", "t", {})
 
 
 def test_the_current_trace_travels_unless_another_is_given(owners_client: Client, owner: Any) -> None:

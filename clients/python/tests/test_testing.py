@@ -12,7 +12,7 @@ import pytest
 from outbox_relay import Relay
 
 from outbox_client import NotInTransaction, Outbox, message_id_for
-from outbox_client.testing import assert_enqueued, assert_not_enqueued, enqueued
+from outbox_client.testing import assert_enqueued, assert_not_enqueued, clear, enqueued
 
 from .clients import CLIENTS, Client, Undo
 from .queues import Queue
@@ -31,9 +31,10 @@ def placed(owner: Any) -> Any:
 
 
 @pytest.fixture
-def outbox_relay_config(owner_url: str, queue: Queue) -> Relay:
+def outbox_relay_config(owner_url: str, owner_connection: Any, queue: Queue) -> Relay:
     relay = Relay(database_url=owner_url, endpoint_url=os.environ["AWS_ENDPOINT_URL"], destinations={"orders": queue.url})
     relay.reset()
+    clear(owner_connection)
     return relay
 
 
@@ -106,9 +107,9 @@ def test_a_reused_database_sends_the_same_event_again(run: int, outbox_relay: Re
         assert [outbox.cancel(connection, id), outbox.reschedule(connection, id, available_at=LATER)] == ["too_late", "too_late"]
 
 
-def test_reset_deletes_sent_messages(outbox_relay_config: Relay, owner: Any) -> None:
+def test_reset_keeps_sent_messages(outbox_relay_config: Relay, owner: Any) -> None:
     with outbox.transaction(owner):
         outbox.enqueue(owner, "orders", "placed", {})
     outbox_relay_config.drain()
     outbox_relay_config.reset()
-    assert_not_enqueued(owner)
+    assert_enqueued(owner)

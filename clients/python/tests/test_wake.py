@@ -1,15 +1,19 @@
 """The thread that sends wakes."""
 
+import asyncio
+import gc
 import os
 import subprocess
 import sys
 import threading
+import weakref
 from collections.abc import Iterator
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from queue import SimpleQueue
 from typing import Any
 
+import boto3
 import pytest
 
 from outbox_client import Outbox, flush, flush_after
@@ -75,6 +79,33 @@ def test_a_wake_does_not_continue_lambdas_trace(scripted: ScriptedSqs, monkeypat
     monkeypatch.setenv("_X_AMZN_TRACE_ID", "Root=1-5759e988-bd862e3fe1be46a994272793")
     Outbox(wake_queue_url=f"https://sqs.invalid/1/{scratch_name()}").wake()
     assert "X-Amzn-Trace-Id" not in scripted.requests.get(timeout=30)
+
+
+def test_on_lambda_the_client_is_ready_before_the_first_wake(scripted: ScriptedSqs, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("AWS_LAMBDA_FUNCTION_NAME", "shop")
+    outbox = Outbox(wake_queue_url=f"https://sqs.invalid/1/{scratch_name()}")
+    monkeypatch.delattr(boto3, "Session")
+    outbox.wake()
+    flush(timeout=30)
+    assert not scripted.requests.empty()
+
+
+def test_an_applications_client_is_freed_with_its_outbox(queue: Queue) -> None:
+    sqs = boto3.client("sqs", endpoint_url=os.environ["AWS_ENDPOINT_URL"])
+    Outbox(wake_queue_url=queue.url, sqs=sqs).wake()
+    assert queue.bodies() == ["wake"]
+    for thread in threading.enumerate():
+        if thread.name == "outbox-wake":
+            thread.join()
+    reference = weakref.ref(sqs)
+    del sqs
+    gc.collect()
+    assert reference() is None
+
+
+def test_an_async_handler_is_refused_because_it_would_run_after_the_flush() -> None:
+    with pytest.raises(TypeError, match="async function"):
+        flush_after(asyncio.sleep)
 
 
 def test_a_stuck_queue_blocks_no_caller_and_later_wakes_share_one_request(scripted: ScriptedSqs) -> None:

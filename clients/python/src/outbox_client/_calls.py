@@ -8,7 +8,7 @@ from uuid import UUID
 
 from ._errors import MessageRefused
 from ._json import to_json
-from ._message import Message, arguments_of, current_trace, timestamp
+from ._message import Message, arguments_of, current_trace, storable, timestamp
 
 T = TypeVar("T")
 
@@ -27,36 +27,29 @@ class Call(Generic[T]):
     needs_transaction: bool = True
     role: str = "outbox_producer"
 
-    def __post_init__(self) -> None:
-        # Each driver fails in its own way on text that Postgres can't store.
-        for name, value in self.arguments.items():
-            if value is not None and not _is_storable(value):
-                raise MessageRefused(f"{name} must be text without NUL or lone surrogates", name)
-
-
-def _is_storable(value: object) -> bool:
-    if not isinstance(value, str) or "\0" in value:
-        return False
-    if value.isascii():
-        return True
-    try:
-        value.encode()
-    except UnicodeEncodeError:
-        return False
-    return True
-
 
 def enqueue(message: Message) -> Call[int]:
     arguments = arguments_of(message, current_trace())
     if "headers" in arguments:
         arguments["headers"] = to_json(arguments["headers"], "headers")
-    return Call("enqueue", arguments, int, needs_wake=lambda _: True)
+    return Call("enqueue", arguments, int, _always)
+
+
+def _always(_: object) -> bool:
+    return True
 
 
 def enqueue_many(messages: Iterable[Message]) -> Call[list[int]]:
     trace = current_trace()
-    array = to_json([arguments_of(message, trace) for message in messages], "messages")
-    return Call("enqueue_many", {"messages": array}, _read_ids, needs_wake=lambda ids: len(ids) > 0)
+    array = []
+    for index, message in enumerate(messages):
+        if not isinstance(message, Message):
+            raise TypeError(f"messages[{index}] must be a Message, but is a {type(message).__name__}")
+        try:
+            array.append(arguments_of(message, trace))
+        except MessageRefused as error:
+            raise MessageRefused(f"messages[{index}].{error}", error.field) from None
+    return Call("enqueue_many", {"messages": to_json(array, "messages")}, _read_ids, needs_wake=lambda ids: len(ids) > 0)
 
 
 def _read_ids(text: str) -> list[int]:
@@ -81,9 +74,10 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
     if isinstance(id, int) and destination is None and message_id is None:
         return {"id": str(id)}
     if id is None and destination is not None and message_id is not None:
-        return {"destination": destination, "message_id": str(message_id)}
+        return {"destination": storable(destination, "destination"), "message_id": storable(str(message_id), "message_id")}
     raise TypeError("pass either the number that enqueue returned, or both destination= and message_id=")
 
 
 def receive(consumer: str, message_id: UUID | str) -> Call[bool]:
-    return Call("receive", {"consumer": consumer, "message_id": str(message_id)}, lambda text: text == "true", role="outbox_consumer")
+    arguments = {"consumer": storable(consumer, "consumer"), "message_id": storable(str(message_id), "message_id")}
+    return Call("receive", arguments, lambda text: text == "true", role="outbox_consumer")

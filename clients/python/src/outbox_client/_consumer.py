@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 
 from ._errors import UnreadableMessage
-from ._raw_json import as_text, members
+from ._raw_json import as_text, members, parse
 
 _ENCODING = "content_transfer_encoding"
 _POINTER_SIZE = "ExtendedPayloadSize"
@@ -68,34 +68,42 @@ def read_message(record: Mapping[str, Any], *, s3: Any = None, bucket: str | Non
 
 
 def _open_record(record: Mapping[str, Any]) -> _Parcel:
-    record = getattr(record, "raw_event", record)  # Powertools
-    if "body" in record:  # SQS, through Lambda
-        group = (record.get("attributes") or {}).get("MessageGroupId")
-        return _Parcel(record["body"], _values(record.get("messageAttributes"), "stringValue"), group)
-    if "Body" in record:  # SQS, polled
-        group = (record.get("Attributes") or {}).get("MessageGroupId")
-        return _Parcel(record["Body"], _values(record.get("MessageAttributes"), "StringValue"), group)
-    if "Sns" in record:
-        return _Parcel(record["Sns"]["Message"], _values(record["Sns"].get("MessageAttributes"), "Value"))
-    if "detail-type" in record:
-        return _Parcel(json.dumps(record, ensure_ascii=False, separators=(",", ":")), {})
+    match getattr(record, "raw_event", record):  # Powertools
+        case {"body": body} as sqs:  # Through Lambda
+            return _parcel(body, sqs.get("messageAttributes"), "stringValue", sqs.get("attributes"))
+        case {"Body": body} as sqs:  # Polled
+            return _parcel(body, sqs.get("MessageAttributes"), "StringValue", sqs.get("Attributes"))
+        case {"Sns": {"Message": body} as sns}:
+            return _parcel(body, sns.get("MessageAttributes"), "Value", None)
+        case {"detail-type": _} as event:
+            return _Parcel(json.dumps(event, ensure_ascii=False, separators=(",", ":")), {})
     raise TypeError('expected an EventBridge event, or one record of SQS or SNS, such as event["Records"][0]')
 
 
-def _values(attributes: Mapping[str, Any] | None, key: str) -> dict[str, str]:
-    return {name: attribute[key] for name, attribute in (attributes or {}).items() if isinstance(attribute.get(key), str)}
+def _parcel(body: object, attributes: object, key: str, system_attributes: object) -> _Parcel:
+    values = _values(attributes or {}, key)
+    if not isinstance(body, str) or values is None:
+        raise UnreadableMessage("the record's body is not text, or its message attributes are malformed", "body")
+    return _Parcel(body, values, system_attributes.get("MessageGroupId") if isinstance(system_attributes, Mapping) else None)
+
+
+def _values(attributes: object, key: str) -> dict[str, str] | None:
+    """Returns the attributes that are text, or None if the attributes are malformed."""
+    if not isinstance(attributes, Mapping) or not all(isinstance(attribute, Mapping) for attribute in attributes.values()):
+        return None
+    return {name: attribute[key] for name, attribute in attributes.items() if isinstance(attribute.get(key), str)}
 
 
 def _unwrap_notification(parcel: _Parcel) -> None:
     """SNS wraps a message for a subscription without raw message delivery."""
-    if as_text(members(parcel.body).get("Type", "")) != "Notification":
+    notification = members(parcel.body)
+    if as_text(notification.get("Type", "")) != "Notification":
         return
-    notification = json.loads(parcel.body)
-    attributes = notification.get("MessageAttributes", {})
-    has_attributes = isinstance(attributes, dict) and all(isinstance(attribute, dict) for attribute in attributes.values())
-    if not has_attributes or not isinstance(notification.get("Message"), str):
+    body = parse(notification.get("Message", "null"))
+    attributes = _values(parse(notification.get("MessageAttributes", "{}")), "Value")
+    if not isinstance(body, str) or attributes is None:
         raise UnreadableMessage("the SNS notification has a malformed Message or MessageAttributes", "malformed_notification")
-    parcel.body, parcel.attributes = notification["Message"], _values(attributes, "Value")
+    parcel.body, parcel.attributes = body, attributes
 
 
 def _unwrap_bus_event(parcel: _Parcel) -> None:
@@ -108,8 +116,8 @@ def _unwrap_bus_event(parcel: _Parcel) -> None:
 
 def _fetch_body(parcel: _Parcel, s3: Any, bucket: str | None) -> None:
     try:
-        _, place = json.loads(parcel.body)
-        named_bucket, key, size = place["s3BucketName"], place["s3Key"], int(parcel.attributes.pop(_POINTER_SIZE))
+        _, place = parse(parcel.body)
+        named_bucket, key, size = place["s3BucketName"], str(place["s3Key"]), int(parcel.attributes.pop(_POINTER_SIZE))
     except (ValueError, TypeError, KeyError):
         raise UnreadableMessage(f"the message has {_POINTER_SIZE}, but its body is not an S3 pointer", "malformed_pointer") from None
     if s3 is None or bucket is None:
@@ -120,7 +128,7 @@ def _fetch_body(parcel: _Parcel, s3: Any, bucket: str | None) -> None:
     body = s3.get_object(Bucket=bucket, Key=key)["Body"].read()
     if len(body) != size:
         raise UnreadableMessage(f"the S3 object's size differs from {_POINTER_SIZE}; check whether it was overwritten", "body_in_s3")
-    parcel.body = body.decode()
+    parcel.body = body.decode(errors="surrogateescape")  # _decoded refuses it unless it is UTF-8.
 
 
 def _unwrap_cloud_event(parcel: _Parcel) -> None:

@@ -34,7 +34,7 @@ _encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(","
 def to_json(value: object, field: str) -> str:
     try:
         text = _encoder.encode(value)
-    except (TypeError, ValueError) as error:
-        raise MessageRefused(f"not enqueued: {field} can't become JSON: {error}", field) from None
+    except (TypeError, ValueError, RecursionError) as error:
+        raise MessageRefused(f"{field} can't become JSON: {error}", field) from None
     # SQS carries these two characters only as escapes.
     return text.replace("\ufffe", "\\ufffe").replace("\uffff", "\\uffff")

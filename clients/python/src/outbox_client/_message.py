@@ -6,6 +6,7 @@ from base64 import b64encode
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
+from enum import Enum
 from functools import cache
 from typing import Any, TypedDict
 from uuid import UUID
@@ -50,9 +51,8 @@ class Options(TypedDict, total=False):
 
 def message_id_for(message_type: str, key: Key) -> UUID:
     """Derives a message id from an event's type and its key, such as an order's id. SQL's `outbox.message_id_for` gives the same."""
-    if key is None:  # An unsaved row has no id yet, and all such events would count as one.
-        raise ValueError("the key of a message id must not be None")
-    digest = bytearray(hashlib.sha256(f"{message_type}\n{key}".encode()).digest()[:16])
+    name = storable(message_type, "message_type") + "\n" + key_text(key, "key")
+    digest = bytearray(hashlib.sha256(name.encode()).digest()[:16])
     digest[6] = digest[6] & 0x0F | 0x80  # Version 8
     digest[8] = digest[8] & 0x3F | 0x80  # The variant of RFC 9562
     return UUID(bytes=bytes(digest))
@@ -60,32 +60,71 @@ def message_id_for(message_type: str, key: Key) -> UUID:
 
 def arguments_of(message: Message, trace: Mapping[str, str]) -> dict[str, Any]:
     """Returns the fields that are set. All are text, except the headers."""
-    arguments: dict[str, Any] = {"destination": message.destination, "message_type": message.message_type}
-    if isinstance(message.payload, str):
-        arguments["payload"] = message.payload
-    elif isinstance(message.payload, (bytes, bytearray, memoryview)):
-        arguments["payload_base64"] = b64encode(message.payload).decode()
+    arguments: dict[str, Any] = {
+        "destination": storable(message.destination, "destination"),
+        "message_type": storable(message.message_type, "message_type"),
+    }
+    payload = message.payload
+    if isinstance(payload, (bytes, bytearray, memoryview)):
+        arguments["payload_base64"] = b64encode(payload).decode()
     else:
-        arguments["payload"] = to_json(message.payload, "payload")
+        arguments["payload"] = storable(payload if isinstance(payload, str) else to_json(payload, "payload"), "payload")
     if message.message_group is not None:
-        arguments["message_group"] = str(message.message_group)
+        arguments["message_group"] = key_text(message.message_group, "message_group")
     if message.message_id is not None:
-        arguments["message_id"] = str(message.message_id)
+        arguments["message_id"] = key_text(message.message_id, "message_id")
     if message.headers:
-        arguments["headers"] = message.headers
+        arguments["headers"] = _checked_headers(message.headers)
     if message.available_at is not None:
         arguments["available_at"] = timestamp(message.available_at)
     if message.correlation_id is not None:
-        arguments["correlation_id"] = str(message.correlation_id)
+        arguments["correlation_id"] = key_text(message.correlation_id, "correlation_id")
     if message.content_type is not None:
-        arguments["content_type"] = message.content_type
-    if message.traceparent is None:
+        arguments["content_type"] = storable(message.content_type, "content_type")
+    if message.traceparent is not None:
+        arguments["traceparent"] = storable(message.traceparent, "traceparent")
+    elif trace:
         arguments.update(trace)
-    else:
-        arguments["traceparent"] = message.traceparent
     if message.tracestate is not None:
-        arguments["tracestate"] = message.tracestate
+        arguments["tracestate"] = storable(message.tracestate, "tracestate")
     return arguments
+
+
+def storable(text: object, field: str) -> str:
+    """Returns the text if Postgres can store it. Otherwise each driver would fail in its own way."""
+    if not isinstance(text, str):
+        raise MessageRefused(f"{field} must be a str, but is a {type(text).__name__}", field)
+    if "\0" in text:
+        raise MessageRefused(f"{field} contains NUL", field)
+    if not text.isascii():
+        try:
+            text.encode()
+        except UnicodeEncodeError:
+            raise MessageRefused(f"{field} contains a lone surrogate", field) from None
+    return text
+
+
+def key_text(key: object, field: str) -> str:
+    """Refuses other objects, such as a model or an unsaved row's None. Their str() may be the same for different rows."""
+    if isinstance(key, Enum):
+        key = key.value
+    if isinstance(key, str):
+        return storable(key, field)
+    if isinstance(key, (int, UUID)) and not isinstance(key, bool):
+        return str(key)
+    raise MessageRefused(f"{field} must be a str, int or UUID, but is a {type(key).__name__}", field)
+
+
+def _checked_headers(headers: Headers) -> Headers:
+    if not isinstance(headers, Mapping):
+        raise MessageRefused(f"headers must be a dict, but is a {type(headers).__name__}", "headers")
+    for name, value in headers.items():
+        storable(str(name), "headers")
+        if isinstance(value, str):
+            storable(value, "headers")
+        elif not isinstance(value, int):
+            to_json(value, "headers")  # It refuses NaN and unknown objects.
+    return headers
 
 
 def timestamp(available_at: datetime) -> str:

@@ -2,6 +2,7 @@
 
 import json
 import re
+from typing import Any
 
 _KEY = re.compile(r'\s*[{,]\s*("(?:[^"\\]|\\.)*")\s*:')
 _SPACE = re.compile(r"\s*")
@@ -20,6 +21,14 @@ def members(text: str) -> dict[str, str]:
     except (ValueError, RecursionError):
         return {}
     return found if text[at:].strip() == "}" else {}
+
+
+def parse(text: str) -> Any:
+    """Returns None for text that Python can't parse, such as very long numbers and deep nesting."""
+    try:
+        return json.loads(text)
+    except (ValueError, RecursionError):
+        return None
 
 
 def as_text(value: str) -> str:

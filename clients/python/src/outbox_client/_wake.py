@@ -1,6 +1,7 @@
 """Sends wakes to the relay's SQS queue from a background thread."""
 
 import functools
+import inspect
 import logging
 import os
 import re
@@ -9,6 +10,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, ParamSpec, TypeVar
+from weakref import WeakValueDictionary
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -29,6 +31,10 @@ class Waker:
         # A fork during the thread's import would leave the child waiting for that import forever.
         with suppress(ImportError):
             import boto3  # noqa: F401
+        # Building the client in a small function can outlast `flush`. Lambda gives more CPU while it loads the handler.
+        if sqs is None and "AWS_LAMBDA_FUNCTION_NAME" in os.environ:
+            with suppress(Exception):  # The first wake tries again, and logs the failure.
+                self._sqs = _sqs_client(url)
 
     def reset(self) -> None:
         """Starts anew. A forked child must not use its parent's thread, lock or sockets."""
@@ -113,16 +119,29 @@ def _remove_trace_header(request: Any, **_: object) -> None:
     del request.headers["X-Amzn-Trace-Id"]
 
 
-_wakers: dict[tuple[str, object], Waker] = {}
+# Weak, so that an application's own client is freed with its Outbox.
+_wakers: WeakValueDictionary[int, Waker] = WeakValueDictionary()
 
 
 def waker_for(url: str, sqs: Any) -> Waker:
-    """Outboxes with the same queue share their wakes."""
-    return _wakers.get((url, sqs)) or _wakers.setdefault((url, sqs), Waker(url, sqs))
+    waker = _default_waker(url) if sqs is None else Waker(url, sqs)
+    _wakers[id(waker)] = waker
+    return waker
+
+
+@functools.cache
+def _default_waker(url: str) -> Waker:
+    """Outboxes with the same queue share one, because its client is slow to build."""
+    return Waker(url, None)
+
+
+def _all_wakers() -> list[Waker]:
+    """Unlike values(), valuerefs() is safe while another thread adds a waker."""
+    return [waker for reference in _wakers.valuerefs() if (waker := reference())]
 
 
 def _reset_wakers() -> None:
-    for waker in _wakers.values():
+    for waker in _all_wakers():
         waker.reset()
 
 
@@ -133,12 +152,14 @@ if hasattr(os, "register_at_fork"):  # Windows has no fork.
 def flush(timeout: float = 2) -> None:
     """Waits up to `timeout` seconds until the wakes of all commits so far are sent. It never fails."""
     deadline = time.monotonic() + timeout
-    for waker in list(_wakers.values()):
+    for waker in _all_wakers():
         waker.flush(deadline - time.monotonic())
 
 
 def flush_after(handler: Callable[P, T]) -> Callable[P, T]:
     """Decorates a Lambda handler, so that its wakes are sent before Lambda freezes the process."""
+    if inspect.iscoroutinefunction(handler):
+        raise TypeError("flush_after can't wait for an async function, so decorate the handler that runs it")
 
     @functools.wraps(handler)
     def flushing(*args: P.args, **kwargs: P.kwargs) -> T:

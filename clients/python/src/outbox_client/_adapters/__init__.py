@@ -1,6 +1,6 @@
 """Finds the adapter for a connection. A library is imported only when one of its connections is used."""
 
-from functools import cache
+from functools import lru_cache
 from importlib import import_module
 from typing import Any
 
@@ -24,7 +24,7 @@ def async_adapter_for(connection: Any) -> AsyncAdapter:
     return adapter(connection)
 
 
-@cache
+@lru_cache  # Bounded, because each sessionmaker() creates a class.
 def _adapter_class(connection_class: Any) -> type:
     for parent in connection_class.__mro__:
         library = parent.__module__.partition(".")[0]

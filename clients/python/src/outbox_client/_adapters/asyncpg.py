@@ -17,7 +17,8 @@ class Asyncpg(AsyncAdapter):
     how_to_begin = "async with outbox.transaction(connection)"
 
     def is_in_transaction(self) -> bool:
-        return bool(self.connection.is_in_transaction())
+        # A closed connection goes on to raise asyncpg's own error.
+        return bool(self.connection.is_in_transaction() or self.connection.is_closed())
 
     def wake_after_commit(self, waker: Waker) -> None:
         wake_after_block(self.connection, waker)

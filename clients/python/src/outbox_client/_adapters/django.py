@@ -4,6 +4,7 @@ from typing import Any
 
 from django.db import transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.utils.connection import ConnectionProxy
 
 from .._errors import SetupError
 from .._wake import Waker
@@ -34,4 +35,4 @@ class Django(SyncAdapter):
             raise
 
 
-ADAPTERS = {BaseDatabaseWrapper: Django}
+ADAPTERS = {BaseDatabaseWrapper: Django, ConnectionProxy: Django}

@@ -27,7 +27,11 @@ class _Shared(Adapter):
         wake_after_block(self.connection, waker)
 
     def _is_idle(self) -> bool:
-        return bool(self.connection.pgconn.transaction_status == TransactionStatus.IDLE)
+        status = self.connection.pgconn.transaction_status
+        if status == TransactionStatus.ACTIVE and self.connection.autocommit:
+            # A pipeline or another task has a statement running, which hides the status. psycopg counts its open blocks.
+            return not getattr(self.connection, "_num_transactions", 0)
+        return bool(status == TransactionStatus.IDLE)
 
     def _parameters(self, arguments: dict[str, Any]) -> object:
         return list(arguments.values()) if self.style == "dollar" else arguments

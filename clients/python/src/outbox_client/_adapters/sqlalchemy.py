@@ -5,9 +5,11 @@ from functools import cache
 from typing import Any
 
 from sqlalchemy import Connection, TextClause, text
+from sqlalchemy.exc import StatementError
 from sqlalchemy.orm import Session, scoped_session
 
 from .._calls import Call
+from .._errors import SetupError
 from .._wake import Waker
 from .base import AsyncAdapter, SyncAdapter, T
 from .sqlalchemy_commit import wake_after_commit
@@ -18,22 +20,18 @@ def _clause(sql: str) -> TextClause:
     return text(sql)
 
 
-def _connection_of(given: Any) -> Connection:
-    if isinstance(given, Connection):
-        return given
-    session: Session = given() if isinstance(given, scoped_session) else given
-    # Pending changes go first, because their row locks keep a group's messages in order. A flush event must not flush again.
-    if session.autoflush and not getattr(session, "_flushing", False):
-        session.flush()
-    return session.connection()
-
-
 class SqlAlchemy(SyncAdapter):
     style = "colon"
     how_to_begin = "use a connection whose isolation level is not AUTOCOMMIT"
 
     def __init__(self, connection: Any) -> None:
-        self.connection = _connection_of(connection)
+        given = connection() if isinstance(connection, scoped_session) else connection
+        self.connection = given if isinstance(given, Connection) else given.connection()
+        if self.connection.dialect.name != "postgresql":
+            raise SetupError(f"the outbox needs PostgreSQL, but this database is {self.connection.dialect.name}")
+        # Pending changes go first, because their row locks keep a group's messages in order. A flush event must not flush again.
+        if isinstance(given, Session) and given.autoflush and not getattr(given, "_flushing", False) and self.is_in_transaction():
+            given.flush()
 
     def is_in_transaction(self) -> bool:
         # SQLAlchemy begins a transaction by itself. With AUTOCOMMIT it only pretends to, even in a begin() block.
@@ -43,7 +41,11 @@ class SqlAlchemy(SyncAdapter):
         wake_after_commit(self.connection, waker)
 
     def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
-        return str(self.connection.scalar(_clause(sql), arguments))
+        try:
+            return str(self.connection.scalar(_clause(sql), arguments))
+        except StatementError as error:
+            error.hide_parameters = True  # Its text would list the payload.
+            raise
 
 
 class AsyncSqlAlchemy(AsyncAdapter):

@@ -6,13 +6,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from enum import Enum
 from typing import Any
 from uuid import UUID
 
 from .._calls import Call
 from .._errors import MessageRefused
 from .._json import to_json
-from .._message import Options
+from .._message import Options, key_text
 
 __tracebackhide__ = True  # pytest shows the test's own line.
 
@@ -117,8 +118,8 @@ def _has(message: EnqueuedMessage, name: str, wanted: object) -> bool:
         return message.body == (wanted.encode() if isinstance(wanted, str) else wanted)
     if name in ("payload", "headers"):
         return _contains(actual, wanted)
-    if name in ("message_id", "message_group", "correlation_id") and isinstance(wanted, str | int | UUID):
-        return actual is not None and str(actual) == str(wanted)
+    if name in ("message_id", "message_group", "correlation_id") and isinstance(wanted, str | int | UUID | Enum):
+        return actual is not None and str(actual) == key_text(wanted, name)
     return bool(wanted == actual)
 
 

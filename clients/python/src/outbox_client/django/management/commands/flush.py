@@ -1,4 +1,4 @@
-"""Django's `flush`, which also empties the outbox. Tests that commit run it when they end."""
+"""Django's `flush`. After a test that commits, it also empties the outbox."""
 
 from typing import Any
 
@@ -11,6 +11,6 @@ from outbox_client.django import _database, testing
 class Command(flush.Command):
     def handle(self, *args: Any, **options: Any) -> None:
         super().handle(*args, **options)
-        # After a prompt, Django doesn't say whether the answer was yes.
-        if not options["interactive"] and _database.access(connections[options["database"]]) == "owner":
+        # Outside tests, the outbox may hold other services' messages. Django's test cases pass this option, and the command line can't.
+        if "inhibit_post_migrate" in options and _database.access(connections[options["database"]]) == "owner":
             testing.clear(using=options["database"])
