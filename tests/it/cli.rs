@@ -90,6 +90,7 @@ async fn without_an_outbox_every_verb_says_how_to_make_one() {
         &["show", "7"],
         &["tail"],
         &["redrive", "7", "--reason", "repaired"],
+        &["commit-order", "on", "orders", "--reason", "ledger"],
         &["relay", "--until-drained"],
     ] {
         let mut command = command(&db.url(), args);

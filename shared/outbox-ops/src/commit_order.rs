@@ -58,6 +58,7 @@ impl CommitOrder {
         actor: &str,
     ) -> Result<CommitOrderSet, VerbError> {
         self.check()?;
+        store.check_version().await?;
         let Self { destination, on, reason } = self;
         let changed = store.set_commit_order(destination, *on, actor, reason).await?;
         let mut reply =
