@@ -41,22 +41,15 @@ impl Message {
         self.attributes.get(name).map(String::as_str)
     }
 
-    /// The payload of a message that was enqueued as bytes. If it was sent as base64, this decodes it, also from a `CloudEvents`
-    /// object. Otherwise it is the `body`. `None` if the message is marked as base64 but has none.
+    /// The payload of a message that was enqueued as bytes, taken out of the relay's `CloudEvents` envelope and decoded if it was
+    /// sent as base64. `None` if the message is marked as base64 but has none.
     pub fn bytes(&self) -> Option<Cow<'_, [u8]>> {
-        #[derive(Deserialize)]
-        struct CloudEvent {
-            #[serde(alias = "data")] // Relays of earlier releases put it there.
-            data_base64: String,
-        }
-        if self.attribute("content_transfer_encoding") != Some("base64") {
-            return Some(Cow::Borrowed(self.body.as_bytes()));
-        }
-        let decoded = match serde_json::from_str::<CloudEvent>(&self.body) {
-            Ok(event) => BASE64_STANDARD.decode(event.data_base64),
-            Err(_) => BASE64_STANDARD.decode(&self.body),
+        let is_base64 = self.attribute("content_transfer_encoding") == Some("base64");
+        let payload = match enveloped_payload(&self.body, self.message_id, is_base64) {
+            Some(payload) => Cow::Owned(payload.into_bytes()),
+            None => Cow::Borrowed(self.body.as_bytes()),
         };
-        decoded.ok().map(Cow::Owned)
+        if is_base64 { BASE64_STANDARD.decode(payload).ok().map(Cow::Owned) } else { Some(payload) }
     }
 
     /// Finds it in a record. The attribute `message_id` counts first, then the wrapper of SNS or a bus, then a `CloudEvents` id.
@@ -196,6 +189,30 @@ fn cloud_event_id(body: &str) -> Option<String> {
     serde_json::from_str::<CloudEvent>(body).ok().map(|event| event.id)
 }
 
+/// The payload in a `CloudEvents` object that has the message's id, as the relay's envelope does.
+fn enveloped_payload(body: &str, message_id: Uuid, is_base64: bool) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Envelope<'a> {
+        #[serde(rename = "specversion")]
+        _version: String,
+        id: String,
+        datacontenttype: Option<String>,
+        #[serde(borrow, alias = "data_base64")]
+        data: &'a RawValue,
+    }
+    let Envelope { id, datacontenttype, data, .. } = serde_json::from_str(body).ok()?;
+    if id.parse() != Ok(message_id) {
+        return None;
+    }
+    let content_type = datacontenttype.unwrap_or_default().to_ascii_lowercase();
+    let media_type = content_type.split(';').next().unwrap_or_default().trim();
+    let is_json = media_type.ends_with("/json") || media_type.ends_with("+json");
+    match serde_json::from_str(data.get()) {
+        Ok(text) if is_base64 || !is_json => Some(text),
+        _ => Some(data.get().to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -301,8 +318,11 @@ mod tests {
             json!({ "detail-type": "t", "detail": { "metadata": metadata, "data": "AP8=" } });
         for (body, attributes) in [
             ("AP8=", &marked),
-            (r#"{"specversion":"1.0","data_base64":"AP8="}"#, &marked),
-            (r#"{"specversion":"1.0","data":"AP8="}"#, &marked),
+            (
+                &json!({ "specversion": "1.0", "id": ID, "data_base64": "AP8=" }).to_string(),
+                &marked,
+            ),
+            (&json!({ "specversion": "1.0", "id": ID, "data": "AP8=" }).to_string(), &marked),
             (&event.to_string(), &json!({})),
         ] {
             assert_eq!(*read(body, attributes).unwrap().bytes().unwrap(), [0, 255], "{body}");
