@@ -505,7 +505,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
@@ -518,7 +518,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
@@ -531,7 +531,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
@@ -544,7 +544,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
@@ -594,11 +594,17 @@ COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, 
 
 -- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
 CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql STABLE SET timezone = 'UTC'
 AS $function$
 DECLARE
-    hash bytea := substr(sha256(convert_to(message_type || E'\n' || (to_jsonb(key) #>> '{}'), 'UTF8')), 1, 16);
+    -- As for a message group, a JSON string loses its quotes, and a char(n) its padding.
+    key_text CONSTANT text := CASE WHEN rtrim(to_jsonb(key) #>> '{}') = key::text THEN key::text ELSE to_jsonb(key) #>> '{}' END;
+    hash     bytea := substr(sha256(convert_to(message_type || E'\n' || key_text, 'UTF8')), 1, 16);
 BEGIN
+    IF hash IS NULL THEN -- For a NULL, enqueue would draw a random id, and a retry would add the message again.
+        RAISE invalid_parameter_value USING MESSAGE = 'no message id: the type or the key is NULL',
+            HINT = $$For example message_id_for('order.placed.v1', 42)$$;
+    END IF;
     hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
     hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
     RETURN encode(hash, 'hex')::uuid;
@@ -881,7 +887,7 @@ BEGIN
         NEW.message_id_generated := true;
     END IF;
     -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
-    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type = 'application/json' THEN
+    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
         BEGIN
             NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
         EXCEPTION WHEN data_exception OR statement_too_complex THEN
@@ -910,7 +916,7 @@ DROP TRIGGER IF EXISTS message_inserted ON outbox.message;
 CREATE TRIGGER message_inserted BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION outbox.complete_message();
 
 CREATE OR REPLACE FUNCTION outbox.check_update() RETURNS trigger
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
 AS $function$
 DECLARE
     refusal text;
@@ -928,10 +934,14 @@ BEGIN
     IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
         RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
     END IF;
+    -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
+    IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
+        UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;
+    END IF;
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make.';
+COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make. It keeps claimed_by through a redrive.';
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 DROP TRIGGER IF EXISTS message_updated ON outbox.message;
@@ -1290,6 +1300,10 @@ BEGIN
                            array_to_string(known_keys, ', '))
                 WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
                     ' has both payload and payload_base64; allowed: one of them'
+                WHEN starts_with(message ->> 'payload_base64', E'\\x')
+                     OR (starts_with(message ->> 'payload', E'\\x') AND substr(message ->> 'payload', 3) ~ '^[0-9a-f]+$'
+                         AND coalesce(message ->> 'content_type', '') NOT ILIKE 'text/%') THEN
+                    $$ has bytes that Postgres wrote in hex; allowed: the key payload_base64 with encode(bytes, 'base64')$$
             END AS problem
             FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
         ) AS checked
@@ -1385,6 +1399,8 @@ COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects who
 --
 -- The functions for producers look the row up with the caller's rights, so row security applies. Only change_unclaimed has the owner's
 -- rights, and it needs both of the row's ids.
+--
+-- A call with a message id looks again after not_found. The transaction that it waited for may have replaced the message.
 
 CREATE OR REPLACE FUNCTION outbox.change_unclaimed(id bigint, message_id uuid, is_cancel boolean, available_at timestamptz) RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
@@ -1429,10 +1445,20 @@ COMMENT ON FUNCTION outbox.cancel(bigint) IS
     'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
 
 CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
-LANGUAGE sql SET enable_seqscan = off
+LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
-    SELECT outbox.cancel((SELECT m.id FROM outbox.message AS m
-                          WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C"))
+DECLARE
+    found_id bigint;
+    outcome  text;
+BEGIN
+    LOOP
+        SELECT m.id INTO found_id FROM outbox.message AS m
+        WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        outcome := outbox.cancel(found_id);
+        EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
+    END LOOP;
+    RETURN outcome;
+END
 $function$;
 COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
 
@@ -1447,11 +1473,20 @@ COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
     'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
 
 CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
-LANGUAGE sql SET enable_seqscan = off
+LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
-    SELECT outbox.reschedule((SELECT m.id FROM outbox.message AS m
-                              WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C"),
-                             reschedule.available_at)
+DECLARE
+    found_id bigint;
+    outcome  text;
+BEGIN
+    LOOP
+        SELECT m.id INTO found_id FROM outbox.message AS m
+        WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        outcome := outbox.reschedule(found_id, available_at);
+        EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
+    END LOOP;
+    RETURN outcome;
+END
 $function$;
 COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';
 -- end sql/schema/cancel.sql

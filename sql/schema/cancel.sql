@@ -6,6 +6,8 @@
 --
 -- The functions for producers look the row up with the caller's rights, so row security applies. Only change_unclaimed has the owner's
 -- rights, and it needs both of the row's ids.
+--
+-- A call with a message id looks again after not_found. The transaction that it waited for may have replaced the message.
 
 CREATE OR REPLACE FUNCTION outbox.change_unclaimed(id bigint, message_id uuid, is_cancel boolean, available_at timestamptz) RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
@@ -50,10 +52,20 @@ COMMENT ON FUNCTION outbox.cancel(bigint) IS
     'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
 
 CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
-LANGUAGE sql SET enable_seqscan = off
+LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
-    SELECT outbox.cancel((SELECT m.id FROM outbox.message AS m
-                          WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C"))
+DECLARE
+    found_id bigint;
+    outcome  text;
+BEGIN
+    LOOP
+        SELECT m.id INTO found_id FROM outbox.message AS m
+        WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        outcome := outbox.cancel(found_id);
+        EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
+    END LOOP;
+    RETURN outcome;
+END
 $function$;
 COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
 
@@ -68,10 +80,19 @@ COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
     'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
 
 CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
-LANGUAGE sql SET enable_seqscan = off
+LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
-    SELECT outbox.reschedule((SELECT m.id FROM outbox.message AS m
-                              WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C"),
-                             reschedule.available_at)
+DECLARE
+    found_id bigint;
+    outcome  text;
+BEGIN
+    LOOP
+        SELECT m.id INTO found_id FROM outbox.message AS m
+        WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        outcome := outbox.reschedule(found_id, available_at);
+        EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
+    END LOOP;
+    RETURN outcome;
+END
 $function$;
 COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';

@@ -95,7 +95,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
@@ -108,7 +108,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
@@ -121,7 +121,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
@@ -134,7 +134,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE sql
 AS $function$
     SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          correlation_id::text, traceparent, tracestate, content_type)
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
     'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
@@ -184,11 +184,17 @@ COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, 
 
 -- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
 CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql STABLE SET timezone = 'UTC'
 AS $function$
 DECLARE
-    hash bytea := substr(sha256(convert_to(message_type || E'\n' || (to_jsonb(key) #>> '{}'), 'UTF8')), 1, 16);
+    -- As for a message group, a JSON string loses its quotes, and a char(n) its padding.
+    key_text CONSTANT text := CASE WHEN rtrim(to_jsonb(key) #>> '{}') = key::text THEN key::text ELSE to_jsonb(key) #>> '{}' END;
+    hash     bytea := substr(sha256(convert_to(message_type || E'\n' || key_text, 'UTF8')), 1, 16);
 BEGIN
+    IF hash IS NULL THEN -- For a NULL, enqueue would draw a random id, and a retry would add the message again.
+        RAISE invalid_parameter_value USING MESSAGE = 'no message id: the type or the key is NULL',
+            HINT = $$For example message_id_for('order.placed.v1', 42)$$;
+    END IF;
     hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
     hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
     RETURN encode(hash, 'hex')::uuid;

@@ -34,6 +34,10 @@ BEGIN
                            array_to_string(known_keys, ', '))
                 WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
                     ' has both payload and payload_base64; allowed: one of them'
+                WHEN starts_with(message ->> 'payload_base64', E'\\x')
+                     OR (starts_with(message ->> 'payload', E'\\x') AND substr(message ->> 'payload', 3) ~ '^[0-9a-f]+$'
+                         AND coalesce(message ->> 'content_type', '') NOT ILIKE 'text/%') THEN
+                    $$ has bytes that Postgres wrote in hex; allowed: the key payload_base64 with encode(bytes, 'base64')$$
             END AS problem
             FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
         ) AS checked

@@ -51,7 +51,7 @@ BEGIN
         NEW.message_id_generated := true;
     END IF;
     -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
-    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type = 'application/json' THEN
+    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
         BEGIN
             NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
         EXCEPTION WHEN data_exception OR statement_too_complex THEN
@@ -80,7 +80,7 @@ DROP TRIGGER IF EXISTS message_inserted ON outbox.message;
 CREATE TRIGGER message_inserted BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION outbox.complete_message();
 
 CREATE OR REPLACE FUNCTION outbox.check_update() RETURNS trigger
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
 AS $function$
 DECLARE
     refusal text;
@@ -98,10 +98,14 @@ BEGIN
     IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
         RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
     END IF;
+    -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
+    IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
+        UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;
+    END IF;
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make.';
+COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make. It keeps claimed_by through a redrive.';
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 DROP TRIGGER IF EXISTS message_updated ON outbox.message;

@@ -100,6 +100,38 @@ async fn a_message_that_was_ever_claimed_is_too_late() {
 }
 
 #[tokio::test]
+async fn a_message_is_too_late_after_a_redrive_that_clears_its_claim_as_released_programs_do() {
+    let db = Database::fresh().await;
+    let id = dead(&db, 1, "orders", "x").await[0];
+    let operator = connect_as(&db, "outbox_admin").await;
+    let redrive = "INSERT INTO outbox.audit (actor, action, n_messages, reason) VALUES ('test', 'redrive', 1, 'repaired');
+                   UPDATE outbox.message SET dead_at = NULL, dead_reason = NULL, first_failed_at = NULL, attempts = 0,
+                                             locked_until = NULL, claim_token = NULL, claimed_by = NULL";
+    operator.batch_execute(redrive).await.unwrap();
+    assert_too_late(&connect_as(&db, "outbox_producer").await, id, "redriven").await;
+}
+
+#[tokio::test]
+async fn a_call_that_waits_while_its_message_is_replaced_changes_the_new_one() {
+    let id = Uuid::new_v4();
+    let enqueue = format!("SELECT outbox.enqueue('orders', 't', 'p', message_id => '{id}')");
+    for (call, expected) in [
+        (format!("SELECT outbox.cancel('orders', '{id}')"), "cancelled"),
+        (format!("SELECT outbox.reschedule('orders', '{id}', now())"), "rescheduled"),
+    ] {
+        let db = Database::fresh().await;
+        db.run(&enqueue).await;
+        let replacer = begun(&db, &format!("SELECT outbox.cancel(1); {enqueue}")).await;
+        let producer = connect_as(&db, "outbox_producer").await;
+        let (outcome, ()) = tokio::join!(producer.query_one(&call, &[]), async {
+            db.lock_waits(1).await;
+            replacer.batch_execute("COMMIT").await.unwrap();
+        });
+        assert_eq!(outcome.unwrap().get::<_, &str>(0), expected);
+    }
+}
+
+#[tokio::test]
 async fn an_open_cancel_holds_back_only_its_message_and_the_rest_of_its_group() {
     for (end, expected) in [("COMMIT", vec![3]), ("ROLLBACK", vec![2, 3, 5])] {
         let db = Database::fresh().await;

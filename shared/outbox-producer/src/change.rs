@@ -35,7 +35,7 @@ impl<'a> From<(&'a str, Uuid)> for MessageKey<'a> {
 pub enum Change {
     /// The change takes effect when the transaction commits. Wake the relay then.
     Done,
-    /// A relay has claimed the message, so its target has it or will get it. Nothing has changed.
+    /// A relay has claimed the message, so its target may have it already. Nothing has changed.
     TooLate,
     /// There is no such message. It may have been cancelled before, or sent and purged.
     NotFound,

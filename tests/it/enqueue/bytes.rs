@@ -55,18 +55,31 @@ async fn text_stays_text_and_other_bytes_become_base64() {
 
 #[tokio::test]
 async fn a_consumer_gets_the_same_bytes_and_trace_state_with_or_without_an_envelope() {
-    let bytes: Vec<u8> = (0..=255).collect();
+    let binary: Vec<u8> = (0..=255).collect();
+    let payloads = [
+        (&binary[..], None),
+        (br#"{"a":  1.10}"#, None),
+        (br#""tea""#, None),
+        (br#""tea""#, Some("text/plain")),
+        (b"\xff", Some("application/json")),
+    ];
     let source = Source::parse("/shop").unwrap();
     for envelope in [Envelope::Raw, Envelope::CloudEvents { source }] {
         let (db, queue) = (Database::fresh().await, Queue::standard().await);
-        let message = of_type(None).with_traceparent("00-aa-bb-01").with_tracestate("shop=1");
-        enqueue_bytes(&db.client, &message, &bytes).await.unwrap();
+        for (bytes, content_type) in payloads {
+            let message =
+                of_type(content_type).with_traceparent("00-aa-bb-01").with_tracestate("shop=1");
+            enqueue_bytes(&db.client, &message, bytes).await.unwrap();
+        }
         let to = destinations([Destination { envelope, ..queue_at("orders", queue.url()) }]);
         let relay = relay(&db, &Queue::sdk_config(), to, RunPolicy::default());
         relay.run(None, &CancellationToken::new()).await.unwrap();
-        let consumed = as_consumed(&queue.received(1).await[0]);
-        assert_eq!(consumed.bytes().unwrap(), bytes);
-        assert_eq!(consumed.attribute("tracestate"), Some("shop=1"));
+        let mut consumed: Vec<_> = queue.received(5).await.iter().map(as_consumed).collect();
+        consumed.sort_by_key(|message| message.message_id);
+        for (consumed, (bytes, _)) in consumed.iter().zip(payloads) {
+            assert_eq!(consumed.bytes().unwrap(), bytes);
+            assert_eq!(consumed.attribute("tracestate"), Some("shop=1"));
+        }
     }
 }
 
@@ -77,6 +90,7 @@ async fn json_that_postgres_has_turned_into_hex_is_restored_and_other_text_is_ke
     for (payload, content_type, expected) in [
         (r#"'{"a": "ë"}'::bytea"#, "application/json", r#"{"a": "ë"}"#),
         ("'[1]'::bytea", "application/json", "[1]"),
+        ("'[1]'::bytea", "application/ld+json; charset=utf-8", "[1]"),
         (r"'\x7b7d'", "text/plain", r"\x7b7d"),
         (r"'\x7b22'", "application/json", r"\x7b22"),
         (r"'\x7b is a brace'", "application/json", r"\x7b is a brace"),

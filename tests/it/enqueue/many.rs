@@ -79,6 +79,7 @@ async fn a_refusal_names_the_message_and_enqueues_none() {
         (with("group", json!("private")), "messages[1] has the unknown key \"group\""),
         (with("dispatched_at", json!("now")), "messages[1] has the unknown key"),
         (with("payload_base64", json!("AA==")), "messages[1] has both"),
+        (with("payload", json!(r"\x0896ff")), "messages[1] has bytes that Postgres wrote in hex"),
         (with("payload", Value::Null), "messages[1].payload is NULL"),
         (
             with("payload", json!("private".repeat(150_000))),

@@ -73,3 +73,19 @@ async fn sql_and_rust_derive_the_same_message_ids_as_the_other_libraries() {
         assert_eq!(db.value::<String>(&sql).await, case["message_id"]);
     }
 }
+
+#[tokio::test]
+async fn a_derived_id_depends_on_neither_time_zone_nor_padding_and_needs_a_key() {
+    let db = Database::fresh().await;
+    let id_for = async |key: &str| {
+        db.value::<String>(&format!("SELECT outbox.message_id_for('t', {key})::text")).await
+    };
+    assert_eq!(id_for("'42'::char(4)").await, id_for("42").await);
+    let noon = "'2026-01-01 12:00Z'::timestamptz";
+    let before = id_for(noon).await;
+    db.run("SET timezone = 'Asia/Kathmandu'").await;
+    assert_eq!(id_for(noon).await, before);
+    let error =
+        db.client.batch_execute("SELECT outbox.message_id_for('t', NULL)").await.unwrap_err();
+    assert_eq!(error.code().unwrap().code(), "22023");
+}

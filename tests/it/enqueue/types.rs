@@ -69,6 +69,7 @@ async fn a_correlation_id_may_be_a_number_or_a_uuid_and_no_call_is_ambiguous() {
         ("42", Some("42")),
         ("42::bigint", Some("42")),
         ("NULL::bigint", None),
+        (r#"'"order-7"'::jsonb"#, Some("order-7")),
         (&as_uuid, Some(uuid)),
     ];
     for text in ["", "::text", "::varchar", "::char(1)"] {
