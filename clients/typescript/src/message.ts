@@ -47,6 +47,10 @@ export type Arguments = ReturnType<typeof toArguments>;
 
 /** The result has the keys that `outbox.enqueue_many` reads. `index` is the message's place in such a call. */
 export function toArguments(message: Message, activeTrace: TraceContext | undefined, index?: number) {
+  if (typeof message !== "object" || message === null || Array.isArray(message) || types.isPromise(message)) {
+    const place = index === undefined ? "the message" : `messages[${index}]`;
+    throw new MessageRefusedError(`not enqueued: ${place} must be an object with destination, messageType and payload`);
+  }
   try {
     return convert(message, activeTrace);
   } catch (error) {
@@ -106,11 +110,13 @@ export function uuid(field: string, value: unknown): string {
 
 export function time(field: string, value: unknown): string {
   if (!types.isDate(value) || Number.isNaN(value.getTime())) refuse(field, "must be a valid Date");
+  // Postgres can't read other years in this format.
+  if (value.getUTCFullYear() < 1 || value.getUTCFullYear() > 9999) refuse(field, "must be in the years 1 to 9999");
   return value.toISOString();
 }
 
 function headers(field: string, value: unknown): object | undefined {
-  if (Object.prototype.toString.call(value) !== "[object Object]") refuse(field, "must be a plain object");
+  if (kindOf(value) !== "Object") refuse(field, "must be a plain object");
   const entries = Object.entries(value as object).filter(([, header]) => header !== undefined);
   for (const [name, header] of entries) {
     text(field, name);
@@ -127,9 +133,16 @@ export function bytesOf(payload: unknown): Buffer | undefined {
 
 function payloadText(payload: unknown): string {
   if (typeof payload === "string") return text("payload", payload);
-  // JSON.stringify would turn these into "{}".
-  if (types.isPromise(payload) || types.isMap(payload) || types.isSet(payload)) refuse("payload", "must not be a Promise, Map or Set");
-  return toJson(payload) ?? refuse("payload", "is missing, or can't be turned into JSON");
+  if (payload === undefined) refuse("payload", "is missing");
+  const json = toJson(payload) ?? refuse("payload", "can't be turned into JSON: it is circular or a function, or its toJSON fails");
+  if (json === "null" && payload !== null) refuse("payload", "must not be NaN, Infinity or an invalid Date");
+  if (json === "{}" && kindOf(payload) !== "Object") refuse("payload", `would be empty as JSON, because its type is ${kindOf(payload)}`);
+  return json;
+}
+
+/** For example "Object", "Map" or "Promise". */
+function kindOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
 export function toJson(value: unknown): string | undefined {

@@ -1,13 +1,13 @@
 import type { Adapter } from "./adapter.js";
 import type { AwsClient } from "./aws-client.js";
 import { translate } from "./database-errors.js";
-import { NotInTransactionError } from "./errors.js";
+import { NotInTransactionError, OutboxError } from "./errors.js";
 import { type Message, toArguments } from "./message.js";
 import { inSavepoint } from "./savepoint.js";
 import { schemaName } from "./schema-name.js";
+import { Scope } from "./scope.js";
 import { type MessageRef, type Statement, Statements } from "./statements.js";
 import { activeTrace } from "./trace.js";
-import { requestWake, wakingAfter } from "./wake-scope.js";
 import { Waker } from "./waker.js";
 
 export interface OutboxOptions {
@@ -32,6 +32,7 @@ export class Outbox<Tx, Options = never> {
 
   constructor(adapter: Adapter<Tx, Options>, options: OutboxOptions = {}) {
     const { wakeQueueUrl = process.env.OUTBOX_WAKE_QUEUE_URL, sqs, logger = console } = options;
+    if (adapter.db == null) throw new TypeError("createOutbox needs your database client as its first argument");
     this.adapter = adapter;
     this.schema = schemaName(options.schema);
     this.#statements = new Statements(this.schema);
@@ -40,43 +41,58 @@ export class Outbox<Tx, Options = never> {
   }
 
   /** Runs the work in a transaction of your library, with that library's options. Wakes the relay after the commit, if needed. */
-  transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T> {
+  async transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T> {
     const db = this.adapter.db as Tx;
     // Test tools put a transaction in the client's place. Only its own commit may wake the relay.
     if (this.adapter.inTransaction(db)) return inSavepoint(this.adapter, db, work);
-    const begin = (body: typeof work) => this.adapter.transaction(body, options);
-    return this.#waker ? wakingAfter(begin, work) : begin(work);
+
+    const scope = new Scope();
+    try {
+      const committed = await this.adapter.transaction(async (tx) => {
+        // The scope starts inside the transaction, because a pool may call back in another caller's context.
+        const result = await scope.run(tx, work, this.#waker !== undefined);
+        if (scope.failure) await this.#requireNotAborted(tx, scope.failure);
+        return result;
+      }, options);
+      for (const waker of scope.wakers) waker.wake();
+      return committed;
+    } finally {
+      scope.close();
+    }
   }
 
   /** Returns the row's id. If the destination already has this `messageId` and type, it adds nothing and returns the first id. */
   async enqueue(tx: Tx, message: Message): Promise<string> {
+    this.#requireTransaction(tx);
     const id = await this.#run(tx, this.#statements.enqueue(toArguments(message, activeTrace())));
-    this.#wakeAfterCommit();
+    this.#wakeAfterCommit(tx);
     return id;
   }
 
   /** Enqueues all messages or none, in one round trip. Returns their ids in the same order. */
   async enqueueMany(tx: Tx, messages: Iterable<Message>): Promise<string[]> {
     this.#requireTransaction(tx);
+    // Array.from would turn a single message or a Promise into an empty list.
+    if (typeof messages?.[Symbol.iterator] !== "function") throw new TypeError("enqueueMany takes an array or iterable of messages");
     const trace = activeTrace();
     const all = Array.from(messages, (message, index) => toArguments(message, trace, index));
     if (all.length === 0) return [];
     const ids = await this.#run(tx, this.#statements.enqueueMany(all));
-    this.#wakeAfterCommit();
+    this.#wakeAfterCommit(tx);
     return ids.split(",");
   }
 
   /** Deletes a message, unless a relay has already claimed it. */
   async cancel(tx: Tx, message: MessageRef): Promise<"cancelled" | "too_late" | "not_found"> {
     const outcome = await this.#run<"cancelled" | "too_late" | "not_found">(tx, this.#statements.cancel(message));
-    if (outcome === "cancelled") this.#wakeAfterCommit(); // The rest of its group may be due now.
+    if (outcome === "cancelled") this.#wakeAfterCommit(tx); // The rest of its group may be due now.
     return outcome;
   }
 
   /** Changes a message's `availableAt`, unless a relay has already claimed it. */
   async reschedule(tx: Tx, message: MessageRef, availableAt: Date): Promise<"rescheduled" | "too_late" | "not_found"> {
     const outcome = await this.#run<"rescheduled" | "too_late" | "not_found">(tx, this.#statements.reschedule(message, availableAt));
-    if (outcome === "rescheduled") this.#wakeAfterCommit();
+    if (outcome === "rescheduled") this.#wakeAfterCommit(tx);
     return outcome;
   }
 
@@ -113,8 +129,21 @@ export class Outbox<Tx, Options = never> {
       const rows = await this.adapter.query(tx, sql, values);
       return rows[0]?.result as Result;
     } catch (error) {
-      throw translate(error);
+      const failure = translate(error);
+      const scope = Scope.of(tx);
+      if (scope) scope.failure = failure;
+      throw failure;
     }
+  }
+
+  // Postgres answers the COMMIT of an aborted transaction with a rollback, which most libraries report as a success.
+  async #requireNotAborted(tx: Tx, cause: unknown): Promise<void> {
+    if (!this.adapter.inTransaction(tx)) return;
+    await this.#run(tx, this.#statements.probe()).catch(() => {
+      throw new OutboxError("the transaction was rolled back, because a call failed: to catch its error and continue, use a savepoint", {
+        cause,
+      });
+    });
   }
 
   #requireTransaction(tx: Tx): void {
@@ -124,10 +153,15 @@ export class Outbox<Tx, Options = never> {
     );
   }
 
-  #wakeAfterCommit(): void {
-    if (!this.#waker || requestWake(this.#waker) || this.#hasWarnedOfLostWake) return;
-    this.#hasWarnedOfLostWake = true;
-    this.#warn("only outbox.transaction() wakes the relay by itself: use it, or call outbox.wake() after your own commit");
+  #wakeAfterCommit(tx: Tx): void {
+    if (!this.#waker) return;
+    const scope = Scope.of(tx);
+    if (scope) {
+      scope.wakers.add(this.#waker);
+    } else if (!this.#hasWarnedOfLostWake) {
+      this.#hasWarnedOfLostWake = true;
+      this.#warn("only outbox.transaction() wakes the relay by itself: use it, or call outbox.wake() after your own commit");
+    }
   }
 
   #warn(message: string): void {

@@ -58,6 +58,10 @@ export class Statements {
   receive(consumer: string, messageId: string): Statement {
     return { sql: this.#sql.receive, values: [text("consumer", consumer), uuid("messageId", messageId)] };
   }
+
+  probe(): Statement {
+    return { sql: this.#sql.probe, values: [] };
+  }
 }
 
 function identify(message: MessageRef): string[] {

@@ -2,11 +2,15 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { AwsClient } from "./aws-client.js";
+import { loadSqs } from "./aws-sdk.js";
+import { SetupError } from "./errors.js";
 import { regionOf } from "./region.js";
 
 /** At most twenty wakes a second. */
 const PAUSE_MS = 50;
 const TIMEOUT_MS = 2000;
+/** A longer timer would fire at once. */
+const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 type Send = (abortSignal: AbortSignal) => Promise<unknown>;
 
@@ -35,7 +39,7 @@ export class Waker {
 
   /** Resolves when the pending wakes have been sent or have failed, or after the timeout. */
   async flush(timeoutMs: number): Promise<void> {
-    await within(timeoutMs, () => this.#last).catch(() => {});
+    await within(Math.min(timeoutMs, LONGEST_TIMER_MS), () => this.#last).catch(() => {});
   }
 
   async #sendQueued(): Promise<void> {
@@ -51,14 +55,22 @@ export class Waker {
   #failed(error: NodeJS.ErrnoException | undefined): void {
     if (this.#isFailing) return;
     this.#isFailing = true;
-    const cause = typeof error?.code === "string" ? error.code : error?.name;
-    this.#warn(`could not wake the relay: ${cause?.endsWith("MODULE_NOT_FOUND") ? "install @aws-sdk/client-sqs" : cause}`);
+    this.#warn(`could not wake the relay: ${causeOf(error)}`);
   }
 }
 
+/** AWS's own messages are left out, because the one about a wrong signature quotes the session token. */
+function causeOf(error: NodeJS.ErrnoException | undefined): string | undefined {
+  if (typeof error?.code === "string") return error.code;
+  const isVague = error instanceof SetupError || error?.name === "Error" || error?.name === "TypeError";
+  return isVague && !("$fault" in error) ? error.message : error?.name;
+}
+
 async function connect(queueUrl: string, given: AwsClient | undefined): Promise<Send> {
-  // Bundlers accept a missing package only if its import has a `catch`.
-  const sdk = await import("@aws-sdk/client-sqs").catch((error) => Promise.reject(error));
+  if (!/^https?:\/\//i.test(queueUrl) || !URL.canParse(queueUrl)) {
+    throw new SetupError("wakeQueueUrl or OUTBOX_WAKE_QUEUE_URL must be the queue's URL, not its name or ARN");
+  }
+  const sdk = await loadSqs();
   const region = regionOf(queueUrl);
   // By default the SDK prefers the queue's host to AWS_ENDPOINT_URL, and warns on every call where they differ.
   const sqs: AwsClient = given ?? new sdk.SQSClient({ maxAttempts: 2, useQueueUrlAsEndpoint: false, ...(region && { region }) });

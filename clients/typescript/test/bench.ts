@@ -1,72 +1,96 @@
-// Prints the speed ratios of each library. Its arguments select libraries by name.
+// Prints the speed ratios of each library. Its arguments select libraries by name, and --calls and --many shorten a trial run.
 
-import { createDatabase } from "./support/database.js";
+import { parseArgs } from "node:util";
+import { createDatabase, type Database } from "./support/database.js";
 import { type Library, libraries } from "./support/libraries.js";
 
-const CALLS = 2000;
-const MANY = 10_000;
+const { values, positionals: selected } = parseArgs({
+  allowPositionals: true,
+  options: { calls: { type: "string", default: "1500" }, many: { type: "string", default: "10000" } },
+});
+const CALLS = Number(values.calls);
+const MANY = Number(values.many);
 const ROUNDS = 3;
+/** The first calls prepare statements and run in the interpreter, so they don't count. */
+const WARM_UP = Math.ceil(CALLS / 5);
+
+if (![CALLS, MANY].every((count) => Number.isInteger(count) && count > 0)) throw new Error("--calls and --many take a positive number");
+if (!selected.every((name) => name in libraries)) throw new Error(`the libraries are: ${Object.keys(libraries).join(", ")}`);
 
 const payloadOf = (n: number) => ({ order_id: n, customer: "customer-7", cents: 1250 });
 const messageOf = (n: number) => ({ destination: "orders", messageType: "order.placed.v1", payload: payloadOf(n) });
 
-const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
+const median = (samples: number[]) => samples.sort((a, b) => a - b)[samples.length >> 1] ?? Number.NaN;
 const rounded = (value: number) => Number(value.toPrecision(3));
 
-async function timed(work: () => PromiseLike<unknown>): Promise<number> {
-  const start = performance.now();
-  await work();
-  return performance.now() - start;
+type Way = (round: number) => PromiseLike<unknown>;
+
+/** Each way's median time in milliseconds. The ways take turns, also at going first, so that the machine's load affects them alike. */
+async function medians<Name extends string>(rounds: number, ways: Record<Name, Way>, reset?: () => Promise<unknown>) {
+  const turns = Object.entries<Way>(ways).map(([name, way]) => ({ name, way, samples: [] as number[] }));
+  for (let round = 0; round < rounds; round++) {
+    const first = round % turns.length;
+    for (const { way, samples } of [...turns.slice(first), ...turns.slice(0, first)]) {
+      await reset?.();
+      const start = performance.now();
+      await way(round);
+      samples.push(performance.now() - start);
+    }
+  }
+  return Object.fromEntries(turns.map(({ name, samples }) => [name, median(samples)])) as Record<Name, number>;
 }
 
-async function measure(library: Library) {
+async function measure(library: Library, database: Database) {
   // With a wake queue, so that the cost of tracking the commit is included.
   const outbox = library.createOutbox({ wakeQueueUrl: "http://127.0.0.1/unused", sqs: { send: async () => {} } });
-  const [ours, same, shortest, atOnce]: [number[], number[], number[], number[]] = [[], [], [], []];
 
-  // The three take turns, so that a change in the machine's load affects all of them.
-  await outbox.transaction(async (tx) => {
+  const call = await outbox.transaction(async (tx) => {
     const sql = library.byHand.bind(null, tx);
-    const sameSql = (payload: string) => sql`SELECT outbox.enqueue_strict(${"orders"}::text, ${"order.placed.v1"}::text, ${payload}::text,
-      ${null}::text, ${null}::text::uuid, ${null}::text::jsonb, ${null}::text::timestamptz, ${null}::text, ${null}::text, ${null}::text,
-      ${null}::text)::text AS result`;
-    const shortestSql = (payload: string) => sql`SELECT outbox.enqueue(${"orders"}, ${"order.placed.v1"}, ${payload}::text)`;
-    for (let n = 0; n < CALLS; n++) {
-      ours.push(await timed(() => outbox.enqueue(tx, messageOf(n))));
-      same.push(await timed(() => sameSql(JSON.stringify(payloadOf(n)))));
-      shortest.push(await timed(() => shortestSql(JSON.stringify(payloadOf(n)))));
-    }
+    const json = (n: number) => JSON.stringify(payloadOf(n));
+    const ways = {
+      ours: (n: number) => outbox.enqueue(tx, messageOf(n)),
+      sameSql: (n: number) => sql`SELECT outbox.enqueue_strict(${"orders"}::text, ${"order.placed.v1"}::text, ${json(n)}::text,
+        ${null}::text, ${null}::text::uuid, ${null}::text::jsonb, ${null}::text::timestamptz, ${null}::text, ${null}::text, ${null}::text,
+        ${null}::text)::text AS result`,
+      shortestSql: (n: number) => sql`SELECT outbox.enqueue(${"orders"}, ${"order.placed.v1"}, ${json(n)}::text)`,
+    };
+    await medians(WARM_UP, ways);
+    return medians(CALLS, ways);
   });
 
   const messages = Array.from({ length: MANY }, (_, n) => messageOf(n));
-  const oneByOne = await timed(() =>
-    outbox.transaction(async (tx) => {
-      for (const message of messages) await outbox.enqueue(tx, message);
-    }),
-  );
-  for (let round = 0; round < ROUNDS; round++) atOnce.push(await timed(() => outbox.transaction((tx) => outbox.enqueueMany(tx, messages))));
+  const ways = {
+    atOnce: () => outbox.transaction((tx) => outbox.enqueueMany(tx, messages)),
+    oneByOne: () =>
+      outbox.transaction(async (tx) => {
+        for (const message of messages) await outbox.enqueue(tx, message);
+      }),
+  };
+  const many = await medians(ROUNDS, ways, () => database.owner.query("TRUNCATE outbox.message"));
 
   return {
-    call_ms: rounded(median(ours)),
-    call_to_same_sql: rounded(median(ours) / median(same)),
-    call_to_shortest_sql: rounded(median(ours) / median(shortest)),
-    one_by_one_ms: rounded(oneByOne),
-    at_once_ms: rounded(median(atOnce)),
-    many_speedup: rounded(oneByOne / median(atOnce)),
+    call_microseconds: Math.round(call.ours * 1000),
+    call_vs_by_hand: rounded(call.ours / call.sameSql),
+    call_vs_shortest_sql: rounded(call.ours / call.shortestSql),
+    at_once_milliseconds: Math.round(many.atOnce),
+    many_vs_one_by_one: rounded(many.oneByOne / many.atOnce),
   };
 }
 
-const selected = process.argv.slice(2);
-const results: Record<string, object> = {};
+const results: Record<string, Awaited<ReturnType<typeof measure>>> = {};
 for (const [name, connect] of Object.entries(libraries)) {
   if (selected.length > 0 && !selected.includes(name)) continue;
   const database = await createDatabase();
   const library = await connect(database.applicationUrl, false);
   try {
-    results[name] = await measure(library);
+    results[name] = await measure(library, database);
   } finally {
     await library.close();
     await database.drop();
   }
 }
-console.log(JSON.stringify(results, null, 2));
+const worst = {
+  call_vs_by_hand: Math.max(...Object.values(results).map((result) => result.call_vs_by_hand)),
+  many_vs_one_by_one: Math.min(...Object.values(results).map((result) => result.many_vs_one_by_one)),
+};
+console.log(JSON.stringify({ ...worst, libraries: results }, null, 2));

@@ -160,6 +160,15 @@ test("an unreadable record has a code, and its error doesn't quote it", async ()
   }
 });
 
+test("a body that is missing, already parsed or not base64 is unreadable", async () => {
+  const record = lambdaRecord("{}", { message_id: ID });
+  const notBase64 = lambdaRecord("{}", { message_id: ID, content_transfer_encoding: "base64" });
+  for (const unreadable of [{ ...record, body: undefined }, { ...record, body: { id: 42 } }, notBase64]) {
+    await assert.rejects(readMessage(unreadable), { name: "UnreadableMessageError", code: "body" });
+  }
+  await assert.rejects(readMessage({ Records: [record] }), /pass one record at a time/);
+});
+
 test("with Powertools, a copy is skipped and an unreadable record fails alone", async () => {
   const handled: unknown[] = [];
   const handle = async (record: SQSRecord) => {

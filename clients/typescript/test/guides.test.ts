@@ -11,7 +11,7 @@ import { inCheckout, run } from "./support/environment.js";
 /** The commands that can't run as written, and what runs in their place. install.test.ts covers the installs. */
 const SUBSTITUTES: [RegExp, string][] = [
   [/^npm install /, "true"],
-  [/^npx prisma migrate deploy$/, 'psql "$DATABASE_URL" --set ON_ERROR_STOP=1 --file prisma/migrations/*_outbox_*/migration.sql'],
+  [/^npx prisma migrate deploy$/, "node ../../dist/support/apply.js prisma/migrations/*_outbox_*/migration.sql"],
 ];
 
 const TSCONFIG = { compilerOptions: { strict: true, module: "nodenext", types: ["node"], skipLibCheck: true, noEmit: true } };

@@ -1,7 +1,7 @@
 // Installs the package outside the checkout, as a user would, and delivers a message there.
 
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
@@ -51,7 +51,9 @@ async function assertDelivers(t: TestContext, cwd: string): Promise<void> {
   t.after(() => database.drop());
   for (const file of ["app.mts", "app.cts"]) writeFileSync(join(cwd, file), APP);
   await run("tsc", ["--strict", "--module", "node16", "--types", "node", "app.mts", "app.cts"], { cwd });
-  for (const file of ["app.mjs", "app.cjs"]) {
+  const bundling = ["mjs=app.mjs", "cjs=app.cjs", "--bundle", "--platform=node", "--outdir=bundled"];
+  await run("esbuild", bundling, { cwd });
+  for (const file of ["app.mjs", "app.cjs", "bundled/mjs.js", "bundled/cjs.js"]) {
     const args = [database.ownerUrl, new URL(queue.url).origin, queue.url, file];
     // The flag keeps CommonJS from loading the ES modules, as in Jest and older versions of Node.
     const output = await run("node", ["--no-experimental-require-module", file, ...args], { cwd });
@@ -67,14 +69,14 @@ test("the packed file installs and delivers", async (t) => {
   const file = (await run(inCheckout("clients/typescript/build"), [work])).trim();
   const cwd = await install("from-file", join(work, file));
   await assertDelivers(t, cwd);
-  await run("esbuild", ["app.mjs", "--bundle", "--platform=node", "--outfile=bundle.cjs"], { cwd });
 });
 
 test("a git URL installs and delivers, also from the lock file", async (t) => {
   // A repository with the working tree's files, so that the test also covers changes that are not committed yet.
   const repository = join(work, "repository");
   const list = ["ls-files", "--cached", "--others", "--exclude-standard", "LICENSE", ".gitignore", "sql", "clients/typescript"];
-  for (const file of (await run("git", list, { cwd: inCheckout("") })).trim().split("\n")) cpSync(inCheckout(file), join(repository, file));
+  const files = (await run("git", list, { cwd: inCheckout("") })).trim().split("\n");
+  for (const file of files.filter((listed) => existsSync(inCheckout(listed)))) cpSync(inCheckout(file), join(repository, file));
   const git = (...args: string[]) => run("git", ["-c", "user.name=test", "-c", "user.email=test@localhost", ...args], { cwd: repository });
   await git("init");
   await git("add", ".");

@@ -42,16 +42,41 @@ test("a value that would be changed or lost is refused", async () => {
   const circular: Record<string, unknown> = {};
   circular.self = circular;
   const refused = {
-    payload: [undefined, circular, Promise.resolve(1), new Map([[1, 2]]), () => {}, "\ud83d"],
+    payload: [
+      undefined,
+      circular,
+      Promise.resolve(1),
+      new Map([[1, 2]]),
+      new Blob(["a"]),
+      new Error("a"),
+      () => {},
+      "\ud83d",
+      Number.NaN,
+      new Date(Number.NaN),
+    ],
     destination: [undefined],
     messageGroup: [{}, Number.NaN],
-    availableAt: ["2099-01-01", new Date(Number.NaN)],
+    availableAt: ["2099-01-01", new Date(Number.NaN), new Date(Date.now() * 1000)],
     headers: [new Map([["a", "b"]]), { a: Number.NaN }, { a: true }],
     messageGroupId: ["a misspelt field"],
   };
   for (const [field, values] of Object.entries(refused)) {
     for (const value of values) await assert.rejects(stored({ [field]: value }), { name: "MessageRefusedError", field });
   }
+});
+
+test("a wrong argument is named in the error", async () => {
+  assert.throws(() => createOutbox(undefined as never), /needs your database client/);
+  await assert.rejects(outbox.enqueue(messageOf() as never, undefined as never), { name: "NotInTransactionError" });
+  await outbox.transaction(async (tx) => {
+    for (const message of [undefined, null, "text", [messageOf()], Promise.resolve(messageOf())]) {
+      await assert.rejects(outbox.enqueue(tx, message as never), /the message must be an object/);
+      await assert.rejects(outbox.enqueueMany(tx, [messageOf(), message as never]), /messages\[1\] must be an object/);
+    }
+    for (const messages of [undefined, messageOf(), Promise.resolve([messageOf()])]) {
+      await assert.rejects(outbox.enqueueMany(tx, messages as never), /takes an array/);
+    }
+  });
 });
 
 test("a login without the right gets a SetupError", async () => {

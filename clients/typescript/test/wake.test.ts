@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, type TestContext, test } from "node:test";
 import { SQS } from "@aws-sdk/client-sqs";
+import type { OutboxOptions } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/pg";
 import { createQueue, endpoint } from "./support/aws.js";
 import { messageOf } from "./support/cases.js";
@@ -77,6 +78,24 @@ test("a missing queue is logged once and fails nobody, even with a broken logger
   assert.match(String(warnings), /could not wake the relay/);
 });
 
+test("a warning names the cause", async () => {
+  const causes: [OutboxOptions, RegExp][] = [
+    [{ wakeQueueUrl: "wake" }, /must be the queue's URL/],
+    [{ wakeQueueUrl: "arn:aws:sqs:us-east-1:000000000000:wake" }, /must be the queue's URL/],
+    [
+      { wakeQueueUrl: `${endpoint}/unused`, sqs: new SQS({ endpoint, region: () => Promise.reject<string>(new Error("no region")) }) },
+      /no region/,
+    ],
+  ];
+  for (const [options, cause] of causes) {
+    const warnings: string[] = [];
+    const outbox = createOutbox(database.owner, { ...options, logger: { warn: (warning) => warnings.push(warning) } });
+    outbox.wake();
+    await outbox.flush(Number.POSITIVE_INFINITY);
+    assert.match(String(warnings), cause);
+  }
+});
+
 test("a queue that doesn't answer holds up neither the commit nor later wakes", async (t) => {
   const { server, url } = await silentServer(t);
   const warnings: string[] = [];
@@ -126,5 +145,20 @@ test("a forked worker sends its wake before it exits", async (t) => {
     }`;
   writeFileSync("dist/forking.js", program);
   await run("node", ["dist/forking.js"], { env: { OUTBOX_WAKE_QUEUE_URL: queue.url } });
+  assert.deepEqual(bodies(await queue.receive()), ["wake"]);
+});
+
+test("a bundled handler sends its wake before Lambda freezes it", async (t) => {
+  const queue = await createQueue(t);
+  const program = `
+    import { createOutbox } from "outbox-relay-client/pg";
+    import pg from "pg";
+    const outbox = createOutbox(new pg.Pool({ connectionString: process.env.DATABASE_URL }));
+    const message = { destination: "orders", messageType: "t", payload: {} };
+    const handler = outbox.flushAfter(() => outbox.transaction((tx) => outbox.enqueue(tx, message)));
+    handler().then(() => process.exit());`;
+  writeFileSync("dist/handler.js", program);
+  await run("esbuild", ["dist/handler.js", "--bundle", "--minify", "--platform=node", "--outfile=dist/bundle.cjs"]);
+  await run("node", ["dist/bundle.cjs"], { env: { DATABASE_URL: database.applicationUrl, OUTBOX_WAKE_QUEUE_URL: queue.url } });
   assert.deepEqual(bodies(await queue.receive()), ["wake"]);
 });

@@ -51,6 +51,8 @@ async function onClient<T>(
   if (isolationLevel && !ISOLATION_LEVELS.includes(isolationLevel)) {
     throw new TypeError(`isolationLevel must be one of: ${ISOLATION_LEVELS.join(", ")}`);
   }
+  if (ours.has(client)) throw new OutboxError("a Client runs one transaction at a time: pass a Pool to createOutbox");
+  ours.set(client, false);
   try {
     await client.query(isolationLevel ? `BEGIN ISOLATION LEVEL ${isolationLevel}` : "BEGIN");
     ours.set(client, true);

@@ -1,7 +1,8 @@
 // Fetches a body that the relay has stored in S3.
 
 import type { AwsClient } from "../aws-client.js";
-import { SetupError, UnreadableMessageError } from "../errors.js";
+import { loadS3 } from "../aws-sdk.js";
+import { UnreadableMessageError } from "../errors.js";
 import { asObject, asString, parse } from "./json.js";
 
 let defaultClient: AwsClient | undefined;
@@ -17,9 +18,7 @@ export async function fetchBody(pointer: string, size: string, bucket: string | 
   if (!bucket) throw new UnreadableMessageError("body_in_s3", "the message's body is in S3: pass the option bucket to readMessage");
   if (place?.s3BucketName !== bucket) throw new UnreadableMessageError("body_in_s3", `the body is in another bucket than ${bucket}`);
 
-  const sdk = await import("@aws-sdk/client-s3").catch((cause) => {
-    throw new SetupError("install @aws-sdk/client-s3 to read bodies from S3", { cause });
-  });
+  const sdk = await loadS3();
   if (!s3) defaultClient ??= new sdk.S3Client();
   const object = await (s3 ?? defaultClient)?.send(new sdk.GetObjectCommand({ Bucket: bucket, Key: key }));
   const bytes = await (object as { Body: { transformToByteArray(): Promise<Uint8Array> } }).Body.transformToByteArray();

@@ -40,7 +40,7 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
   // These two describe the transport, and would be wrong on a message that the consumer enqueues with the same headers.
   const { content_transfer_encoding: encoding, ExtendedPayloadSize: _, ...attributes } = contents.attributes;
 
-  const body = Buffer.from(contents.body, encoding === "base64" ? "base64" : "utf8");
+  const body = encoding === "base64" ? fromBase64(contents.body) : Buffer.from(contents.body);
   return {
     messageId: messageIdIn(attributes),
     messageType: attributes.message_type,
@@ -54,6 +54,13 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
       return value as T;
     },
   };
+}
+
+function fromBase64(text: string): Buffer {
+  const bytes = Buffer.from(text, "base64");
+  // Buffer skips whatever it can't decode.
+  if (bytes.toString("base64") !== text) throw new UnreadableMessageError("body", "the message's body is marked as base64, but is not");
+  return bytes;
 }
 
 function messageIdIn({ message_id: messageId }: Record<string, string>): string {

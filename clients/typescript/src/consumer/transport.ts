@@ -30,7 +30,12 @@ function fromSqs(record: JsonObject): Contents {
     const value = asString(asObject(attribute)?.stringValue ?? asObject(attribute)?.StringValue);
     return value === undefined ? [] : [[name, value]];
   });
-  return { body: asString(record.body ?? record.Body) ?? "", attributes: Object.fromEntries(attributes) };
+  const body = record.body ?? record.Body;
+  // A record with neither is no SQS record at all, which is reported as a missing message id.
+  if (typeof body !== "string" && (body !== undefined || attributes.length > 0)) {
+    throw new UnreadableMessageError("body", "the record's body is not a string: read the message before any middleware parses it");
+  }
+  return { body: body ?? "", attributes: Object.fromEntries(attributes) };
 }
 
 function fromNotification(notification: JsonObject): Contents {

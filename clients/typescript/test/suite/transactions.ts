@@ -59,6 +59,15 @@ export function transactionCases(setup: Setup): void {
     await assertCommitted("a", "c");
   });
 
+  test("a refusal that is caught without a savepoint doesn't look like a commit", async () => {
+    const swallowing = setup.outbox.transaction(async (tx) => {
+      await write(tx, "a");
+      await assert.rejects(setup.outbox.enqueue(tx, messageOf({ payload: "" })), MessageRefusedError);
+    });
+    await assert.rejects(swallowing, (error: Error) => /rolled back/.test(error.message) && error.cause instanceof MessageRefusedError);
+    await assertCommitted();
+  });
+
   test("an outbox that is created on a transaction uses savepoints", async () => {
     await setup.library.ownTransaction(async (tx) => {
       const outbox = setup.library.createOutbox({}, tx);

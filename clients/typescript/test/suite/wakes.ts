@@ -1,6 +1,7 @@
 // When a wake is sent. wake.test.ts tests how it is sent.
 
 import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { messageOf } from "../support/cases.js";
@@ -43,6 +44,21 @@ export function wakeCases(setup: Setup): void {
     });
     await assert.rejects(failedCommit, (error) => /23505/.test(inspect(error, { depth: null })));
     assert.deepEqual(await sent(), []);
+  });
+
+  test("the wake follows the commit of the call's own transaction, wherever the call is made", async () => {
+    const { outbox, sent, warnings } = watched();
+    await outbox.transaction(async (tx) => {
+      await outbox.transaction(() => outbox.enqueue(tx, messageOf()));
+      assert.deepEqual(await sent(), []);
+    });
+    assert.deepEqual(await sent(), [1]);
+
+    // A job queue or a batching loader runs its callbacks outside the transaction's async context.
+    const outside = new AsyncResource("elsewhere");
+    await outbox.transaction((tx) => outside.runInAsyncScope(() => outbox.enqueue(tx, messageOf())));
+    assert.deepEqual(await sent(), [1, 2]);
+    assert.deepEqual(warnings, []);
   });
 
   test("a reschedule and a cancel wake the relay", async () => {

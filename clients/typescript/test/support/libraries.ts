@@ -102,7 +102,9 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
   "postgres.js 3": async (url, isPooled) => onPostgresJs(postgres3(url, { prepare: !isPooled }) as unknown as postgres.Sql),
 
   async Prisma(url) {
-    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }), transactionOptions: { timeout: 120_000 } });
+    // The defaults, two seconds to begin and five to finish, are too short for a loaded machine.
+    const transactionOptions = { maxWait: 600_000, timeout: 3_600_000 };
+    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }), transactionOptions });
     return library({
       createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
       serializable: { isolationLevel: "Serializable" },

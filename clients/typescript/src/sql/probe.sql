@@ -1,0 +1,2 @@
+-- Fails if Postgres has aborted the transaction.
+SELECT 'open' AS result
