@@ -1,20 +1,24 @@
 """The Django app: its migrations, checks and hooks."""
 
 import io
+import json
 import sys
 from collections.abc import Iterator
 from contextlib import closing
+from datetime import datetime, timedelta, timezone
 from typing import Any
 from unittest import mock
 
 import pytest
 from django.core import checks
 from django.core.management import call_command
+from django.core.serializers.json import DjangoJSONEncoder
 from django.core.signals import request_finished
 from django.db import connections
 from django.db.migrations.loader import MigrationLoader
 from django.test import TransactionTestCase, override_settings
 from django.utils.connection import ConnectionProxy
+from django.utils.translation import gettext_lazy
 
 from outbox_client import SCHEMA_VERSION, Outbox, SetupError
 
@@ -55,6 +59,42 @@ def test_django_installs_the_outbox_and_keeps_it_when_going_back(project: Django
             assert_up_to_date(empty_url, OUTBOX_SCHEMA="100% mine")
         assert problems(project) == []
     assert problems(project) == ["outbox_client.W002"]
+
+
+def test_the_advice_for_a_missing_outbox_deletes_no_message(project: DjangoClient) -> None:
+    manage(project, "migrate")
+    with project.transaction():
+        project.call("enqueue", "orders", "t", {})
+    with override_settings(OUTBOX_SCHEMA="absent"):
+        (warning,) = checks.run_checks(databases=[project.alias])
+    assert "migrate outbox_client zero" in str(warning.hint) and "deletes no message" in str(warning.hint)
+    manage(project, "migrate", "outbox_client", "zero")
+    manage(project, "migrate")
+    project.helper("assert_enqueued")
+
+
+@pytest.mark.parametrize(
+    ("apps", "advice"),
+    [
+        ([], 'so add "outbox_client.django" to INSTALLED_APPS'),
+        (["outbox_client"], 'so add "outbox_client.django" to INSTALLED_APPS'),
+        (["outbox_client.django"], "so run the migrations"),
+        (["outbox_client.django.apps.OutboxConfig"], "so run the migrations"),
+    ],
+)
+def test_a_missing_outbox_names_the_app_unless_it_is_installed(project: DjangoClient, apps: list[str], advice: str) -> None:
+    with override_settings(INSTALLED_APPS=apps), pytest.raises(SetupError, match=advice), project.transaction():
+        project.call("enqueue", "orders", "t", {})
+
+
+def test_lazy_text_and_durations_are_written_as_django_writes_them(owner_url: str, owner: Any) -> None:
+    values = [gettext_lazy("Placed"), timedelta(0), timedelta(days=1, seconds=7384, microseconds=50), timedelta(seconds=-1.5)]
+    payload = {"values": values, "at": datetime(2030, 1, 2, microsecond=123456, tzinfo=timezone.utc)}
+    with closing(DjangoClient(owner_url, False)) as client, client.transaction():
+        client.call("enqueue", "orders", "t", payload)
+        stored = client.helper("assert_enqueued", payload=payload).payload
+    assert stored["values"] == json.loads(json.dumps(values, cls=DjangoJSONEncoder))
+    assert stored["at"] == "2030-01-02T00:00:00.123456+00:00"  # Django's encoder would cut it to milliseconds.
 
 
 def test_django_upgrades_an_outbox_that_it_did_not_install(project: DjangoClient, empty_url: str) -> None:
@@ -106,6 +146,21 @@ def test_djangos_checks_find_bad_settings_and_a_missing_grant(owner_url: str, mo
             assert problems(stranger) == ["outbox_client.E002", "outbox_client.E003", "outbox_client.E004"]
     with mock.patch("django.db.connections.all", return_value=[mock.Mock(vendor="sqlite")]):
         assert problems() == ["outbox_client.E001"]
+
+
+@pytest.mark.parametrize(
+    ("names", "hints"),
+    [
+        (["OUTBOX_WAKE_QUEUE"], ["Did you mean OUTBOX_WAKE_QUEUE_URL?"]),
+        (["OUTBOX_WAKE_URL"], ["Did you mean OUTBOX_WAKE_QUEUE_URL?"]),
+        (["OUTBOX_SHEMA"], ["Did you mean OUTBOX_SCHEMA?"]),
+        (["OUTBOX_SCHEMA", "OUTBOX_SCHEMA_OWNER", "OUTBOX_SCHEMAS"], []),
+        (["OUTBOX_DATABASE_URL", "OUTBOX_DESTINATIONS", "OUTBOX_CACHE", "OUTBOX_SCHEDULE", "INBOX_SCHEMA", "ORDERS_QUEUE_URL"], []),
+    ],
+)
+def test_djangos_checks_find_only_near_misses_of_our_settings(names: list[str], hints: list[str]) -> None:
+    with override_settings(**dict.fromkeys(names, "x")):
+        assert [found.hint for found in checks.run_checks() if found.id == "outbox_client.W003"] == hints
 
 
 def test_on_lambda_a_django_request_ends_only_after_its_wake(

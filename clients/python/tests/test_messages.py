@@ -2,6 +2,7 @@
 
 import enum
 import pickle
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import date, datetime, timezone
@@ -78,6 +79,26 @@ def test_a_value_that_postgres_cannot_take_is_refused(owner: Any, field: str, va
     with pytest.raises(MessageRefused, match=rf"messages\[1\]\.{field}") as refused, outbox.transaction(owner):
         outbox.enqueue_many(owner, [Message("orders", "t", {}), Message(**fields)])
     assert refused.value.field == field
+
+
+@pytest.mark.parametrize("message_id", [3, "order-3"])
+def test_a_message_id_that_is_no_uuid_points_to_message_id_for(owner: Any, message_id: Any) -> None:
+    calls: list[Callable[[], object]] = [
+        lambda: outbox.enqueue(owner, "orders", "t", {}, message_id=message_id),
+        lambda: outbox.enqueue_many(owner, [Message("orders", "t", {}, message_id=message_id)]),
+        lambda: outbox.cancel(owner, destination="orders", message_id=message_id),
+        lambda: outbox.receive(owner, "billing", message_id),
+    ]
+    for call in calls:
+        with pytest.raises(MessageRefused, match=r"message_id must be a UUID.*message_id_for") as refused, outbox.transaction(owner):
+            call()
+        assert refused.value.field == "message_id"
+
+
+def test_a_payload_in_place_of_the_type_is_named_as_a_dict(owner: Any) -> None:
+    payload: Any = {"order_id": 3}
+    with pytest.raises(MessageRefused, match=r"^message_type must be a str, but is a dict$"):
+        outbox.enqueue(owner, "orders", payload, "order.placed.v1")
 
 
 def test_many_messages_must_be_messages(owner: Any) -> None:

@@ -128,6 +128,7 @@ def test_an_outage_is_logged_once_and_fails_nobody(queue: Queue, sqs: Any, caplo
         flush(timeout=30)
     (warning,) = caplog.messages
     assert "could not wake the relay" in warning and "NonExistentQueue" in warning
+    assert f"queue '{queue.url.rpartition('/')[2]}-missing', set by OUTBOX_WAKE_QUEUE_URL" in warning
 
 
 def test_a_lambda_handler_returns_or_raises_only_after_its_wake(queue: Queue, sqs: Any) -> None:

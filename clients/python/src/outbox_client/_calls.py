@@ -8,7 +8,7 @@ from uuid import UUID
 
 from ._errors import MessageRefused
 from ._json import to_json
-from ._message import Message, arguments_of, current_trace, storable, timestamp
+from ._message import Message, arguments_of, current_trace, message_id_text, storable, timestamp
 
 T = TypeVar("T")
 
@@ -74,10 +74,10 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
     if isinstance(id, int) and destination is None and message_id is None:
         return {"id": str(id)}
     if id is None and destination is not None and message_id is not None:
-        return {"destination": storable(destination, "destination"), "message_id": storable(str(message_id), "message_id")}
+        return {"destination": storable(destination, "destination"), "message_id": message_id_text(message_id)}
     raise TypeError("pass either the number that enqueue returned, or both destination= and message_id=")
 
 
 def receive(consumer: str, message_id: UUID | str) -> Call[bool]:
-    arguments = {"consumer": storable(consumer, "consumer"), "message_id": storable(str(message_id), "message_id")}
+    arguments = {"consumer": storable(consumer, "consumer"), "message_id": message_id_text(message_id)}
     return Call("receive", arguments, lambda text: text == "true", role="outbox_consumer")

@@ -38,7 +38,7 @@ class UnreadableMessage(OutboxError):
         return str(self.args[0])
 
 
-def raise_as_ours(error: BaseException, role: str) -> None:
+def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
     """Raises this package's error for a database error, if there is one. `role` is the one that the statement needs.
 
     The original is hidden, because its details and SQLAlchemy's list of parameters can quote the payload.
@@ -49,7 +49,7 @@ def raise_as_ours(error: BaseException, role: str) -> None:
     if sqlstate.startswith("22"):
         raise MessageRefused(text, column) from None
     if sqlstate in ("3F000", "42883", "42P01"):
-        raise SetupError(f"the outbox's schema is missing or too old, so run the migrations ({text})") from None
+        raise SetupError(f"the outbox's schema is missing or too old, so {how_to_install} ({text})") from None
     if sqlstate == "42501":
         raise SetupError(f"{text}; the login needs: GRANT {role} TO your_login") from None
 

@@ -72,7 +72,7 @@ def arguments_of(message: Message, trace: Mapping[str, str]) -> dict[str, Any]:
     if message.message_group is not None:
         arguments["message_group"] = key_text(message.message_group, "message_group")
     if message.message_id is not None:
-        arguments["message_id"] = key_text(message.message_id, "message_id")
+        arguments["message_id"] = message_id_text(message.message_id)
     if message.headers:
         arguments["headers"] = _checked_headers(message.headers)
     if message.available_at is not None:
@@ -113,6 +113,15 @@ def key_text(key: object, field: str) -> str:
     if isinstance(key, (int, UUID)) and not isinstance(key, bool):
         return str(key)
     raise MessageRefused(f"{field} must be a str, int or UUID, but is a {type(key).__name__}", field)
+
+
+def message_id_text(message_id: object) -> str:
+    text = storable(str(message_id), "message_id")
+    try:
+        UUID(text)
+    except ValueError:
+        raise MessageRefused("message_id must be a UUID; derive one with message_id_for(message_type, key)", "message_id") from None
+    return text
 
 
 def _checked_headers(headers: Headers) -> Headers:

@@ -89,7 +89,12 @@ class Waker:
         """Logs an outage once, and not for every commit."""
         failure = _describe(error)
         if failure != self._last_failure:
-            log.warning("could not wake the relay, so messages wait for its timer: %s", failure)
+            name = re.split("[/@]", self._url.partition("?")[0].rstrip("/"))[-1]  # The rest of a URL can hold credentials.
+            log.warning(
+                "could not wake the relay, so messages wait for its timer: %s (queue %r, set by OUTBOX_WAKE_QUEUE_URL or wake_queue_url=)",
+                failure,
+                name,
+            )
         self._last_failure = failure
 
 

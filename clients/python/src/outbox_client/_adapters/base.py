@@ -27,6 +27,9 @@ class Adapter:
     def wake_after_commit(self, waker: Waker) -> None:
         raise NotImplementedError
 
+    def how_to_install(self) -> str:
+        return "run the migrations"
+
     def _begin(self, call: Call[T], schema: str) -> str:
         if call.needs_transaction and not self.is_in_transaction():
             raise NotInTransaction(f"call the outbox in the transaction that changes your data: {self.how_to_begin}")
@@ -52,7 +55,7 @@ class SyncAdapter(Adapter):
         try:
             text = self.fetch(sql, call.arguments)
         except Exception as error:
-            raise_as_ours(error, call.role)
+            raise_as_ours(error, call.role, self.how_to_install())
             raise
         return self._finish(call, text, waker)
 
@@ -70,7 +73,7 @@ class AsyncAdapter(Adapter):
         try:
             text = await self.fetch(sql, call.arguments)
         except Exception as error:
-            raise_as_ours(error, call.role)
+            raise_as_ours(error, call.role, self.how_to_install())
             raise
         return self._finish(call, text, waker)
 

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from django.conf import settings
 from django.db import transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.connection import ConnectionProxy
@@ -20,6 +21,11 @@ class Django(SyncAdapter):
 
     def wake_after_commit(self, waker: Waker) -> None:
         self.connection.on_commit(waker.wake)
+
+    def how_to_install(self) -> str:
+        if any(app.startswith("outbox_client.django") for app in settings.INSTALLED_APPS):
+            return super().how_to_install()
+        return 'add "outbox_client.django" to INSTALLED_APPS and run the migrations'
 
     def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
         if self.connection.vendor != "postgresql":

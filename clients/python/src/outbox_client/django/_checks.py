@@ -1,9 +1,12 @@
 """The system checks."""
 
+import os
 from collections.abc import Sequence
+from difflib import get_close_matches
 from importlib.util import find_spec
 from typing import Any
 
+from django.conf import settings
 from django.core.checks import CheckMessage, Error, Warning
 from django.db import connections, router
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -13,6 +16,8 @@ from .._schema import SCHEMA_VERSION
 from . import _database, _settings
 
 _APP = "outbox_client"
+_SETTINGS = ("OUTBOX_SCHEMA", "OUTBOX_WAKE_QUEUE_URL")
+_SIMILARITY = 0.82  # OUTBOX_WAKE_URL is a near miss, but OUTBOX_CACHE is not.
 
 
 def check_settings(**_: Any) -> list[CheckMessage]:
@@ -28,7 +33,17 @@ def check_settings(**_: Any) -> list[CheckMessage]:
         found.append(Error("OUTBOX_WAKE_QUEUE_URL is not a URL.", hint="Use the stack's output WakeQueueUrl.", id=f"{_APP}.E003"))
     if url and find_spec("boto3") is None:
         found.append(Error("OUTBOX_WAKE_QUEUE_URL is set, but boto3 is not installed.", hint="pip install boto3", id=f"{_APP}.E004"))
-    return found
+    return found + _misspelt_settings()
+
+
+def _misspelt_settings() -> list[Warning]:
+    """If our setting is set too, a similar name is probably the project's own."""
+    unset = [name for name in _SETTINGS if not hasattr(settings, name) and name not in os.environ]
+    return [
+        Warning(f"The outbox does not read the setting {given}.", hint=f"Did you mean {meant}?", id=f"{_APP}.W003")
+        for given in dir(settings)
+        for meant in get_close_matches(given, unset, n=1, cutoff=_SIMILARITY)
+    ]
 
 
 def check_database(*, databases: Sequence[str] | None = None, **_: Any) -> list[CheckMessage]:
@@ -49,7 +64,10 @@ def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:
     if (access == "missing" or _database.version(connection) < SCHEMA_VERSION) and _is_migrated(connection):
         return Warning(
             f"The outbox in {where} is missing or too old, although its migrations are recorded.",
-            hint=f"Check OUTBOX_SCHEMA. To install it again, run `manage.py migrate {_APP} zero`, and then `manage.py migrate`.",
+            hint=(
+                f"Check OUTBOX_SCHEMA. To install it again, run `manage.py migrate {_APP} zero`, and then `manage.py migrate`. "
+                "This deletes no message: the first command only marks the migrations as not applied."
+            ),
             id=f"{_APP}.W002",
         )
     return None
