@@ -11,7 +11,7 @@ interface DriverError {
 }
 
 /** Returns the error to throw. Any that is not about the outbox, such as a deadlock, stays the driver's own. */
-export function translate(error: unknown): unknown {
+export function translate(error: unknown, schema: string): unknown {
   const { code, message = "" } = unwrap(error ?? {});
   // Some libraries put the statement before Postgres's message, or its hint after it.
   const [refusal, column] = /not (?:enqueued|rescheduled): (?:messages\[\d+\]\.)?(\w+).*/.exec(message) ?? [];
@@ -24,7 +24,10 @@ export function translate(error: unknown): unknown {
     return new MessageRefusedError(refusal ?? `Postgres can't read one of the values (SQLSTATE ${code})`, field);
   }
   if (code === "42883" || code === "3F000" || code === "42P01") {
-    return new SetupError(`the outbox's schema is missing or too old (SQLSTATE ${code}): run your migrations`);
+    return new SetupError(
+      `the outbox's schema ${JSON.stringify(schema)} is missing or too old (SQLSTATE ${code}): ` +
+        "run your migrations, or correct the option schema or OUTBOX_SCHEMA",
+    );
   }
   if (code === "42501") {
     return new SetupError("this login lacks a right on the outbox: GRANT outbox_producer to enqueue, or outbox_consumer to receive");

@@ -47,7 +47,7 @@ export type Arguments = ReturnType<typeof toArguments>;
 
 /** The result has the keys that `outbox.enqueue_many` reads. `index` is the message's place in such a call. */
 export function toArguments(message: Message, activeTrace: TraceContext | undefined, index?: number) {
-  if (typeof message !== "object" || message === null || Array.isArray(message) || types.isPromise(message)) {
+  if (typeof message !== "object" || message === null || Array.isArray(message) || isThenable(message)) {
     const place = index === undefined ? "the message" : `messages[${index}]`;
     throw new MessageRefusedError(`not enqueued: ${place} must be an object with destination, messageType and payload`);
   }
@@ -134,10 +134,27 @@ export function bytesOf(payload: unknown): Buffer | undefined {
 function payloadText(payload: unknown): string {
   if (typeof payload === "string") return text("payload", payload);
   if (payload === undefined) refuse("payload", "is missing");
-  const json = toJson(payload) ?? refuse("payload", "can't be turned into JSON: it is circular or a function, or its toJSON fails");
+  const json = toJson(payload);
+  // Only a payload that became JSON is free of cycles, and safe to search.
+  if (json === undefined ? isThenable(payload) : holdsThenable(payload))
+    refuse("payload", "is or contains a promise: add the missing await");
+  if (json === undefined) refuse("payload", "can't be turned into JSON: it is circular or a function, or its toJSON fails");
   if (json === "null" && payload !== null) refuse("payload", "must not be NaN, Infinity or an invalid Date");
   if (json === "{}" && kindOf(payload) !== "Object") refuse("payload", `would be empty as JSON, because its type is ${kindOf(payload)}`);
   return json;
+}
+
+/** The queries of Prisma and other libraries are not real Promises. */
+function isThenable(value: unknown): boolean {
+  return typeof (value as PromiseLike<unknown> | null)?.then === "function";
+}
+
+/** Searches the values that `JSON.stringify` visits. */
+function holdsThenable(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  if (isThenable(value)) return true;
+  const shown: unknown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
+  return typeof shown === "object" && shown !== null && (isThenable(shown) || Object.values(shown).some(holdsThenable));
 }
 
 /** For example "Object", "Map" or "Promise". */

@@ -2,6 +2,7 @@ import type { Adapter } from "./adapter.js";
 import type { AwsClient } from "./aws-client.js";
 import { translate } from "./database-errors.js";
 import { NotInTransactionError, OutboxError } from "./errors.js";
+import { finishingCalls, noteCall } from "./forgotten-calls.js";
 import { type Message, toArguments } from "./message.js";
 import { inSavepoint } from "./savepoint.js";
 import { schemaName } from "./schema-name.js";
@@ -21,6 +22,8 @@ export interface OutboxOptions {
   logger?: { warn(message: string): void } | undefined;
 }
 
+const OPTIONS: string[] = ["schema", "wakeQueueUrl", "sqs", "logger"] satisfies (keyof OutboxOptions)[];
+
 /** Create one for each database, with `createOutbox` from your library's module, such as `outbox-relay-client/prisma`. */
 export class Outbox<Tx, Options = never> {
   readonly adapter: Adapter<Tx, Options>;
@@ -33,6 +36,8 @@ export class Outbox<Tx, Options = never> {
   constructor(adapter: Adapter<Tx, Options>, options: OutboxOptions = {}) {
     const { wakeQueueUrl = process.env.OUTBOX_WAKE_QUEUE_URL, sqs, logger = console } = options;
     if (adapter.db == null) throw new TypeError("createOutbox needs your database client as its first argument");
+    const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
+    if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
     this.adapter = adapter;
     this.schema = schemaName(options.schema);
     this.#statements = new Statements(this.schema);
@@ -42,15 +47,17 @@ export class Outbox<Tx, Options = never> {
 
   /** Runs the work in a transaction of your library, with that library's options. Wakes the relay after the commit, if needed. */
   async transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T> {
+    if (typeof work !== "function") throw new TypeError("outbox.transaction takes a function, such as async (tx) => ..., and no array");
+    const wholeWork = finishingCalls(work);
     const db = this.adapter.db as Tx;
     // Test tools put a transaction in the client's place. Only its own commit may wake the relay.
-    if (this.adapter.inTransaction(db)) return inSavepoint(this.adapter, db, work);
+    if (this.adapter.inTransaction(db)) return inSavepoint(this.adapter, db, wholeWork);
 
     const scope = new Scope();
     try {
       const committed = await this.adapter.transaction(async (tx) => {
         // The scope starts inside the transaction, because a pool may call back in another caller's context.
-        const result = await scope.run(tx, work, this.#waker !== undefined);
+        const result = await scope.run(tx, wholeWork, this.#waker !== undefined);
         if (scope.failure) await this.#requireNotAborted(tx, scope.failure);
         return result;
       }, options);
@@ -62,43 +69,53 @@ export class Outbox<Tx, Options = never> {
   }
 
   /** Returns the row's id. If the destination already has this `messageId` and type, it adds nothing and returns the first id. */
-  async enqueue(tx: Tx, message: Message): Promise<string> {
-    this.#requireTransaction(tx);
-    const id = await this.#run(tx, this.#statements.enqueue(toArguments(message, activeTrace())));
-    this.#wakeAfterCommit(tx);
-    return id;
+  enqueue(tx: Tx, message: Message): Promise<string> {
+    return noteCall(tx, async () => {
+      this.#requireTransaction(tx);
+      const id = await this.#run(tx, this.#statements.enqueue(toArguments(message, activeTrace())));
+      this.#wakeAfterCommit(tx);
+      return id;
+    });
   }
 
   /** Enqueues all messages or none, in one round trip. Returns their ids in the same order. */
-  async enqueueMany(tx: Tx, messages: Iterable<Message>): Promise<string[]> {
-    this.#requireTransaction(tx);
-    // Array.from would turn a single message or a Promise into an empty list.
-    if (typeof messages?.[Symbol.iterator] !== "function") throw new TypeError("enqueueMany takes an array or iterable of messages");
-    const trace = activeTrace();
-    const all = Array.from(messages, (message, index) => toArguments(message, trace, index));
-    if (all.length === 0) return [];
-    const ids = await this.#run(tx, this.#statements.enqueueMany(all));
-    this.#wakeAfterCommit(tx);
-    return ids.split(",");
+  enqueueMany(tx: Tx, messages: Iterable<Message>): Promise<string[]> {
+    return noteCall(tx, async () => {
+      this.#requireTransaction(tx);
+      // Array.from would turn a single message or a Promise into an empty list.
+      if (typeof messages?.[Symbol.iterator] !== "function") throw new TypeError("enqueueMany takes an array or iterable of messages");
+      const trace = activeTrace();
+      const all = Array.from(messages, (message, index) => toArguments(message, trace, index));
+      if (all.length === 0) return [];
+      const ids = await this.#run(tx, this.#statements.enqueueMany(all));
+      this.#wakeAfterCommit(tx);
+      return ids.split(",");
+    });
   }
 
   /** Deletes a message, unless a relay has already claimed it. */
-  async cancel(tx: Tx, message: MessageRef): Promise<"cancelled" | "too_late" | "not_found"> {
-    const outcome = await this.#run<"cancelled" | "too_late" | "not_found">(tx, this.#statements.cancel(message));
-    if (outcome === "cancelled") this.#wakeAfterCommit(tx); // The rest of its group may be due now.
-    return outcome;
+  cancel(tx: Tx, message: MessageRef): Promise<"cancelled" | "too_late" | "not_found"> {
+    return noteCall(tx, async () => {
+      const outcome = await this.#run<"cancelled" | "too_late" | "not_found">(tx, this.#statements.cancel(message));
+      if (outcome === "cancelled") this.#wakeAfterCommit(tx); // The rest of its group may be due now.
+      return outcome;
+    });
   }
 
   /** Changes a message's `availableAt`, unless a relay has already claimed it. */
-  async reschedule(tx: Tx, message: MessageRef, availableAt: Date): Promise<"rescheduled" | "too_late" | "not_found"> {
-    const outcome = await this.#run<"rescheduled" | "too_late" | "not_found">(tx, this.#statements.reschedule(message, availableAt));
-    if (outcome === "rescheduled") this.#wakeAfterCommit(tx);
-    return outcome;
+  reschedule(tx: Tx, message: MessageRef, availableAt: Date): Promise<"rescheduled" | "too_late" | "not_found"> {
+    return noteCall(tx, async () => {
+      const outcome = await this.#run<"rescheduled" | "too_late" | "not_found">(tx, this.#statements.reschedule(message, availableAt));
+      if (outcome === "rescheduled") this.#wakeAfterCommit(tx);
+      return outcome;
+    });
   }
 
   /** For consumers: true the first time that this consumer receives this message. Do the work in the same transaction. */
-  async receive(tx: Tx, consumer: string, messageId: string): Promise<boolean> {
-    return (await this.#run(tx, this.#statements.receive(consumer, messageId))) === "true";
+  receive(tx: Tx, consumer: string, messageId: string): Promise<boolean> {
+    return noteCall(tx, async () => {
+      return (await this.#run(tx, this.#statements.receive(consumer, messageId))) === "true";
+    });
   }
 
   /** Wakes the relay after a commit that `transaction` didn't make. Returns at once, and never throws. */
@@ -129,7 +146,7 @@ export class Outbox<Tx, Options = never> {
       const rows = await this.adapter.query(tx, sql, values);
       return rows[0]?.result as Result;
     } catch (error) {
-      const failure = translate(error);
+      const failure = translate(error, this.schema);
       const scope = Scope.of(tx);
       if (scope) scope.failure = failure;
       throw failure;

@@ -74,7 +74,14 @@ async function connect(queueUrl: string, given: AwsClient | undefined): Promise<
   const region = regionOf(queueUrl);
   // By default the SDK prefers the queue's host to AWS_ENDPOINT_URL, and warns on every call where they differ.
   const sqs: AwsClient = given ?? new sdk.SQSClient({ maxAttempts: 2, useQueueUrlAsEndpoint: false, ...(region && { region }) });
-  return (abortSignal) => sqs.send(new sdk.SendMessageCommand({ QueueUrl: queueUrl, MessageBody: "wake" }), { abortSignal });
+  return async (abortSignal) => {
+    try {
+      await sqs.send(new sdk.SendMessageCommand({ QueueUrl: queueUrl, MessageBody: "wake" }), { abortSignal });
+    } catch (error) {
+      if ((error as Error | undefined)?.name !== "QueueDoesNotExist") throw error;
+      throw new SetupError(`the queue ${new URL(queueUrl).pathname} does not exist: correct wakeQueueUrl or OUTBOX_WAKE_QUEUE_URL`);
+    }
+  };
 }
 
 /** Rejects at the timeout even if the work ignores the signal, as the SDK does while it looks for credentials. */

@@ -46,6 +46,8 @@ test("a value that would be changed or lost is refused", async () => {
       undefined,
       circular,
       Promise.resolve(1),
+      { id: 1n, lines: [{ price: Promise.resolve(1) }] },
+      { toJSON: () => ({ price: Promise.resolve(1) }) },
       new Map([[1, 2]]),
       new Blob(["a"]),
       new Error("a"),
@@ -67,6 +69,8 @@ test("a value that would be changed or lost is refused", async () => {
 
 test("a wrong argument is named in the error", async () => {
   assert.throws(() => createOutbox(undefined as never), /needs your database client/);
+  assert.throws(() => createOutbox(database.owner, { wakeQueueURL: "" } as never), /wakeQueueURL is unknown; allowed: .*wakeQueueUrl/);
+  await assert.rejects(outbox.transaction([] as never), /takes a function/);
   await assert.rejects(outbox.enqueue(messageOf() as never, undefined as never), { name: "NotInTransactionError" });
   await outbox.transaction(async (tx) => {
     for (const message of [undefined, null, "text", [messageOf()], Promise.resolve(messageOf())]) {

@@ -1,7 +1,7 @@
 // The schema's SQL, compared with what the program `outbox` prints and accepts.
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -90,4 +90,13 @@ test("--prisma writes only what the folder lacks, after its other migrations", a
   assert.match(await cli("--prisma", folder, "--schema", "other"), /20990101000002_outbox_v\d+_install_for_schema_other/);
   assert.equal(await cli("--prisma", folder), "up to date\n");
   assert.equal(await printed(["--into", folder, "--layout", "prisma"], "other"), "up to date\n");
+});
+
+test("--prisma refuses the folder of schema.prisma, and reports a folder that it creates", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "outbox-migrations-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, "schema.prisma"), "");
+  await assert.rejects(cli("--prisma", folder), /holds schema.prisma: .*\/migrations/);
+  assert.deepEqual(readdirSync(folder), ["schema.prisma"]);
+  assert.match(await cli("--prisma", join(folder, "migration")), /^created the folder .*\/migration: .*\nwrote /);
 });

@@ -102,3 +102,10 @@ test("drain fails if a message dies", async (t) => {
 test("a relay needs an emulator's URL", () => {
   assert.throws(() => new Relay({ databaseUrl: database.ownerUrl, endpointUrl: "", destinations: {} }), /emulator/);
 });
+
+test("a client in place of the outbox is named in the error", async () => {
+  const client = database.owner as never;
+  for (const call of [() => assertEnqueued(client, {}), () => clear(client), () => withRollback(client, async () => {})]) {
+    await assert.rejects(call, /must be the outbox that createOutbox returned/);
+  }
+});

@@ -75,7 +75,7 @@ test("a missing queue is logged once and fails nobody, even with a broken logger
     await outbox.flush(PATIENT);
   }
   assert.equal(warnings.length, 1);
-  assert.match(String(warnings), /could not wake the relay/);
+  assert.match(String(warnings), /could not wake the relay: .*no-such-queue does not exist.*OUTBOX_WAKE_QUEUE_URL/);
 });
 
 test("a warning names the cause", async () => {

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 
+import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { schemaName } from "../schema-name.js";
 import { installSql, rolesSql, upgradeSql } from "./index.js";
@@ -23,11 +24,16 @@ function run(): string {
 
   const schema = schemaName(values.schema);
   const from = values.from === undefined ? undefined : Number(values.from);
-  if (values.prisma !== undefined) {
-    const paths = writePrismaMigrations(values.prisma, schema, from);
-    return paths.map((path) => `wrote ${path}`).join("\n") || "up to date";
-  }
+  if (values.prisma !== undefined) return writeInto(values.prisma, schema, from);
   return from === undefined ? installSql({ schema }) : upgradeSql(from, { schema }).join("\n");
+}
+
+function writeInto(folder: string, schema: string, from: number | undefined): string {
+  const isNew = !existsSync(folder);
+  const lines = writePrismaMigrations(folder, schema, from).map((path) => `wrote ${path}`);
+  if (lines.length === 0) return "up to date";
+  if (isNew) lines.unshift(`created the folder ${folder}: check that Prisma reads its migrations from there`);
+  return lines.join("\n");
 }
 
 try {

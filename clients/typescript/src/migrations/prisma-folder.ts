@@ -9,6 +9,9 @@ import { upgradesAfter } from "./upgrades.js";
 /** Writes the migrations that the folder lacks, and returns their paths. */
 export function writePrismaMigrations(folder: string, schema: string, fromVersion = 0): string[] {
   const names = existsSync(folder) ? readdirSync(folder) : [];
+  if (names.includes("schema.prisma")) {
+    throw new Error(`${folder} holds schema.prisma: pass the folder of the migrations, usually ${join(folder, "migrations")}`);
+  }
   const suffix = schema === "outbox" ? "" : `_for_schema_${schema.replace(/[^\p{L}\p{N}]/gu, "_")}`;
   const installed = Math.max(fromVersion, ...names.map((name) => versionIn(name, suffix)));
   const migrations = installed === 0 ? [{ version: SCHEMA_VERSION, name: "install", sql: SCRIPTS.install }] : upgradesAfter(installed);

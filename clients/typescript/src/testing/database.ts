@@ -50,6 +50,7 @@ export async function clear<Tx, Options>(outbox: Outbox<Tx, Options>, tx?: Tx): 
 
 /** Runs a test in a transaction, and always rolls it back. */
 export async function withRollback<Tx, Options>(outbox: Outbox<Tx, Options>, test: (tx: Tx) => Promise<unknown>): Promise<void> {
+  requireOutbox(outbox);
   const rollback = new Error("rolled back at the end of the test");
   try {
     await outbox.transaction(async (tx) => {
@@ -63,13 +64,19 @@ export async function withRollback<Tx, Options>(outbox: Outbox<Tx, Options>, tes
 
 /** Runs a statement in the given transaction or else in a new one. */
 async function run<Tx, Options>(outbox: Outbox<Tx, Options>, sql: string, tx: Tx | undefined): Promise<string> {
+  requireOutbox(outbox);
   const query = (open: Tx) => outbox.adapter.query(open, render(sql, outbox.schema), []);
   try {
     const rows = await (tx ? query(tx) : outbox.transaction(query));
     return String(rows[0]?.result);
   } catch (error) {
-    throw translate(error);
+    throw translate(error, outbox.schema);
   }
+}
+
+// `instanceof` would miss an outbox from the package's other module format.
+function requireOutbox(outbox: { enqueue?: unknown } | undefined): void {
+  if (typeof outbox?.enqueue !== "function") throw new TypeError("the first argument must be the outbox that createOutbox returned");
 }
 
 function decode(stored: StoredMessage): EnqueuedMessage {

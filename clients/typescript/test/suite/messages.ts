@@ -110,7 +110,7 @@ export function messageCases(setup: Setup): void {
     const outbox = setup.library.createOutbox({ schema: 'no $1 ? :such "schema"' });
     await assert.rejects(
       outbox.transaction((tx) => outbox.enqueue(tx, messageOf())),
-      { name: "SetupError", message: /3F000/ },
+      { name: "SetupError", message: /such .*3F000.*OUTBOX_SCHEMA/ },
     );
   });
 }

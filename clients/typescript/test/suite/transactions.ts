@@ -98,6 +98,55 @@ export function transactionCases(setup: Setup): void {
     await assertCommitted();
   });
 
+  test("a commit waits for calls that lack an await", async () => {
+    const { outbox } = setup;
+    await outbox.transaction(async (tx) => {
+      await sql(tx)`INSERT INTO note VALUES ('a'), ('b') RETURNING text`;
+      void outbox.enqueue(tx, messageOf({ payload: "a" })).then(() => outbox.enqueueMany(tx, [messageOf({ payload: "b" })]));
+    });
+    await assertCommitted("a", "b");
+  });
+
+  test("a failed call that lacks an await rolls back", async () => {
+    const { outbox } = setup;
+    const [refusedByPostgres, refusedByClient] = [messageOf({ payload: "" }), messageOf({ payload: undefined })];
+    const endings: ((tx: unknown) => Promise<void>)[] = [
+      async (tx) => void outbox.enqueue(tx, refusedByPostgres),
+      async (tx) => void outbox.enqueue(tx, refusedByClient),
+      async (tx) => {
+        void outbox.enqueue(tx, refusedByClient);
+        await write(tx, "b");
+      },
+    ];
+    for (const ending of endings) {
+      const failing = outbox.transaction((tx) => write(tx, "a").then(() => ending(tx)));
+      await assert.rejects(failing, MessageRefusedError);
+    }
+    await assertCommitted();
+  });
+
+  test("a refusal by the client can be caught without a savepoint", async () => {
+    await setup.outbox.transaction(async (tx) => {
+      await write(tx, "a");
+      try {
+        await setup.outbox.enqueue(tx, messageOf({ payload: undefined }));
+      } catch (error) {
+        assert(error instanceof MessageRefusedError);
+      }
+    });
+    await assertCommitted("a");
+  });
+
+  test("a payload with a query that lacks an await is refused", async () => {
+    const { outbox } = setup;
+    await outbox.transaction(async (tx) => {
+      const query = sql(tx)`SELECT text FROM note`;
+      await assert.rejects(outbox.enqueue(tx, messageOf({ payload: query })), /payload is or contains a promise/);
+      await assert.rejects(outbox.enqueue(tx, messageOf({ payload: { notes: [query] } })), { field: "payload" });
+      await query;
+    });
+  });
+
   test("a call that nobody awaits doesn't outlive a rollback", async () => {
     const { outbox } = setup;
     const forgotten: Promise<unknown>[] = [];
