@@ -35,7 +35,9 @@ async function main(): Promise<void> {
 main();
 `;
 
-const npm = (cwd: string, ...args: string[]) => run("npm", [...args, "--prefer-offline", "--no-audit", "--no-fund"], { cwd });
+// Node 20 comes with npm 10, which ignores the path in a git URL.
+const NPM = ["--yes", "--prefer-offline", "npm@11.19.1"];
+const npm = (cwd: string, ...args: string[]) => run("npx", [...NPM, ...args, "--prefer-offline", "--no-audit", "--no-fund"], { cwd });
 
 async function install(name: string, source: string): Promise<string> {
   const project = join(work, name);

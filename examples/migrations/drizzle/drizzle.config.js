@@ -4,7 +4,7 @@
 //     outbox migrate --print-sql > migrations/0000_outbox.sql
 //     npx drizzle-kit migrate
 //
-// With the TypeScript package installed, `npx outbox-relay-client` prints the same SQL.
+// With the TypeScript package installed, `npx --no -- outbox-relay-client` prints the same SQL.
 import { defineConfig } from "drizzle-kit";
 
 export default defineConfig({
