@@ -80,7 +80,9 @@ fn every_documented_make_target_exists() {
 async fn every_documented_outbox_command_parses() {
     let mut refused = Vec::new();
     let is_span = |line: &str| outbox::telemetry::SPANS.iter().any(|span| span.name == line);
-    for (path, line) in snippets(|line| line.starts_with("outbox ") && !is_span(line)) {
+    let is_python = |line: &str| line.starts_with("outbox = ");
+    let is_command = |line: &str| line.starts_with("outbox ") && !is_span(line) && !is_python(line);
+    for (path, line) in snippets(is_command) {
         let mut args = arguments(&line);
         // These need no settings and would write files.
         args.extend((args[0] == "man" || args.contains(&"--into")).then_some("--help"));
