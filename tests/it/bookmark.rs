@@ -8,11 +8,19 @@ use tokio_postgres::Client;
 
 use crate::claim::{TERMS, quota, try_claim_of};
 
-/// Moves the bookmark to the newest message. Other tests' transactions can end at any time, so it moves once more for those.
+/// A database whose bookmark lists only its own open transactions.
+///
+/// The real list has those of the whole server. One of another test could end at any time, and make read messages unread again.
+pub(crate) async fn undisturbed_database() -> Database {
+    let db = Database::fresh().await;
+    db.run(include_str!("bookmark/own_transactions.sql")).await;
+    db
+}
+
+/// Moves the bookmark to the newest message.
 pub(crate) async fn catch_up(store: &Store) {
-    for _ in 0..3 {
-        while store.move_bookmark(true).await.unwrap() {}
-    }
+    store.move_bookmark(true).await.unwrap(); // If the bookmark is invalid, this call only deletes it.
+    while store.move_bookmark(true).await.unwrap() {}
 }
 
 async fn uncovered(client: &Client) -> Vec<i64> {
@@ -52,7 +60,7 @@ const INSERT: &str =
 #[tokio::test]
 async fn a_long_transaction_that_enqueued_is_found_at_its_commit_and_keeps_its_place_in_the_group()
 {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store();
     traffic_passes(&db, &store).await;
     let long = db.connect().await;
@@ -82,10 +90,6 @@ async fn outlast(db: &Database, store: &Store, sql: &str) -> (Client, i64) {
         long.query_one("SELECT pg_current_xact_id()::text", &[]).await.unwrap().get(0);
     traffic_passes(db, store).await;
     traffic_passes(db, store).await;
-    // Each move narrows one transaction, and those of other tests are listed too.
-    for _ in 0..30 {
-        store.move_bookmark(true).await.unwrap();
-    }
     let from_id = format!(
         "SELECT (open_transactions #>> '{{{xid},from_id}}')::bigint FROM outbox.relay_bookmark"
     );
@@ -94,7 +98,7 @@ async fn outlast(db: &Database, store: &Store, sql: &str) -> (Client, i64) {
 
 #[tokio::test]
 async fn the_end_of_a_long_transaction_finds_its_writes_without_reading_what_was_sent_since() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store();
     narrow_early(&db).await;
     traffic_passes(&db, &store).await;
@@ -118,7 +122,7 @@ async fn the_end_of_a_long_transaction_finds_its_writes_without_reading_what_was
 
 #[tokio::test]
 async fn a_long_transaction_with_too_many_writes_to_note_is_read_again_from_its_start() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store();
     narrow_early(&db).await;
     traffic_passes(&db, &store).await;
@@ -132,7 +136,7 @@ async fn a_long_transaction_with_too_many_writes_to_note_is_read_again_from_its_
 
 #[tokio::test]
 async fn a_message_that_is_revived_moved_or_given_an_old_id_is_found() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store();
     traffic_passes(&db, &store).await;
     db.run(
@@ -157,7 +161,7 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
         "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at", // As a replicated row.
         "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.relay_bookmark",
     ] {
-        let db = Database::fresh().await;
+        let db = undisturbed_database().await;
         let store = db.store();
         traffic_passes(&db, &store).await;
         let old = "INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (0, 'orders', 't', '{}')";
@@ -170,7 +174,7 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
 
 #[tokio::test]
 async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_where_it_is() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     db.run(
         "ALTER FUNCTION outbox.prepare_bookmark SECURITY INVOKER;
          GRANT EXECUTE ON FUNCTION outbox.lock_bookmark TO outbox_relay;
@@ -185,7 +189,7 @@ async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_wher
 
 #[tokio::test]
 async fn a_destination_with_too_many_groups_to_list_gets_its_list_back_once_they_are_sent() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store();
     db.insert(5_000, "'paused'", "'g' || i").await;
     db.insert(3_000, "'orders'", "'g' || i").await;
@@ -208,7 +212,7 @@ async fn a_destination_with_too_many_groups_to_list_gets_its_list_back_once_they
 
 #[tokio::test]
 async fn a_message_imported_with_a_high_id_leaves_the_bounds_tight() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     traffic_passes(&db, &db.store()).await;
     db.run("INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (9000000, 'orders', 't', '{}')")
         .await;
@@ -217,7 +221,7 @@ async fn a_message_imported_with_a_high_id_leaves_the_bounds_tight() {
 
 #[tokio::test]
 async fn the_bookmark_is_written_only_when_that_saves_work() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     traffic_passes(&db, &store).await;
     let written_by = "SELECT moved_by::text FROM outbox.relay_bookmark";

@@ -11,7 +11,7 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_util::sync::CancellationToken;
 
-use crate::bookmark::catch_up;
+use crate::bookmark::{catch_up, undisturbed_database};
 use crate::claim::{claim, claim_of, ids, quota};
 use crate::commit_order::begun;
 use crate::redrive::{dead, redrive, with_ids};
@@ -176,7 +176,7 @@ async fn a_snapshot_from_before_the_claim_cannot_cancel() {
 #[tokio::test]
 async fn a_rescheduled_message_is_found_behind_the_bookmark_at_its_new_time() {
     for group in ["NULL", "'g'"] {
-        let db = Database::fresh().await;
+        let db = undisturbed_database().await;
         let (store, producer) = (db.store(), connect_as(&db, "outbox_producer").await);
         let id = db.insert(1, "'orders'", group).await[0];
         assert_eq!(reschedule(&producer, id, tomorrow()).await.unwrap(), Change::Done);

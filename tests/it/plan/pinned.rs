@@ -1,10 +1,10 @@
 //! An open snapshot keeps the index entries of everything that was sent since. With the bookmark, no statement visits them.
 
 use outbox_store::queries;
-use outbox_tests::{Database, eventually};
+use outbox_tests::Database;
 
 use super::blocked::touched;
-use crate::bookmark::catch_up;
+use crate::bookmark::{catch_up, undisturbed_database};
 use crate::statement;
 
 const N_SENT: u64 = 20_000;
@@ -33,7 +33,7 @@ fn statements() -> [(&'static str, String); 8] {
 /// The long transaction has enqueued, too. And what is oldest is stuck: a held group, a retry and a scheduled message.
 #[tokio::test]
 async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
-    let db = Database::fresh().await;
+    let db = undisturbed_database().await;
     let store = db.store();
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     let pin = db.connect().await;
@@ -60,14 +60,8 @@ async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
     db.insert(8, "'orders'", kinds).await;
 
     let without = pages(&db, &statements()).await;
-    // When a transaction of another test ends, the bookmark falls behind until its next move.
-    let with = eventually("a bookmark that stays up to date", async || {
-        catch_up(&store).await;
-        let with = pages(&db, &statements()).await;
-        let is_current = "SELECT unread_from = (stored).next_id FROM outbox.read_bookmark()";
-        db.value::<bool>(is_current).await.then_some(with)
-    })
-    .await;
+    catch_up(&store).await;
+    let with = pages(&db, &statements()).await;
     for ((name, _), (without, with)) in statements().iter().zip(without.into_iter().zip(with)) {
         assert!(
             with < 200 && without > 2 * with,
