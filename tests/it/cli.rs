@@ -20,6 +20,7 @@ mod print_sql;
 mod relay;
 mod show;
 mod tail;
+mod ui;
 mod via;
 pub(crate) mod wake;
 

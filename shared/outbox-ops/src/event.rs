@@ -64,7 +64,7 @@ impl Event {
             other => Err(wrong_operator(&other.to_string())),
         });
         match operator.transpose() {
-            Ok(operator) => Self { request: read_request(event), operator, is_via },
+            Ok(operator) => Self { request: request_of(event), operator, is_via },
             Err(problem) => {
                 Self { request: Err(VerbError::Usage(problem)), operator: None, is_via }
             }
@@ -83,18 +83,38 @@ impl<'de> Deserialize<'de> for Event {
     }
 }
 
-fn read_request(event: Value) -> Result<Request, VerbError> {
-    // Serde would also read an array as a request.
-    if event.is_array() {
-        return Err(not_a_command(&"expected an object, not an array"));
-    }
+fn request_of(event: Value) -> Result<Request, VerbError> {
     if let Some(verb) = event["command"].as_str().filter(|verb| COMMAND_LINE_ONLY.contains(verb)) {
         let instead = if verb == "tail" { "; use list instead" } else { "" };
         return Err(VerbError::Usage(format!(
             "{verb} needs the program outbox on the command line{instead}"
         )));
     }
-    serde_json::from_value(event).map_err(|problem| not_a_command(&problem))
+    read_request(event).map_err(|problem| not_a_command(&problem))
+}
+
+/// Reads a request from the JSON that the admin function or the console has received.
+///
+/// # Errors
+/// Says what is wrong with the JSON.
+pub fn read_request(json: Value) -> Result<Request, String> {
+    // Serde would also read an array as a request.
+    if json.is_array() {
+        return Err("expected an object, not an array".to_owned());
+    }
+    if let Some((name, _)) = json.as_object().into_iter().flatten().find(|(_, of)| has_nul(of)) {
+        return Err(format!("{name:?} has a NUL character, which Postgres does not allow in text"));
+    }
+    serde_json::from_value(json).map_err(|problem| problem.to_string())
+}
+
+fn has_nul(json: &Value) -> bool {
+    match json {
+        Value::String(text) => text.contains('\0'),
+        Value::Array(items) => items.iter().any(has_nul),
+        Value::Object(fields) => fields.values().any(has_nul),
+        _ => false,
+    }
 }
 
 /// The `outbox --via` of commit 73e9e41 recognises this error by its first three words.
@@ -161,6 +181,7 @@ mod tests {
             (r#"{"command": "list", "since": "2"}"#, "the time \"2\""),
             (r#"{"command": "show", "id": "7"}"#, "\"7\""),
             (r#"{"command": "resume", "key": "customer-7", "reason": "r"}"#, "`key`"),
+            (r#"{"command": "pause", "reason": "a\u0000"}"#, "\"reason\" has a NUL"),
             ("{}", "`command`"),
             ("null", "null"),
             (r#"["migrate"]"#, "array"),

@@ -37,7 +37,7 @@ pub use commit_order::{CommitOrder, CommitOrderSet};
 #[cfg(feature = "destinations")]
 pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
-pub use event::{EXAMPLES, Event, operator_name};
+pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{Failure, FailureKind, VerbError, how_to_grant};
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
