@@ -11,7 +11,7 @@ IF current_setting('server_encoding') <> 'UTF8' THEN
     RAISE EXCEPTION 'the database has the encoding %, but the outbox needs UTF8', current_setting('server_encoding');
 END IF;
 IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
-    IF outbox.schema_version() < 18 THEN
+    IF outbox.schema_version() < 19 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
             HINT = format('`outbox migrate --print-sql --from %s` prints the upgrade.', outbox.schema_version());
@@ -90,6 +90,10 @@ CREATE TABLE outbox.message (
     message_id_generated boolean,
     payload_bytes        integer,
     padding              name[],
+    first_due_at         timestamptz,
+    replay_id            bigint,
+    sent_as              uuid,
+    erased_at            timestamptz,
     PRIMARY KEY (id) WITH (fillfactor = 48)
 ) WITH (fillfactor = 40, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
         autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05, autovacuum_vacuum_cost_limit = 1000);
@@ -118,11 +122,15 @@ COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last. Onc
 COMMENT ON COLUMN outbox.message.dispatched_at IS 'When SNS or SQS had accepted the message and the relay marked it.';
 COMMENT ON COLUMN outbox.message.broker_message_id IS 'The id that SNS or SQS gave the message.';
 COMMENT ON COLUMN outbox.message.dead_at IS 'When the relay gave the message up. It stays until a person redrives it.';
-COMMENT ON COLUMN outbox.message.dead_reason IS 'Which rule ended it: defect, refused or attempts_exhausted.';
+COMMENT ON COLUMN outbox.message.dead_reason IS 'Which rule ended it: defect, refused, attempts_exhausted or expired.';
 COMMENT ON COLUMN outbox.message.holds_group IS 'Whether this dead message keeps the rest of its group waiting: its destination is set to on_dead = hold.';
 COMMENT ON COLUMN outbox.message.message_id_generated IS 'True if the producer gave no message id; unknown before version 12. The migrate-in views hide these rows.';
 COMMENT ON COLUMN outbox.message.payload_bytes IS 'Size of the payload when it was inserted. NULL in some rows from before version 16.';
 COMMENT ON COLUMN outbox.message.padding IS 'Filler that makes Postgres keep the payload in its TOAST storage, so that claims and marks do not copy it. Ignore it.';
+COMMENT ON COLUMN outbox.message.first_due_at IS 'When it first became due, saved at its first failure because retries overwrite available_at. A destination''s max_age counts from it.';
+COMMENT ON COLUMN outbox.message.replay_id IS 'Set in a copy that `outbox replay` inserted: the id in outbox.replay and outbox.audit.';
+COMMENT ON COLUMN outbox.message.sent_as IS 'Set in a copy that keeps the message id of its original. The relay sends this id instead of message_id.';
+COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its payload and headers. It can''t be sent again.';
 
 CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destination) WITH (fillfactor = 65);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
@@ -159,6 +167,9 @@ CREATE TABLE outbox.destination (
     probe_token       uuid,
     max_bytes         integer,
     commit_order      boolean NOT NULL DEFAULT false,
+    target            text,
+    target_seen_at    timestamptz,
+    claim_check       text,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -178,6 +189,9 @@ COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since 
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
 COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
+COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings. It is only shown to people.';
+COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
+COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -208,7 +222,7 @@ COMMENT ON COLUMN outbox.audit.id IS 'Order of the deeds.';
 COMMENT ON COLUMN outbox.audit.acted_at IS 'When.';
 COMMENT ON COLUMN outbox.audit.actor IS 'Who, as the program was told.';
 COMMENT ON COLUMN outbox.audit.db_user IS 'Who, as the database knows.';
-COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, pause, resume, commit_order_on or commit_order_off.';
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, commit_order_on or commit_order_off.';
 COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or destination, as asked for. A large redrive or discard has a row for each of its transactions, with the same operation.';
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';
@@ -934,6 +948,10 @@ BEGIN
     IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
         RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
     END IF;
+    IF NEW.erased_at IS NOT NULL AND NEW.dispatched_at IS NULL AND NEW.dead_at IS NULL THEN
+        RAISE check_violation USING MESSAGE = format('message %s was erased, so it can''t be sent again', NEW.id),
+            HINT = 'outbox discard --code erased deletes erased dead messages.';
+    END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
         UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;
@@ -1150,7 +1168,8 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
     PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
-    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' THEN -- A subscription's rows are in order already.
+    -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
+    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
         RETURN NEW;
     END IF;
     LOOP
@@ -1809,6 +1828,167 @@ $function$;
 COMMENT ON FUNCTION outbox.record_run IS 'Writes down a run of the relay or the purge that has just ended, and forgets old ones. False where the database takes no writes.';
 -- end sql/schema/operators.sql
 
+-- begin sql/schema/replay.sql
+-- A replay sends dispatched messages again. It inserts a copy of each, and never changes the original.
+--
+-- The program outbox finds the messages and decides the pace. Each step inserts some copies and moves the replay's position in one
+-- transaction, so an interrupted replay goes on without copying a message twice.
+
+-- On a logical subscriber, migration 16 has created the table already.
+CREATE TABLE IF NOT EXISTS outbox.replay (
+    id           bigint NOT NULL,
+    request      jsonb NOT NULL,
+    plan         jsonb NOT NULL,
+    rate         integer NOT NULL,
+    position     bigint NOT NULL,
+    n_messages   bigint NOT NULL DEFAULT 0,
+    unsent       bigint[] NOT NULL DEFAULT '{}',
+    next_copy_at timestamptz NOT NULL DEFAULT now(),
+    stepped_at   timestamptz NOT NULL DEFAULT now(),
+    ended_at     timestamptz,
+    is_cancelled boolean NOT NULL DEFAULT false,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.replay IS 'One row for each `outbox replay`, with how far it has come. Deleting the row of an ended replay is safe.';
+COMMENT ON COLUMN outbox.replay.id IS 'The id of its row in outbox.audit, which says who started it, when and why.';
+COMMENT ON COLUMN outbox.replay.request IS 'What the operator asked for. The same request continues the replay instead of starting another.';
+COMMENT ON COLUMN outbox.replay.plan IS 'The request with its ages turned into times, and the range of ids to search.';
+COMMENT ON COLUMN outbox.replay.rate IS 'Most copies a second.';
+COMMENT ON COLUMN outbox.replay.position IS 'Every original up to this id is copied, or was not selected.';
+COMMENT ON COLUMN outbox.replay.n_messages IS 'How many copies it has inserted.';
+COMMENT ON COLUMN outbox.replay.unsent IS 'The ids of its copies that were still pending at its latest step.';
+COMMENT ON COLUMN outbox.replay.next_copy_at IS 'When the rate allows the next copy.';
+COMMENT ON COLUMN outbox.replay.stepped_at IS 'When its latest step ran.';
+COMMENT ON COLUMN outbox.replay.ended_at IS 'When it inserted its last copy, or was cancelled.';
+COMMENT ON COLUMN outbox.replay.is_cancelled IS 'Whether an operator ended it early.';
+
+CREATE OR REPLACE FUNCTION outbox.start_replay(request jsonb, plan jsonb, rate integer, after_id bigint, actor text, reason text) RETURNS bigint
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    replay_id bigint;
+BEGIN
+    -- Two programs that start the same request at once get the same replay.
+    PERFORM pg_advisory_xact_lock(hashtextextended('start', 'outbox.replay'::regclass::oid::bigint));
+    SELECT r.id INTO replay_id FROM outbox.replay AS r WHERE r.request = start_replay.request AND r.ended_at IS NULL;
+    IF NOT FOUND THEN
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+        VALUES (actor, 'replay', plan -> 'selection', 0, reason)
+        RETURNING id INTO replay_id;
+        INSERT INTO outbox.replay (id, request, plan, rate, position) VALUES (replay_id, request, plan, rate, after_id);
+    END IF;
+    RETURN replay_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.start_replay IS 'Starts a replay with its audit row, unless the same request has an unfinished one. Returns its id.';
+
+-- The originals are the dispatched rows with these ids, or else the archive's lines, as a JSON array.
+CREATE OR REPLACE FUNCTION outbox.step_replay(
+    replay_id bigint, from_position bigint, to_position bigint, is_last boolean, rate integer, ids bigint[], lines jsonb, still_unsent bigint[]
+) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_saved CONSTANT interval := '500 milliseconds'; -- A replay that had to wait does not catch up in a burst.
+    selection  jsonb;
+    copies     bigint[];
+BEGIN
+    -- outbox.erase takes this lock exclusively. So an original is either erased before it is read here, or its copy is visible to the erasure.
+    PERFORM pg_advisory_xact_lock_shared(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint));
+    SELECT r.plan -> 'selection' INTO selection
+    FROM outbox.replay AS r
+    WHERE r.id = replay_id AND r.position = from_position AND r.ended_at IS NULL
+    FOR UPDATE;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+
+    WITH original AS (
+        SELECT m.id, m.message_id, m.created_at, m.destination, m.message_group, m.message_type, m.content_type, m.correlation_id,
+               m.traceparent, m.tracestate, m.headers, m.payload
+        FROM outbox.message AS m
+        WHERE m.id = ANY (ids) AND m.dispatched_at IS NOT NULL AND m.erased_at IS NULL
+        UNION ALL
+        SELECT *
+        FROM jsonb_to_recordset(lines) AS line (
+            id bigint, message_id uuid, created_at timestamptz, destination text, message_group text, message_type text, content_type text,
+            correlation_id text, traceparent text, tracestate text, headers jsonb, payload text
+        )
+    ),
+    -- A copy keeps created_at, which is the event's time. Its age counts from available_at.
+    copy AS (
+        INSERT INTO outbox.message (replay_id, sent_as, destination, available_at, created_at, message_group, message_type, content_type,
+                                    correlation_id, traceparent, tracestate, headers, payload)
+        SELECT step_replay.replay_id, CASE WHEN selection ->> 'ids' = 'same' THEN o.message_id END, coalesce(selection ->> 'to', o.destination),
+               now(), least(o.created_at, now()), o.message_group, o.message_type, o.content_type,
+               o.correlation_id, o.traceparent, o.tracestate, o.headers, o.payload
+        FROM original AS o
+        ORDER BY o.id
+        RETURNING id
+    )
+    SELECT ARRAY(SELECT id FROM copy) INTO copies;
+
+    UPDATE outbox.replay AS r
+    SET position = to_position,
+        rate = step_replay.rate,
+        n_messages = r.n_messages + cardinality(copies),
+        unsent = CASE WHEN is_last THEN '{}' ELSE still_unsent || copies END,
+        next_copy_at = greatest(r.next_copy_at, now() - most_saved) + cardinality(copies) * interval '1 second' / step_replay.rate,
+        stepped_at = now(),
+        ended_at = CASE WHEN is_last THEN now() END
+    WHERE r.id = replay_id;
+    UPDATE outbox.audit AS a SET n_messages = a.n_messages + cardinality(copies) WHERE a.id = replay_id AND copies <> '{}';
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.step_replay IS 'Inserts the next copies of a replay, and counts them in its audit row. Returns false and does nothing if the replay has ended, or is no longer at from_position.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel_replay(replay_id bigint, actor text, reason text) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    UPDATE outbox.replay AS r SET ended_at = now(), is_cancelled = true, unsent = '{}' WHERE r.id = replay_id AND r.ended_at IS NULL;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+    VALUES (actor, 'cancel_replay', jsonb_build_object('replay', replay_id), 0, reason);
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.cancel_replay IS 'Ends a replay early, with an audit row. The copies that it has inserted are still sent. Returns false if it had ended already.';
+-- end sql/schema/replay.sql
+
+-- begin sql/schema/erase.sql
+-- Erasure. The program outbox finds the messages, and calls this function for each batch.
+
+-- A broker's error text is removed too, in case it quotes the message. An erased dead message gets a code of its own, because it can
+-- only be discarded. Calling it with no ids writes the audit row of an erasure that found nothing.
+CREATE OR REPLACE FUNCTION outbox.erase(ids bigint[], actor text, selection jsonb, reason text) RETURNS bigint[]
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    erased_ids bigint[];
+BEGIN
+    PERFORM pg_advisory_xact_lock(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint)); -- See outbox.step_replay.
+    WITH erased AS (
+        UPDATE outbox.message AS m
+        SET erased_at = now(), payload = '', payload_bytes = 0, padding = NULL, headers = '{}', last_error = NULL,
+            last_error_code = CASE WHEN m.dead_at IS NULL THEN m.last_error_code ELSE 'erased' END
+        WHERE m.id = ANY (ids) AND m.erased_at IS NULL AND coalesce(m.dispatched_at, m.dead_at) IS NOT NULL
+        RETURNING m.id
+    )
+    SELECT ARRAY(SELECT id FROM erased) INTO erased_ids;
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason);
+    RETURN erased_ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dispatched and dead messages among these, with an audit row. Returns the ids of those that it changed.';
+-- end sql/schema/erase.sql
+
 -- begin sql/schema/bookmark.sql
 -- The bookmark tells queries where the unfinished messages are, so that a long transaction elsewhere does not slow them.
 --
@@ -2424,7 +2604,7 @@ COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,0
 -- begin sql/schema/version.sql
 -- What every program checks at its start.
 
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 18;
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 19;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
 CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
@@ -2496,7 +2676,8 @@ REVOKE EXECUTE ON FUNCTION
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
-    outbox.destination_key, outbox.group_key, outbox.id_in_turn
+    outbox.destination_key, outbox.group_key, outbox.id_in_turn,
+    outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase
     FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
@@ -2534,26 +2715,26 @@ GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_consumer;
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
 GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
 GRANT UPDATE (available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
-              claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group)
+              claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, first_due_at)
     ON outbox.message TO outbox_relay;
-GRANT INSERT (name, failed_requests, last_error_code, breaker_opened_at, probe_at),
-      UPDATE (failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token)
+GRANT INSERT (name, failed_requests, last_error_code, breaker_opened_at, probe_at, target, target_seen_at, claim_check),
+      UPDATE (failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token, target, target_seen_at, claim_check)
     ON outbox.destination TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON outbox.wake TO outbox_relay;
 GRANT EXECUTE ON FUNCTION outbox.record_run TO outbox_relay;
 
--- Operators and the purge read, redrive, pause and delete.
+-- Operators and the purge read, redrive, replay, erase, pause and delete.
 GRANT SELECT, DELETE ON outbox.message, outbox.inbox TO outbox_admin;
 GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.message_with_payload,
-                outbox.payload
+                outbox.payload, outbox.replay
     TO outbox_admin;
 GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until,
-              claim_token, claimed_by, dead_at, dead_reason, holds_group)
+              claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
     ON outbox.message TO outbox_admin;
 GRANT SELECT, INSERT, UPDATE ON outbox.destination TO outbox_admin;
 GRANT INSERT (actor, action, selection, n_messages, reason, details) ON outbox.audit TO outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_transaction, outbox.record_run, outbox.ids_of,
-                          outbox.most_bytes
+                          outbox.most_bytes, outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase
     TO outbox_admin;
 
 -- The relay and `outbox status` read the bookmark, and only the relay moves it. A trigger reads late_below for every login that writes.

@@ -50,7 +50,11 @@ SELECT outbox.schema_version() = 17 AS is_next \gset
 \if :is_next
     \ir migrations/V18__producers.sql
 \endif
+SELECT outbox.schema_version() = 18 AS is_next \gset
+\if :is_next
+    \ir migrations/V19__replay_and_erase.sql
+\endif
 
-SELECT CASE WHEN outbox.schema_version() >= 18 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+SELECT CASE WHEN outbox.schema_version() >= 19 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
 \echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

@@ -261,7 +261,7 @@ $compression$;
 -- end sql/schema/storage.sql
 
 IF is_subscriber THEN
-    -- The publisher goes on to version 17. The subscription would stop at its first row for a table or column that is missing here.
+    -- The publisher goes on to version 19. The subscription would stop at its first row for a table or column that is missing here.
     ALTER TABLE outbox.destination ADD COLUMN IF NOT EXISTS commit_order boolean NOT NULL DEFAULT false;
     CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
         moved_by          xid8 NOT NULL,
@@ -278,6 +278,29 @@ IF is_subscriber THEN
         id         bigint NOT NULL,
         note_id    uuid NOT NULL DEFAULT gen_random_uuid(),
         PRIMARY KEY (written_by, note_id)
+    );
+    ALTER TABLE outbox.message
+        ADD COLUMN IF NOT EXISTS first_due_at timestamptz,
+        ADD COLUMN IF NOT EXISTS replay_id bigint,
+        ADD COLUMN IF NOT EXISTS sent_as uuid,
+        ADD COLUMN IF NOT EXISTS erased_at timestamptz;
+    ALTER TABLE outbox.destination
+        ADD COLUMN IF NOT EXISTS target text,
+        ADD COLUMN IF NOT EXISTS target_seen_at timestamptz,
+        ADD COLUMN IF NOT EXISTS claim_check text;
+    CREATE TABLE IF NOT EXISTS outbox.replay (
+        id           bigint NOT NULL,
+        request      jsonb NOT NULL,
+        plan         jsonb NOT NULL,
+        rate         integer NOT NULL,
+        position     bigint NOT NULL,
+        n_messages   bigint NOT NULL DEFAULT 0,
+        unsent       bigint[] NOT NULL DEFAULT '{}',
+        next_copy_at timestamptz NOT NULL DEFAULT now(),
+        stepped_at   timestamptz NOT NULL DEFAULT now(),
+        ended_at     timestamptz,
+        is_cancelled boolean NOT NULL DEFAULT false,
+        PRIMARY KEY (id)
     );
     RAISE WARNING USING MESSAGE = 'the outbox stays at version 15, because this database subscribes to outbox.payload',
         HINT = 'Migrate the publisher. When this database has caught up, run ALTER SUBSCRIPTION ... REFRESH PUBLICATION and migrate again.';

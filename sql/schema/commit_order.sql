@@ -132,7 +132,8 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
     PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
-    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' THEN -- A subscription's rows are in order already.
+    -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
+    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
         RETURN NEW;
     END IF;
     LOOP

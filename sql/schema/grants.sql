@@ -24,7 +24,8 @@ REVOKE EXECUTE ON FUNCTION
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
-    outbox.destination_key, outbox.group_key, outbox.id_in_turn
+    outbox.destination_key, outbox.group_key, outbox.id_in_turn,
+    outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase
     FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
@@ -62,26 +63,26 @@ GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_consumer;
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
 GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
 GRANT UPDATE (available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
-              claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group)
+              claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, first_due_at)
     ON outbox.message TO outbox_relay;
-GRANT INSERT (name, failed_requests, last_error_code, breaker_opened_at, probe_at),
-      UPDATE (failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token)
+GRANT INSERT (name, failed_requests, last_error_code, breaker_opened_at, probe_at, target, target_seen_at, claim_check),
+      UPDATE (failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token, target, target_seen_at, claim_check)
     ON outbox.destination TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON outbox.wake TO outbox_relay;
 GRANT EXECUTE ON FUNCTION outbox.record_run TO outbox_relay;
 
--- Operators and the purge read, redrive, pause and delete.
+-- Operators and the purge read, redrive, replay, erase, pause and delete.
 GRANT SELECT, DELETE ON outbox.message, outbox.inbox TO outbox_admin;
 GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.message_with_payload,
-                outbox.payload
+                outbox.payload, outbox.replay
     TO outbox_admin;
 GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until,
-              claim_token, claimed_by, dead_at, dead_reason, holds_group)
+              claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
     ON outbox.message TO outbox_admin;
 GRANT SELECT, INSERT, UPDATE ON outbox.destination TO outbox_admin;
 GRANT INSERT (actor, action, selection, n_messages, reason, details) ON outbox.audit TO outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_transaction, outbox.record_run, outbox.ids_of,
-                          outbox.most_bytes
+                          outbox.most_bytes, outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase
     TO outbox_admin;
 
 -- The relay and `outbox status` read the bookmark, and only the relay moves it. A trigger reads late_below for every login that writes.

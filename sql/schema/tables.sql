@@ -32,6 +32,10 @@ CREATE TABLE outbox.message (
     message_id_generated boolean,
     payload_bytes        integer,
     padding              name[],
+    first_due_at         timestamptz,
+    replay_id            bigint,
+    sent_as              uuid,
+    erased_at            timestamptz,
     PRIMARY KEY (id) WITH (fillfactor = 48)
 ) WITH (fillfactor = 40, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
         autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05, autovacuum_vacuum_cost_limit = 1000);
@@ -60,11 +64,15 @@ COMMENT ON COLUMN outbox.message.claimed_by IS 'Which relay claimed it last. Onc
 COMMENT ON COLUMN outbox.message.dispatched_at IS 'When SNS or SQS had accepted the message and the relay marked it.';
 COMMENT ON COLUMN outbox.message.broker_message_id IS 'The id that SNS or SQS gave the message.';
 COMMENT ON COLUMN outbox.message.dead_at IS 'When the relay gave the message up. It stays until a person redrives it.';
-COMMENT ON COLUMN outbox.message.dead_reason IS 'Which rule ended it: defect, refused or attempts_exhausted.';
+COMMENT ON COLUMN outbox.message.dead_reason IS 'Which rule ended it: defect, refused, attempts_exhausted or expired.';
 COMMENT ON COLUMN outbox.message.holds_group IS 'Whether this dead message keeps the rest of its group waiting: its destination is set to on_dead = hold.';
 COMMENT ON COLUMN outbox.message.message_id_generated IS 'True if the producer gave no message id; unknown before version 12. The migrate-in views hide these rows.';
 COMMENT ON COLUMN outbox.message.payload_bytes IS 'Size of the payload when it was inserted. NULL in some rows from before version 16.';
 COMMENT ON COLUMN outbox.message.padding IS 'Filler that makes Postgres keep the payload in its TOAST storage, so that claims and marks do not copy it. Ignore it.';
+COMMENT ON COLUMN outbox.message.first_due_at IS 'When it first became due, saved at its first failure because retries overwrite available_at. A destination''s max_age counts from it.';
+COMMENT ON COLUMN outbox.message.replay_id IS 'Set in a copy that `outbox replay` inserted: the id in outbox.replay and outbox.audit.';
+COMMENT ON COLUMN outbox.message.sent_as IS 'Set in a copy that keeps the message id of its original. The relay sends this id instead of message_id.';
+COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its payload and headers. It can''t be sent again.';
 
 CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destination) WITH (fillfactor = 65);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
@@ -101,6 +109,9 @@ CREATE TABLE outbox.destination (
     probe_token       uuid,
     max_bytes         integer,
     commit_order      boolean NOT NULL DEFAULT false,
+    target            text,
+    target_seen_at    timestamptz,
+    claim_check       text,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -120,6 +131,9 @@ COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since 
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
 COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
+COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings. It is only shown to people.';
+COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
+COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -150,7 +164,7 @@ COMMENT ON COLUMN outbox.audit.id IS 'Order of the deeds.';
 COMMENT ON COLUMN outbox.audit.acted_at IS 'When.';
 COMMENT ON COLUMN outbox.audit.actor IS 'Who, as the program was told.';
 COMMENT ON COLUMN outbox.audit.db_user IS 'Who, as the database knows.';
-COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, pause, resume, commit_order_on or commit_order_off.';
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, commit_order_on or commit_order_off.';
 COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or destination, as asked for. A large redrive or discard has a row for each of its transactions, with the same operation.';
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';

@@ -98,6 +98,10 @@ BEGIN
     IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
         RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
     END IF;
+    IF NEW.erased_at IS NOT NULL AND NEW.dispatched_at IS NULL AND NEW.dead_at IS NULL THEN
+        RAISE check_violation USING MESSAGE = format('message %s was erased, so it can''t be sent again', NEW.id),
+            HINT = 'outbox discard --code erased deletes erased dead messages.';
+    END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
         UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;

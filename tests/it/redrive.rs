@@ -356,11 +356,15 @@ async fn a_dead_letter_carries_its_context() {
         "claim_token",
         "claimed_by",
         "dispatched_at",
+        "erased_at",
+        "first_due_at",
         "locked_until",
         "lost_claims",
         "message_id_generated",
         "padding",
         "payload_bytes",
+        "replay_id",
+        "sent_as",
         "tracestate",
     ];
     assert_eq!(all.difference(&columns).collect::<Vec<_>>(), left_out, "of no use to a person");

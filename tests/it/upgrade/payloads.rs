@@ -255,7 +255,10 @@ async fn an_upgrade_that_waited_for_its_second_step_needs_none() {
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.finish_upgrade()").await, 1);
     assert_eq!(outbox(&db.url(), &["migrate", "--check"]).await.code, Some(1));
     let applied = outbox(&db.url(), &["migrate"]).await.stdout;
-    assert_eq!(applied, "applied V16__one_table\napplied V17__groups\napplied V18__producers\n");
+    assert_eq!(
+        applied,
+        "applied V16__one_table\napplied V17__groups\napplied V18__producers\napplied V19__replay_and_erase\n"
+    );
     assert_eq!(outbox(&db.url(), &["migrate", "--check"]).await.code, Some(0));
 }
 

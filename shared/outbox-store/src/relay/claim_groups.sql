@@ -94,7 +94,8 @@ leased AS (
         ) AS held
         WHERE place = place_locked
     ))
-    RETURNING m.id, m.message_id, m.destination, m.message_type, m.message_group, m.payload, m.content_type,
+    RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
+              m.destination, m.message_type, m.message_group, m.payload, m.content_type,
               m.headers::text AS headers, m.correlation_id, m.traceparent, m.attempts,
               m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
               m.first_failed_at IS NOT NULL AS has_failed,

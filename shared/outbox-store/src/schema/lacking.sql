@@ -17,6 +17,7 @@ WITH place AS (
                        JOIN pg_catalog.pg_attribute AS col ON col.attrelid = c.oid
                        CROSS JOIN aclexplode(col.attacl) AS a
                        WHERE c.relnamespace = n.oid AND c.relname = 'message'
+                         AND col.attname = 'available_at' -- A migration after the restore grants its new columns.
                          AND a.grantee::regrole::text = ANY ($2::text[])) AS is_restored,
            EXISTS (SELECT FROM aclexplode(n.nspacl) AS a
                    JOIN pg_catalog.pg_roles AS r ON r.rolname = ANY ($2::text[])

@@ -52,11 +52,13 @@ const RELAY: &[Right] = &[
     ("SELECT", "payload", ""),
     ("UPDATE", "message",
      "available_at, first_failed_at, dead_at, dispatched_at, locked_until, claim_token, attempts, lost_claims, \
-      claimed_by, broker_message_id, dead_reason, last_error_code, last_error, holds_group"),
+      claimed_by, broker_message_id, dead_reason, last_error_code, last_error, holds_group, first_due_at"),
     ("SELECT", "destination", ""),
-    ("INSERT", "destination", "name, failed_requests, last_error_code, breaker_opened_at, probe_at"),
+    ("INSERT", "destination",
+     "name, failed_requests, last_error_code, breaker_opened_at, probe_at, target, target_seen_at, claim_check"),
     ("UPDATE", "destination",
-     "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token"),
+     "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token, target, \
+      target_seen_at, claim_check"),
     ("SELECT", "message_with_payload", ""),
     ("SELECT", "backlog", ""),
     ("SELECT", "wake", ""),
@@ -99,7 +101,7 @@ const ADMIN: &[Right] = &[
     ("SELECT", "payload", ""),
     ("UPDATE", "message",
      "available_at, first_failed_at, dead_at, locked_until, claim_token, attempts, lost_claims, claimed_by, \
-      dead_reason, last_error_code, last_error, holds_group, message_id"),
+      dead_reason, last_error_code, last_error, holds_group, message_id, first_due_at, sent_as"),
     ("DELETE", "message", ""),
     ("SELECT", "destination", ""),
     ("INSERT", "destination", ""),
@@ -130,6 +132,11 @@ const ADMIN: &[Right] = &[
     ("EXECUTE", "ids_of", ""),
     ("EXECUTE", "reroute", ""),
     ("EXECUTE", "discard_pending", ""),
+    ("SELECT", "replay", ""),
+    ("EXECUTE", "start_replay", ""),
+    ("EXECUTE", "step_replay", ""),
+    ("EXECUTE", "cancel_replay", ""),
+    ("EXECUTE", "erase", ""),
 ];
 
 #[rustfmt::skip]

@@ -36,6 +36,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V16__one_table"),
     migration!("V17__groups"),
     migration!("V18__producers"),
+    migration!("V19__replay_and_erase"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.

@@ -14,19 +14,20 @@
 -- At a rate the messages fall due in order of id, so that a group keeps its order. Those without a group take turns with
 -- fresh ones, as retries do, so that a large redrive does not hold live traffic back.
 -- Uses message_pkey, or message_dead_idx where the server skips through it for the ids (PostgreSQL 18). Waits for no
--- lock: a row that somebody else holds stays dead.
+-- lock: a row that somebody else holds stays dead. So does an erased one.
 WITH locked AS MATERIALIZED (
-    SELECT m.id, m.message_id
+    SELECT m.id, coalesce(m.sent_as, m.message_id) AS message_id
     FROM outbox.message AS m
     WHERE m.id = ANY ($1::bigint[])
       AND m.dead_at <= timestamptz 'epoch' + $2::bigint * interval '1 microsecond'
+      AND m.erased_at IS NULL
       AND ($9::text IS NULL OR m.destination = $9)
     FOR UPDATE OF m SKIP LOCKED
 ),
 numbered AS MATERIALIZED (
     SELECT id,
            message_id AS old_message_id,
-           CASE WHEN $5::boolean THEN gen_random_uuid() ELSE message_id END AS new_message_id,
+           CASE WHEN $5::boolean THEN gen_random_uuid() END AS new_message_id,
            $4::bigint + row_number() OVER (ORDER BY id) - 1 AS n_before
     FROM locked
 ),
@@ -35,7 +36,8 @@ redriven AS (
     SET dead_at = NULL,
         dead_reason = NULL,
         holds_group = false,
-        message_id = numbered.new_message_id,
+        message_id = coalesce(numbered.new_message_id, m.message_id),
+        sent_as = CASE WHEN NOT $5 THEN m.sent_as END,
         available_at = CASE
             WHEN $3::integer IS NULL THEN now()
             ELSE timestamptz 'epoch' + $2 * interval '1 microsecond'

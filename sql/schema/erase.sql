@@ -1,0 +1,26 @@
+-- Erasure. The program outbox finds the messages, and calls this function for each batch.
+
+-- A broker's error text is removed too, in case it quotes the message. An erased dead message gets a code of its own, because it can
+-- only be discarded. Calling it with no ids writes the audit row of an erasure that found nothing.
+CREATE OR REPLACE FUNCTION outbox.erase(ids bigint[], actor text, selection jsonb, reason text) RETURNS bigint[]
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    erased_ids bigint[];
+BEGIN
+    PERFORM pg_advisory_xact_lock(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint)); -- See outbox.step_replay.
+    WITH erased AS (
+        UPDATE outbox.message AS m
+        SET erased_at = now(), payload = '', payload_bytes = 0, padding = NULL, headers = '{}', last_error = NULL,
+            last_error_code = CASE WHEN m.dead_at IS NULL THEN m.last_error_code ELSE 'erased' END
+        WHERE m.id = ANY (ids) AND m.erased_at IS NULL AND coalesce(m.dispatched_at, m.dead_at) IS NOT NULL
+        RETURNING m.id
+    )
+    SELECT ARRAY(SELECT id FROM erased) INTO erased_ids;
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason);
+    RETURN erased_ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dispatched and dead messages among these, with an audit row. Returns the ids of those that it changed.';
