@@ -491,6 +491,12 @@ Groups:
       Terraform:
         Replace: { Sign with sam deploy --signing-profiles.: The zips must be signed S3 objects. }
         ArnOf: lambda
+    ReadOnlyAccess:
+      Type: String
+      Description: Create the admin function's alias read-only, for operators who may read but not change anything.
+      Default: "false"
+      AllowedValues: ["true", "false"]
+      Cdk: { Add: Call `grantRead` for each of them. }
 
 # The props and variables that are not parameters of the template. They are copied as they are.
 CdkOnly: |

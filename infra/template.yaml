@@ -99,6 +99,7 @@ Metadata:
           - RolePath
           - PermissionsBoundaryArn
           - CodeSigningConfigArn
+          - ReadOnlyAccess
 
 Parameters:
   SubnetIds:
@@ -446,6 +447,11 @@ Parameters:
     Type: String
     Description: Code signing configuration. Sign with sam deploy --signing-profiles.
     Default: ""
+  ReadOnlyAccess:
+    Type: String
+    Description: Create the admin function's alias read-only, for operators who may read but not change anything.
+    Default: "false"
+    AllowedValues: ["true", "false"]
 # END generated
 
 Rules:
@@ -536,6 +542,7 @@ Conditions:
   HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, ""]]
   RunsEveryMinute: !Equals [!Ref Schedule, rate(1 minute)]
   NotifiesOfMissingData: !And [!Condition HasAlarmTopic, !Condition RunsEveryMinute]
+  HasReaders: !Equals [!Ref ReadOnlyAccess, "true"]
   WakesUp: !Equals [!Ref WakeUp, "true"]
   ReliesOnWakes: !And [!Condition WakesUp, !Not [!Condition RunsEveryMinute]]
   ReliesOnTimer: !Not [!Condition ReliesOnWakes]
@@ -969,6 +976,18 @@ Resources:
           OUTBOX_MIGRATION_HOST: !If [Migrates, !Ref MigrationDatabaseHost, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_PRODUCERS: !If [Migrates, !Join [",", !Ref ProducerDatabaseUsers], !Ref AWS::NoValue]
           OUTBOX_MIGRATION_RELAY_USER: !If [MigratesWithIam, !Ref RelayDatabaseUser, !Ref AWS::NoValue]
+          # Older code would run changes through the alias. It refuses to start with this setting, which it doesn't know.
+          OUTBOX_READ_ONLY_ACCESS: !If [HasReaders, "true", !Ref AWS::NoValue]
+
+  # IAM grants an alias separately from its function. Invoked by this name, the function refuses every change.
+  AdminReadOnlyAlias:
+    Type: AWS::Lambda::Alias
+    Condition: HasReaders
+    Properties:
+      Name: read-only
+      Description: Runs only the commands that read.
+      FunctionName: !Ref AdminFunction
+      FunctionVersion: $LATEST
 
   AdminLogGroup:
     Type: AWS::Logs::LogGroup
@@ -1594,6 +1613,10 @@ Outputs:
   AdminFunctionArn:
     Description: For `outbox --via`. Allow operators lambda:InvokeFunction on it.
     Value: !GetAtt AdminFunction.Arn
+  AdminReadOnlyArn:
+    Condition: HasReaders
+    Description: For `outbox --via`. Allow operators who may only read lambda:InvokeFunction on it.
+    Value: !Ref AdminReadOnlyAlias
   FailureQueue:
     Description: URL of the queue that records failed runs.
     Value: !Ref FailureQueue

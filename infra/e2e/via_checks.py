@@ -1,4 +1,4 @@
-"""The check of `outbox --via` in `make e2e`: an operator whose role may invoke the admin function and nothing else."""
+"""The check of `outbox --via` in `make e2e`: roles that may invoke only the admin function, or only its alias."""
 
 import json
 import subprocess
@@ -9,18 +9,19 @@ from wake_stack import Build, WakeStack, deployed
 
 
 def check_via(emulator: Emulator, build: Build) -> None:
-    with deployed(emulator, build, "operated") as stack:
+    with deployed(emulator, build, "operated", ReadOnlyAccess="true") as stack:
         an_operator_redrives(stack, build.migrator)
 
 
 def an_operator_redrives(stack: WakeStack, program: str) -> None:
-    arn = stack.outputs["AdminFunctionArn"]
+    arn, alias = stack.outputs["AdminFunctionArn"], stack.outputs["AdminReadOnlyArn"]
     operator = assume_role(stack.emulator, "operator", arn)
+    reader = assume_role(stack.emulator, "reader", alias)
 
-    def outbox(credentials: dict[str, str], args: str, code: int, text: str) -> None:
+    def outbox(credentials: dict[str, str], args: str, code: int, text: str, via: str = arn) -> None:
         # No region and no database setting.
         settings = {"AWS_ENDPOINT_URL": stack.emulator.endpoint, "AWS_EC2_METADATA_DISABLED": "true", "USER": "ada"}
-        command = [program, "--via", arn, *args.split()]
+        command = [program, "--via", via, *args.split()]
         done = subprocess.run(command, env=settings | credentials, capture_output=True, text=True, timeout=90)
         said = done.stdout + done.stderr
         expect(done.returncode == code and text in said, f"outbox --via {args} exited {done.returncode}: {said}")
@@ -28,6 +29,14 @@ def an_operator_redrives(stack: WakeStack, program: str) -> None:
     stack.enqueue()
     row = stack.sql("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' RETURNING id")
     outbox(assume_role(stack.emulator, "stranger", f"{arn}-other"), "status", 3, "you may not invoke")
+    outbox(reader, "status", 3, f"--via {alias}")
+    outbox(reader, "list --status dead", 0, "e2e.v1", via=alias)
+    outbox(reader, "redrive --all --reason repaired --yes", 2, "only reads", via=alias)
+    # The program refuses a change before it invokes. The function must refuse it too.
+    pause = json.dumps({"command": "pause", "reason": "repair"})
+    answer = stack.functions.invoke(FunctionName=alias, Payload=pause)["Payload"].read().decode()
+    expect("only reads" in answer, f"the alias answered a pause with {answer}.")
+    step("A role that may only invoke the alias read-only lists messages, and changes nothing")
     outbox(operator, "status", 1, "not healthy")
     outbox(operator, "list --status dead", 0, "e2e.v1")
     outbox(operator, f"show {row} --payload-only", 0, "{}")

@@ -19,6 +19,9 @@ module "admin" {
     OUTBOX_MIGRATION_HOST       = local.migrates ? var.migration_database_host : null
     OUTBOX_MIGRATION_PRODUCERS  = local.migrates && length(var.producer_database_users) > 0 ? join(",", var.producer_database_users) : null
     OUTBOX_MIGRATION_RELAY_USER = local.migrates && local.uses_iam ? var.relay_database_user : null
+
+    # Older code would run changes through the alias. It refuses to start with this setting, which it doesn't know.
+    OUTBOX_READ_ONLY_ACCESS = var.read_only_access ? "true" : null
   })
 
   allow = concat(local.login_statements.admin, [
@@ -40,4 +43,14 @@ module "admin" {
       Condition = local.only_through_secrets_manager
     },
   ])
+}
+
+# IAM grants an alias separately from its function. Invoked by this name, the function refuses every change.
+resource "aws_lambda_alias" "read_only" {
+  count = var.read_only_access ? 1 : 0
+
+  name             = "read-only"
+  description      = "Runs only the commands that read."
+  function_name    = module.admin.name
+  function_version = "$LATEST"
 }

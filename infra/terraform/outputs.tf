@@ -23,6 +23,11 @@ output "admin_function_arn" {
   value       = module.admin.arn
 }
 
+output "admin_read_only_arn" {
+  description = "With read_only_access, for `outbox --via`. Allow operators who may only read lambda:InvokeFunction on it."
+  value       = one(aws_lambda_alias.read_only[*].arn)
+}
+
 output "function_arns" {
   description = "ARN of each function."
   value       = { relay = module.relay.arn, purge = module.purge.arn, admin = module.admin.arn }

@@ -868,3 +868,10 @@ variable "code_signing_config_arn" {
     error_message = "code_signing_config_arn must be an ARN (arn:aws:lambda:...)."
   }
 }
+
+variable "read_only_access" {
+  description = "Create the admin function's alias read-only, for operators who may read but not change anything."
+  type        = bool
+  default     = false
+  nullable    = false
+}

@@ -17,6 +17,7 @@ mod list;
 mod manual;
 mod operate;
 mod print_sql;
+mod reader;
 mod relay;
 mod show;
 mod tail;

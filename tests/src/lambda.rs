@@ -90,6 +90,7 @@ async fn serve(
     record: Arc<Mutex<Vec<Invoked>>>,
 ) -> Result<Response, Dropped> {
     let path = request.uri().path().to_owned();
+    let alias = path.ends_with("%3Aread-only/invocations").then_some("read-only");
     let kind = request.headers().get("x-amz-invocation-type");
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default().to_owned();
     let body = request.into_body().collect().await.map_err(|_| Dropped)?.to_bytes();
@@ -99,7 +100,7 @@ async fn serve(
         record.push(Invoked { path, kind, event: event.clone() });
         answers[record.len().min(answers.len()) - 1]
     };
-    let run = async { function.unwrap().invoke(&event, Duration::from_mins(1)).await };
+    let run = async { function.unwrap().invoke(alias, &event, Duration::from_mins(1)).await };
     match answer {
         LambdaAnswer::Accept => Ok(respond(202, "")),
         LambdaAnswer::Refuse(status, code) => {

@@ -99,13 +99,21 @@ impl Function {
         answer.unwrap_or_else(|| panic!("no answer within {time:?}: {}", self.process.output()))
     }
 
+    /// The same, through that alias.
+    pub async fn invoke_alias(&self, alias: &str, event: &Value) -> Result<Value, Value> {
+        let time = Duration::from_mins(1);
+        let answer = tokio::time::timeout(time, self.api.invoke(Some(alias), event, time)).await;
+        let answer = answer.unwrap_or_else(|_| panic!("no answer: {}", self.process.output()));
+        answer.as_ref().map(read).map_err(read)
+    }
+
     /// The same, for a function that something else may end: `None` if it ends, or if the deadline passes without an answer.
     ///
     /// # Cancellation
     /// A dropped future leaves the event with the function.
     pub async fn try_invoke(&self, event: &Value, time: Duration) -> Option<Result<Value, Value>> {
         tokio::select! {
-            answer = self.api.invoke(event, time) => Some(answer.as_ref().map(read).map_err(read)),
+            answer = self.api.invoke(None, event, time) => Some(answer.as_ref().map(read).map_err(read)),
             _ = self.process.ended_at_last() => None,
             () = tokio::time::sleep(time) => None,
         }

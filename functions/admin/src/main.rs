@@ -1,7 +1,7 @@
 //! The admin function: runs an operator's commands inside the network.
 //!
 //! The event is a [`Request`], with the same verbs and names as on the command line: `{"command": "status"}`. Anyone who may
-//! invoke the function may run all of them.
+//! invoke the function may run all of them. Through its alias `read-only`, it runs only those that read.
 
 mod log;
 mod migrate;
@@ -9,7 +9,7 @@ mod migrate;
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_ops::via::{Envelope, TIME_LIMIT};
+use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{Diagnosis, Doctor, Event, Failure, Reply, Request, VerbError};
 use outbox_runtime::settings::{Migration, wake_queue};
 use outbox_runtime::{Invocation, Metrics, Program, Settings, logs};
@@ -63,6 +63,11 @@ impl Function {
         let run = self.metrics.start();
         let Event { request, operator, is_via } = event.payload;
         let request = request.map_err(|error| self.failure(&error))?;
+        // Lambda sets this to the ARN that IAM has authorized.
+        let invoked = &event.context.invoked_function_arn;
+        check_alias(invoked, &request).inspect_err(log::failed)?;
+        // A reader sends nothing to the wake queue, not even the doctor's probe.
+        let queue = self.queue.as_ref().filter(|_| !invoked.ends_with(READ_ONLY));
         let actor = actor(&event.context, operator.as_deref());
         let deadline = outbox_runtime::deadline(event.context.deadline);
         let reply = match request {
@@ -74,7 +79,8 @@ impl Function {
             request => {
                 let step_end = Instant::now() + TIME_LIMIT;
                 let deadline = if is_via { deadline.min(step_end) } else { deadline };
-                self.run(&request, &actor, deadline).await.map_err(|error| self.failure(&error))?
+                let answered = self.run(&request, &actor, queue, deadline).await;
+                answered.map_err(|error| self.failure(&error))?
             }
         };
         run.answered();
@@ -86,10 +92,11 @@ impl Function {
         &self,
         request: &Request,
         actor: &str,
+        queue: Option<&WakeQueue>,
         deadline: Instant,
     ) -> Result<Reply, VerbError> {
         let answered = Box::pin(request.run(&self.store, actor, self.limits(deadline))).await;
-        let Some(queue) = &self.queue else { return answered };
+        let Some(queue) = queue else { return answered };
         if answered.as_ref().map_or_else(VerbError::needs_wake, |reply| reply.needs_wake) {
             Box::pin(wake_relay(queue, &self.metrics, deadline)).await;
         }

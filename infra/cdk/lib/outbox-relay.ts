@@ -26,6 +26,8 @@ export class OutboxRelay extends Construct {
   readonly purgeFunction: IFunction;
   /** Answers an operator's questions; `grantInvoke` it to those who may do all that an operator does. */
   readonly adminFunction: IFunction;
+  /** The admin function's alias that only reads, for `outbox --via`. Undefined without `readOnlyAccess`. */
+  readonly adminReadOnlyArn?: string;
   /** Runs that failed or could not be started. */
   readonly failureQueue: IQueue;
   /** Producers send a message to its `queueUrl` after they commit. Undefined without `wakeUp`. */
@@ -49,6 +51,7 @@ export class OutboxRelay extends Construct {
     const failures = template.getResource('FailureQueue') as CfnQueue;
     this.failureQueue = Queue.fromQueueArn(this, 'Failures', failures.attrArn);
     this.relayRoleArn = (template.getResource('RelayRole') as CfnRole).attrArn;
+    if (props.readOnlyAccess) this.adminReadOnlyArn = template.getResource('AdminReadOnlyAlias').ref;
     if (props.wakeUp) {
       const { attrArn: queueArn, ref: queueUrl } = template.getResource('WakeQueue') as CfnQueue;
       this.wakeQueue = Queue.fromQueueAttributes(this, 'Wakes', { queueArn, queueUrl });
@@ -66,6 +69,16 @@ export class OutboxRelay extends Construct {
   grantWake(grantee: IGrantable): Grant {
     if (!this.wakeQueue) throw new Error('OutboxRelay: grantWake needs wakeUp: true');
     return Grant.addToPrincipal({ grantee, actions: ['sqs:SendMessage'], resourceArns: [this.wakeQueue.queueArn] });
+  }
+
+  /**
+   * Allows an operator the commands that only read. That includes reading payloads.
+   *
+   * @throws Error without `readOnlyAccess`.
+   */
+  grantRead(grantee: IGrantable): Grant {
+    if (!this.adminReadOnlyArn) throw new Error('OutboxRelay: grantRead needs readOnlyAccess: true');
+    return Grant.addToPrincipal({ grantee, actions: ['lambda:InvokeFunction'], resourceArns: [this.adminReadOnlyArn] });
   }
 
   private addCode(template: CfnInclude, name: FunctionName, props: OutboxRelayProps): void {

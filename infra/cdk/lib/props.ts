@@ -322,4 +322,10 @@ export interface OutboxRelayProps {
   readonly permissionsBoundaryArn?: string;
   /** Code signing configuration. The zips must be signed. */
   readonly codeSigningConfigArn?: string;
+  /**
+   * Create the admin function's alias read-only, for operators who may read but not change anything. Call `grantRead` for
+   * each of them.
+   * @default false
+   */
+  readonly readOnlyAccess?: boolean;
 }

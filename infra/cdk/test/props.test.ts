@@ -207,6 +207,21 @@ test('who may invoke the admin function is granted as for any function', () => {
   assert.match(JSON.stringify(policy), /"lambda:InvokeFunction".*OutboxAdminFunction/);
 });
 
+test('a reader may invoke only the alias, which must be switched on', () => {
+  const { stack, outbox } = stackOf({ ...LEAST, readOnlyAccess: true });
+  const reader = new Role(stack, 'Reader', { assumedBy: new ServicePrincipal('ec2.amazonaws.com') });
+  outbox.grantRead(reader);
+  const template = (stack.node.root as App).synth().getStackByName('outbox').template as Template;
+  const resources = Object.entries(template.Resources);
+  const [alias] = resources.find(([, { Type }]) => Type === 'AWS::Lambda::Alias') ?? [];
+  const [, policy] = resources.find(([id]) => id.startsWith('ReaderDefaultPolicy')) ?? [];
+  assert.deepEqual(policy?.Properties.PolicyDocument, {
+    Statement: [{ Action: 'lambda:InvokeFunction', Effect: 'Allow', Resource: { Ref: alias } }],
+    Version: '2012-10-17',
+  });
+  assert.throws(() => stackOf(LEAST).outbox.grantRead(reader), /grantRead needs readOnlyAccess/);
+});
+
 test('a bus is a destination, as a construct or by its ARN', () => {
   const app = new App();
   const stack = new Stack(app, 'outbox');

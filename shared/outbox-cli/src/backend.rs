@@ -37,6 +37,20 @@ impl Backend {
         }
     }
 
+    /// Why every change would be refused, if that is known. A database that doesn't answer gives no reason.
+    pub(crate) async fn why_read_only(&self) -> Option<&'static str> {
+        match self {
+            Self::Database { store, .. } => (!store.may_operate().await.ok()?).then_some(
+                "this database login only reads: a change needs the role outbox_admin, on the \
+                 primary, with default_transaction_read_only off",
+            ),
+            Self::Function(function) => function.is_read_only().then_some(
+                "the alias read-only only reads: a change needs lambda:InvokeFunction on the \
+                 admin function itself, and its name in --via",
+            ),
+        }
+    }
+
     /// Runs a request that writes no audit row, and reads the reply as its type `T`.
     pub(crate) async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
         self.send_as(request, &Who { operator: None }, &ProgressBar::hidden()).await

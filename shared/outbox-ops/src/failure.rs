@@ -152,10 +152,14 @@ impl Failure {
 
 /// Says how to get a missing right. Returns `None` for any other error.
 pub fn how_to_grant(error: &outbox_store::Error, role: &str) -> Option<String> {
+    let or_less = match role {
+        "outbox_admin" => ". For a login that may only read, see docs/console.md#a-database-login",
+        _ => "",
+    };
     error.is_forbidden().then(|| {
         format!(
             "this login needs the role {role}. Have the owner run GRANT {role} TO your_login. If \
-             it already has the role, a restore may have dropped the grants: run {MIGRATE}"
+             it already has the role, a restore may have dropped the grants: run {MIGRATE}{or_less}"
         )
     })
 }

@@ -12,12 +12,32 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::failure::Failure;
+use crate::protocol::{Effect, Request};
 
 /// The longest that the function works on one step of a redrive or a discard, even if its timeout is longer.
 pub const TIME_LIMIT: Duration = Duration::from_mins(1);
 
+/// Ends the name and the ARN of the alias through which the function only reads. IAM grants it separately.
+pub const READ_ONLY: &str = ":read-only";
+
 /// Lambda's limit for a reply, less room for the envelope.
 const MAX_REPLY_BYTES: usize = 6 * 1024 * 1024 - 1024;
+
+/// Refuses a change if `function`, the name or ARN that is invoked, is the [`READ_ONLY`] alias. It also refuses
+/// `migrate --check`, which signs in as the schema's owner.
+///
+/// # Errors
+/// Says which permission the request needs.
+pub fn check_alias(function: &str, request: &Request) -> Result<(), Failure> {
+    let Some(whole) = function.strip_suffix(READ_ONLY) else { return Ok(()) };
+    if request.effect() == Effect::Reads && !matches!(request, Request::Migrate(_)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "the alias read-only only reads, so nothing was done: for this command, ask for \
+         lambda:InvokeFunction on {whole}, and use that name"
+    )))
+}
 
 /// The function's answer.
 #[derive(Debug, Serialize, Deserialize)]

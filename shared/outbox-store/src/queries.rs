@@ -209,6 +209,7 @@ queries! {
     "." {
         schema_version() -> [version];
         serves_since() -> [version];
+        may_operate() -> [may_operate];
         takes_writes() -> [takes_writes];
         enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];
         enqueued_before(UUID_ARRAY, TEXT_ARRAY) -> [id];

@@ -73,6 +73,16 @@ impl Store {
         self.pool.retain(|_, _| false);
         Err(Error::ReadOnly)
     }
+
+    /// Whether this login can make an operator's changes here.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn may_operate(&self) -> Result<bool, Error> {
+        let rows = self.query(include_str!("may_operate.sql"), &[]).await?;
+        Ok(rows[0].get("may_operate"))
+    }
 }
 
 fn is_missing(error: &tokio_postgres::Error) -> bool {

@@ -5,6 +5,7 @@ use tokio::process::Command;
 
 mod errors;
 mod parity;
+mod read_only;
 mod steps;
 
 const DIE: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";

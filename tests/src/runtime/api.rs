@@ -29,6 +29,7 @@ pub(crate) struct Api {
 struct Event {
     request_id: String,
     deadline: SystemTime,
+    invoked_arn: String,
     body: String,
 }
 
@@ -47,13 +48,19 @@ impl Api {
         polled.wait_for(|polled| *polled).await.expect("we hold the sender");
     }
 
-    /// Hands it an event and waits for the answer.
-    pub(crate) async fn invoke(&self, event: &Value, time: Duration) -> Answer {
+    /// Hands it an event, through that alias if one is given, and waits for the answer.
+    pub(crate) async fn invoke(
+        &self,
+        alias: Option<&str>,
+        event: &Value,
+        time: Duration,
+    ) -> Answer {
         let request_id = Uuid::new_v4().to_string();
         let (sender, answer) = oneshot::channel();
         self.answers().insert(request_id.clone(), sender);
         let deadline = SystemTime::now() + time;
-        let event = Event { request_id, deadline, body: event.to_string() };
+        let invoked_arn = alias.map_or_else(|| ARN.to_owned(), |alias| format!("{ARN}:{alias}"));
+        let event = Event { request_id, deadline, invoked_arn, body: event.to_string() };
         self.events.send(event).expect("we hold the receiver");
         answer.await.expect("it is answered before it is dropped")
     }
@@ -68,7 +75,7 @@ impl Api {
             ("content-type", "application/json".to_owned()),
             ("lambda-runtime-aws-request-id", event.request_id),
             ("lambda-runtime-deadline-ms", deadline_ms.to_string()),
-            ("lambda-runtime-invoked-function-arn", ARN.to_owned()),
+            ("lambda-runtime-invoked-function-arn", event.invoked_arn),
             ("lambda-runtime-trace-id", TRACE_ID.to_owned()),
         ] {
             let value = value.parse().expect("these are header values");

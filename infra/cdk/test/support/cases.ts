@@ -82,6 +82,7 @@ const FEATURES: Record<string, OutboxRelayProps> = {
   'linger': { ...LEAST, linger: true, memorySize: 512, reservedConcurrency: 2 },
   'linger, one relay at a time': { ...LEAST, linger: true, reservedConcurrency: 1 },
   'wakes and a bus': { ...LEAST, wakeUp: true, reservedConcurrency: 3, destinations: { shop: BUS }, eventBusArns: [BUS] },
+  'operators who only read': { ...LEAST, readOnlyAccess: true },
   'a database that pauses': PAUSING,
   'topics alone': { ...LEAST, destinations: { events: TOPIC }, queueArns: undefined, topicArns: [TOPIC] },
   'queues, topics and their keys': {

@@ -10,6 +10,7 @@ const ADDRESSES: [id: RegExp, address: string][] = [
   [/^(relay|purge|admin)_function_event_invoke_config$/, 'module.$1.aws_lambda_function_event_invoke_config.this'],
   [/^(relay|purge|admin)_log_group$/, 'module.$1.aws_cloudwatch_log_group.this'],
   [/^(relay|purge|admin)_role$/, 'module.$1.aws_iam_role.this'],
+  [/^admin_read_only_alias$/, 'aws_lambda_alias.read_only'],
   [/^(\w+)_function_timer$/, 'aws_scheduler_schedule.$1'],
   [/^(\w+)_alarm$/, 'aws_cloudwatch_metric_alarm.$1'],
   [/^failure_queue$/, 'aws_sqs_queue.failures'],
@@ -41,6 +42,7 @@ const RENAMED: Record<string, string> = {
 /** The attribute that CloudFormation's Ref returns, if it is not the name. */
 const REFS: Record<string, string> = {
   'AWS::IAM::ManagedPolicy': 'arn',
+  'AWS::Lambda::Alias': 'arn',
   'AWS::Lambda::Function': 'function_name',
   'AWS::SQS::Queue': 'url',
 };

@@ -5,6 +5,7 @@ use std::iter;
 
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::operation::invoke::InvokeError;
+use outbox_ops::via::READ_ONLY;
 use outbox_ops::{Effect, Failure};
 use outbox_runtime::{SdkConfig, sign_in};
 use serde_json::Value;
@@ -41,14 +42,13 @@ pub(super) async fn not_invoked(
         (_, Some("ExpiredTokenException" | "UnrecognizedClientException")) => Failure::usage(
             "your AWS credentials are expired or invalid: renew them, for example with aws sso login",
         ),
-        (_, Some("AccessDeniedException" | "AccessDenied")) => Failure::unreachable(format!(
-            "you may not invoke {name}: check AWS_PROFILE, or ask for lambda:InvokeFunction on \
-             that function ({cause})"
-        )),
+        (_, Some("AccessDeniedException" | "AccessDenied")) => denied(name, &cause, effect),
         (_, Some("ResourceNotFoundException")) => {
             let region = aws.region().map(ToString::to_string).unwrap_or_default();
+            let advice =
+                if name.ends_with(READ_ONLY) { "deploy with ReadOnlyAccess=true" } else { WHICH };
             Failure::usage(format!(
-                "there is no function {name} in {region}: check AWS_PROFILE, and {WHICH}"
+                "there is no function {name} in {region}: check AWS_PROFILE, and {advice}"
             ))
         }
         (Some(429), _) => Failure::unreachable(format!(
@@ -60,6 +60,19 @@ pub(super) async fn not_invoked(
         _ => in_doubt(Failure::unreachable(format!("no reply from {name}: {cause}")), effect),
     };
     failure.is_transient = matches!(status, None | Some(200 | 409 | 429 | 500..));
+    failure
+}
+
+/// IAM refused. The role may still be allowed to invoke the alias that only reads.
+fn denied(name: &str, cause: &str, effect: Effect) -> Failure {
+    let failure = Failure::unreachable(format!(
+        "you may not invoke {name}: check AWS_PROFILE, or ask for lambda:InvokeFunction on that \
+         function ({cause})"
+    ));
+    let has_alias = name.rsplit_once(":function:").map_or(name, |(_, rest)| rest).contains(':');
+    if effect == Effect::Reads && !has_alias {
+        return failure.and(&format!("if your role may only read, use --via {name}{READ_ONLY}"));
+    }
     failure
 }
 

@@ -8,7 +8,7 @@ use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::{Client, Config};
-use outbox_ops::via::{Envelope, TIME_LIMIT};
+use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{Effect, Event, Failure, Reply, Request};
 use outbox_runtime::{SdkConfig, aws_config_in, sign_in};
 use serde_json::Value;
@@ -75,8 +75,14 @@ impl AdminFunction {
         format!("{name} ({})", place.join(", "))
     }
 
+    pub(super) fn is_read_only(&self) -> bool {
+        self.name.ends_with(READ_ONLY)
+    }
+
     /// Sends a request, or one step of it.
     pub(super) async fn send(&self, request: &Request, actor: &str) -> Result<Reply, Failure> {
+        // The function checks this too, unless it is an older one whose alias was made by hand.
+        check_alias(&self.name, request)?;
         let event = Event::via(request, &plain(actor));
         let Envelope { version, result, .. } = self.invoke(&event, request.effect()).await?;
         self.version.replace(version);

@@ -1,6 +1,7 @@
 //! Checks and answers one HTTP request. Nothing is logged.
 
 use std::rc::Rc;
+use std::time::SystemTime;
 
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -12,7 +13,7 @@ use outbox_ops::{Effect, FailureKind, Reply, Request, read_request};
 use serde_json::{Value, json};
 use tokio::task::spawn_local;
 
-use super::access::{Access, is_same_origin};
+use super::access::{Access, LINK_MINUTES, is_same_origin};
 use super::files;
 use crate::args;
 use crate::backend::Backend;
@@ -39,6 +40,16 @@ pub(super) struct Console {
     pub(super) args: args::Ui,
     pub(super) access: Access,
     pub(super) backend: Backend,
+}
+
+impl Console {
+    /// Why changes are refused. It is checked each time, because a failover or a grant changes the answer.
+    async fn why_read_only(&self) -> Option<&'static str> {
+        if self.args.read_only {
+            return Some("this console was started with --read-only");
+        }
+        self.backend.why_read_only().await
+    }
 }
 
 struct Refusal(StatusCode, String);
@@ -74,7 +85,7 @@ async fn route(console: &Rc<Console>, head: Parts, body: Incoming) -> Answer {
         return refuse(StatusCode::FORBIDDEN, "only the console's own pages may send this");
     }
     match head.uri.path() {
-        "/sign-in" => sign_in(console, &read(body).await?),
+        "/sign-in" => sign_in(console, &read(body).await?).await,
         "/command" if console.access.is_signed_in(&head.headers) => {
             command(Rc::clone(console), read(body).await?).await
         }
@@ -83,11 +94,13 @@ async fn route(console: &Rc<Console>, head: Parts, body: Incoming) -> Answer {
     }
 }
 
-fn sign_in(console: &Console, request: &Value) -> Answer {
+async fn sign_in(console: &Console, request: &Value) -> Answer {
     let token = request["token"].as_str().unwrap_or_default();
-    let Some((cookie, key)) = console.access.sign_in(token) else { return not_signed_in() };
-    let session =
-        json!({ "key": key, "name": console.backend.name(), "read_only": console.args.read_only });
+    let Some((cookie, key)) = console.access.sign_in(token, SystemTime::now()) else {
+        return not_signed_in();
+    };
+    let read_only = console.why_read_only().await.is_some();
+    let session = json!({ "key": key, "name": console.backend.name(), "read_only": read_only });
     let mut response = ok(JSON, session.to_string());
     response.headers_mut().insert(SET_COOKIE, cookie.parse().expect("the cookie is ASCII"));
     Ok(response)
@@ -95,7 +108,7 @@ fn sign_in(console: &Console, request: &Value) -> Answer {
 
 async fn command(console: Rc<Console>, body: Value) -> Answer {
     let request = read_request(body).or_else(|error| refuse(StatusCode::BAD_REQUEST, &error))?;
-    allow(&request, console.args.read_only)?;
+    allow(&console, &request).await?;
     // In its own task, so that closing the tab does not stop a redrive halfway.
     let task = spawn_local(async move {
         console.backend.run(request, &console.args.who, &ProgressBar::hidden()).await
@@ -114,12 +127,14 @@ async fn command(console: Rc<Console>, body: Value) -> Answer {
 }
 
 /// The console runs every verb but `migrate`. [`Request::effect`] says which of them change something.
-fn allow(request: &Request, is_read_only: bool) -> Result<(), Refusal> {
+async fn allow(console: &Console, request: &Request) -> Result<(), Refusal> {
     if matches!(request, Request::Migrate(_)) {
         return refuse(StatusCode::BAD_REQUEST, "the console does not migrate: run outbox migrate");
     }
-    if is_read_only && request.effect() != Effect::Reads {
-        return refuse(StatusCode::FORBIDDEN, "this console was started with --read-only");
+    if request.effect() != Effect::Reads
+        && let Some(reason) = console.why_read_only().await
+    {
+        return refuse(StatusCode::FORBIDDEN, reason);
     }
     Ok(())
 }
@@ -149,8 +164,11 @@ fn ok(media_type: &'static str, body: String) -> Response<String> {
 }
 
 fn not_signed_in() -> Answer {
-    let advice = "this browser is not signed in. Open the latest link that outbox ui printed; each link works once";
-    refuse(StatusCode::UNAUTHORIZED, advice)
+    let advice = format!(
+        "this browser is not signed in. Open the latest link that outbox ui printed. A link works \
+         once, within {LINK_MINUTES} minutes. If yours had expired, outbox ui has just printed a new one"
+    );
+    refuse(StatusCode::UNAUTHORIZED, &advice)
 }
 
 fn refuse<T>(status: StatusCode, error: &str) -> Result<T, Refusal> {

@@ -216,6 +216,11 @@ pub(super) const MIGRATION_PRODUCERS: Setting =
         .about("Existing logins of your applications. migrate grants them outbox_producer.")
         .example("shop,billing");
 
+/// No code reads it. Older releases don't guard the alias, and refuse to start with a setting that they don't know.
+const READ_ONLY_ACCESS: Setting = Setting::one_of("OUTBOX_READ_ONLY_ACCESS", &["true"])
+    .about("Set this if the function has the alias read-only. Releases that ignore the alias then don't start.")
+    .example("true");
+
 pub(super) const VIA: Setting =
     Setting::text("OUTBOX_VIA", "the name or ARN of the admin function")
         .about("Run commands through this function, like --via. Leave the database settings unset.")
@@ -281,7 +286,13 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
     ("Purge", &[&RETENTION, &PURGE_BATCH_SIZE, &ARCHIVE]),
     (
         "Admin function",
-        &[&MIGRATION_SECRET_ARN, &MIGRATION_HOST, &MIGRATION_RELAY_USER, &MIGRATION_PRODUCERS],
+        &[
+            &MIGRATION_SECRET_ARN,
+            &MIGRATION_HOST,
+            &MIGRATION_RELAY_USER,
+            &MIGRATION_PRODUCERS,
+            &READ_ONLY_ACCESS,
+        ],
     ),
     ("Command line", &[&VIA]),
     ("Logs", &[&LOG_LEVEL, &LOG_FORMAT]),

@@ -4,7 +4,12 @@
 -- how many sessions the schema's owner can't look at; of the oldest prepared transaction its name and age; of the
 -- replication slot that holds back vacuum most its name, whether it is in use, and its age in transactions; of
 -- outbox.message live and dead row versions, bytes of the table (payloads included) and of its indexes, and when it was vacuumed last.
-SELECT NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off' AS takes_writes,
+-- A login that is itself set read-only says nothing about the relay's login, so that setting is ignored.
+SELECT NOT pg_is_in_recovery()
+           AND (current_setting('transaction_read_only') = 'off'
+                OR EXISTS (SELECT FROM pg_catalog.pg_settings
+                           WHERE name = 'default_transaction_read_only' AND source IN ('user', 'database user', 'client')))
+           AS takes_writes,
        outbox.schema_version() AS schema_version,
        oldest.age_seconds,
        oldest.pid,

@@ -1,0 +1,106 @@
+//! Database logins that may only read.
+
+use outbox_tests::Database;
+use serde_json::{Value, json};
+use url::Url;
+
+use super::ui::Console;
+use super::{command, outbox, sentence};
+use crate::pages::page;
+
+/// The manual's statements for that login.
+fn recipe(login: &str) -> Vec<String> {
+    let page = page("docs/console.md");
+    let block = page.split("\n\n").find(|block| block.starts_with("    GRANT ")).unwrap();
+    block.replace("support", login).split_terminator(';').map(str::to_owned).collect()
+}
+
+/// Returns the URL and the name of a new member of that role.
+async fn login(db: &Database, role: &str) -> (String, String) {
+    let url = db.url_as(role).await;
+    let name = Url::parse(&url).unwrap().username().to_owned();
+    (url, name)
+}
+
+/// A dead message that holds its group, and messages that wait in and outside that group.
+async fn troubled() -> Database {
+    let db = Database::fresh().await;
+    db.insert(3, "'orders'", "CASE WHEN i < 3 THEN 'g' END").await;
+    db.run(
+        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id = 1;
+         SELECT outbox.record_run('relay', 'test', 1, NULL, '{}')",
+    )
+    .await;
+    db
+}
+
+/// The codes of the problems that `status` finds.
+async fn problems(url: &str) -> Vec<Value> {
+    let ended = outbox(url, &["status", "--output", "json"]).await;
+    let status: Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
+    status["problems"].as_array().unwrap().iter().map(|problem| problem["code"].clone()).collect()
+}
+
+async fn assert_only_reads(db: &Database, url: &str) {
+    assert_eq!(problems(url).await, problems(&db.url()).await);
+    for args in [
+        "list --status pending",
+        "show 2 --payload --headers",
+        "redrive --all --dry-run",
+        "discard --pending --destination orders --dry-run",
+        "purge --dry-run",
+        "migrate --check",
+    ] {
+        let ended = outbox(url, &args.split(' ').collect::<Vec<_>>()).await;
+        assert_eq!(ended.code, Some(0), "{args}: {}", ended.output);
+    }
+
+    let console = Console::start(command(url, &["ui"])).await;
+    assert_eq!(console.session["read_only"], true);
+    for verb in ["status", "activity", "dead", "search", "audit", "tail_start", "doctor"] {
+        let (status, reply) = console.send(&json!({ "command": verb })).await;
+        assert_eq!(status, 200, "{verb}: {reply}");
+    }
+    let poll = json!({"command": "tail_poll", "after": 0, "followed": []});
+    assert_eq!(console.send(&poll).await.0, 200);
+    let pause = json!({"command": "pause", "reason": "r"});
+    console.assert_refuses(&pause, 403, "this database login only reads").await;
+
+    let ended = outbox(url, &["redrive", "1", "--reason", "r"]).await;
+    assert_ne!(ended.code, Some(0), "{}", ended.output);
+    assert_eq!(db.status(1).await, "dead");
+}
+
+#[tokio::test]
+async fn a_login_with_the_manuals_grants_only_reads() {
+    let db = troubled().await;
+    let (url, name) = login(&db, "pg_read_all_data").await;
+    db.run(&format!("REVOKE pg_read_all_data FROM {name}; {}", recipe(&name).join(";"))).await;
+    assert_only_reads(&db, &url).await;
+}
+
+#[tokio::test]
+async fn a_member_of_pg_read_all_data_is_pointed_to_the_one_grant_that_it_needs() {
+    let db = troubled().await;
+    let (url, name) = login(&db, "pg_read_all_data").await;
+    let refused = outbox(&url, &["status"]).await;
+    assert!(sentence(&refused).contains("docs/console.md#a-database-login"), "{}", refused.output);
+    db.run(recipe(&name).last().unwrap()).await;
+    assert_only_reads(&db, &url).await;
+}
+
+#[tokio::test]
+async fn an_admin_that_is_set_read_only_reads_and_does_not_blame_the_database() {
+    let db = troubled().await;
+    let (url, name) = login(&db, "outbox_admin").await;
+    db.run(&format!("ALTER ROLE {name} SET default_transaction_read_only = on")).await;
+    assert_only_reads(&db, &url).await;
+}
+
+#[tokio::test]
+async fn the_console_of_an_admin_makes_changes() {
+    let db = Database::fresh().await;
+    let console = Console::start(command(&db.url_as("outbox_admin").await, &["ui"])).await;
+    assert_eq!(console.session["read_only"], false);
+    assert_eq!(console.send(&json!({"command": "pause", "reason": "r"})).await.0, 200);
+}

@@ -1,0 +1,87 @@
+//! The admin function's alias `read-only`.
+
+use outbox_tests::LambdaAnswer::{Refuse, Run};
+use outbox_tests::{Database, Ended, Queue, ScriptedLambda};
+use serde_json::json;
+
+use super::{DIE, admin, laptop, run};
+use crate::cli::sentence;
+use crate::cli::ui::Console;
+use crate::cli::wake::n_wakes;
+
+async fn as_reader(lambda: &ScriptedLambda, args: &str) -> Ended {
+    run(laptop(lambda, &format!("--via shop-admin:read-only {args}"))).await
+}
+
+#[tokio::test]
+async fn the_function_refuses_every_change_through_that_alias_and_no_other() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    db.run(DIE).await;
+    let (function, _lambda) =
+        admin(&db.url(), &[("OUTBOX_READ_ONLY_ACCESS", "true")], &[Run]).await;
+    let pause = json!({"command": "pause", "reason": "r"});
+    for event in [
+        pause.clone(),
+        json!({"command": "resume", "reason": "r"}),
+        json!({"command": "redrive", "all": true, "reason": "r"}),
+        json!({"command": "discard", "ids": [1], "reason": "r"}),
+        json!({"command": "commit_order", "destination": "orders", "on": true, "reason": "r"}),
+        json!({"command": "migrate"}),
+        json!({"command": "migrate", "check": true}),
+    ] {
+        let error = function.invoke_alias("read-only", &event).await.unwrap_err();
+        let said = error["errorMessage"].as_str().unwrap();
+        assert!(said.contains("only reads") && said.contains(":function:test,"), "{event}: {said}");
+    }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
+    function.invoke_alias("live", &pause).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_reader_reads_and_sends_nothing_to_the_wake_queue() {
+    let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
+    db.pending(1).await;
+    db.run(DIE).await;
+    let url = db.url_as("outbox_admin").await;
+    let (_function, lambda) = admin(&url, &[("OUTBOX_WAKE_QUEUE_URL", queue.url())], &[Run]).await;
+    for args in ["list", "show 1 --payload", "redrive --all --dry-run", "doctor"] {
+        let ended = as_reader(&lambda, args).await;
+        assert_eq!(ended.code, Some(0), "{args}: {}", ended.output);
+    }
+    assert_eq!(n_wakes(&queue).await, 0);
+}
+
+#[tokio::test]
+async fn the_program_sends_no_change_to_the_alias_and_its_console_offers_none() {
+    let db = Database::fresh().await;
+    let (_function, lambda) = admin(&db.url(), &[], &[Run]).await;
+    let ended = as_reader(&lambda, "pause --reason r").await;
+    assert!(sentence(&ended).contains("lambda:InvokeFunction on shop-admin,"), "{}", ended.output);
+    assert_eq!(ended.code, Some(2));
+
+    let console = Console::start(laptop(&lambda, "--via shop-admin:read-only ui")).await;
+    assert_eq!(console.session["read_only"], true);
+    console.assert_refuses(&json!({"command": "pause", "reason": "r"}), 403, "only reads").await;
+    assert_eq!(lambda.invoked(), []);
+    assert_eq!(console.send(&json!({"command": "status"})).await.0, 200);
+}
+
+#[tokio::test]
+async fn a_denied_read_points_to_the_alias_and_a_missing_alias_to_the_parameter() {
+    let lambda = ScriptedLambda::start(Refuse(403, "AccessDeniedException"));
+    let arn = "arn:aws:lambda:us-east-1:123456789012:function:shop-admin";
+    for (function, args, points) in [
+        ("shop-admin", "status", true),
+        (arn, "status", true),
+        ("shop-admin", "pause --reason r", false),
+        ("shop-admin:read-only", "status", false),
+    ] {
+        let ended = run(laptop(&lambda, &format!("--via {function} {args}"))).await;
+        let advice = format!("--via {function}:read-only");
+        assert_eq!(sentence(&ended).contains(&advice), points, "{}", ended.output);
+    }
+    let lambda = ScriptedLambda::start(Refuse(404, "ResourceNotFoundException"));
+    let ended = as_reader(&lambda, "status").await;
+    assert!(sentence(&ended).contains("ReadOnlyAccess=true"), "{}", ended.output);
+}
