@@ -125,6 +125,7 @@ fn guarded() -> Vec<(&'static str, Vec<String>)> {
         ("purge_preview", vec!["1000, 0, 10".to_owned()]),
         ("purgeable", vec!["1000, 0, 100, 10, 1000000".to_owned()]),
         ("destination_status", vec!["300000".to_owned()]),
+        ("waits", vec!["ARRAY['orders'], 10000".to_owned()]),
         ("knows_destination", vec!["'orders'".to_owned()]),
         ("purge_archived", vec![format!("1000, {ids}, ARRAY['7', '8']")]),
         ("next_dead", vec![format!("'orders', NULL, NULL, {NOW}, NULL, 'orders', 7, 100")]),

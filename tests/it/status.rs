@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::cli::{answer, outbox};
 
+mod causes;
 mod database;
 mod pause;
 mod purge;
@@ -177,13 +178,13 @@ async fn a_held_group_and_the_dead_are_told_with_the_commands_that_end_it() {
     )
     .await;
     let (status, problems) = status(&db).await;
-    assert_eq!(problems, ["groups_held", "dead"]);
+    assert_eq!(problems, ["groups_held"]);
     assert_eq!((&status["held_groups"], &status["held"]), (&json!(1), &json!(2)));
     let expected = "outbox resume orders --group 'customer 7' --reason";
     assert!(next(&status).contains(expected), "{status}");
-    assert!(next(&status).contains("outbox redrive --destination orders --reason"), "{status}");
+    assert!(next(&status).contains("outbox show 1"), "{status}");
     assert_eq!(status["dead_letters"][0]["code"], "too_large");
-    let said = status["problems"][1]["text"].as_str().unwrap();
+    let said = status["problems"][0]["text"].as_str().unwrap();
     assert!(said.contains("orders") && said.contains("1 too_large"), "{said}");
 }
 

@@ -85,11 +85,7 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Err
 impl Problem {
     /// `next` with placeholders for destination and group, so that similar problems can share one piece of advice.
     pub fn next_of_any(&self) -> Option<String> {
-        // This frozen type has only the text to go by.
-        let next = self.next.as_deref()?;
-        let is_pause_of_all = next.starts_with("outbox resume --reason");
-        let advice = advice_for_any(self.code, next.contains("--code no_route"));
-        Some(advice.filter(|_| !is_pause_of_all).unwrap_or_else(|| next.to_owned()))
+        self.next.as_deref().map(advice_for_any)
     }
 }
 

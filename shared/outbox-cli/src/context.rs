@@ -76,9 +76,13 @@ pub(crate) fn process_name() -> String {
     format!("{}/{}", &host[from..], process::id())
 }
 
-/// Who asks, for the audit: `ada@host`, or `ada by root@host`.
+/// Who asks, for the audit: `ada@host`, `ada as root@host`, or `ada on host` if the user has no name.
 pub(crate) fn actor(who: &Who) -> String {
-    let user = env::var("USER").or_else(|_| env::var("LOGNAME"));
-    let operator = who.operator.as_ref().map(|name| format!("{name} by ")).unwrap_or_default();
-    format!("{operator}{}@{}", user.as_deref().unwrap_or("somebody"), host_name())
+    let user = env::var("USER").or_else(|_| env::var("LOGNAME")).ok();
+    let host = host_name();
+    match (&who.operator, user) {
+        (Some(operator), Some(user)) => format!("{operator} as {user}@{host}"),
+        (Some(operator), None) => format!("{operator} on {host}"),
+        (None, user) => format!("{}@{host}", user.as_deref().unwrap_or("somebody")),
+    }
 }

@@ -195,10 +195,17 @@ type Preview = {
 
 type Problem = {
   code: string;
+  severity?: ProblemSeverity | null;
+  title?: string | null;
   text: string;
+  symptoms?: Array<string>;
   next?: string | null;
   destination?: string | null;
+  message_id?: number | null;
+  message_group?: string | null;
 };
+
+type ProblemSeverity = "critical" | "warning" | "info";
 
 type Redriven = {
   redriven: number;

@@ -119,7 +119,7 @@ impl Doctor {
             }
         }
         findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
-        findings.extend(checkup::judge(&store.checkup().await?, schema));
+        findings.extend(checkup::judge(&store.checkup().await?, schema, role));
         findings.push(server::judge_pooler(&store.is_pooled().await));
         Ok(Examined { role: role.into(), findings, backlog, allowed_bytes })
     }

@@ -10,6 +10,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod advice;
 mod age;
 mod audit;
 mod commit_order;
@@ -31,6 +32,7 @@ mod status;
 pub mod via;
 mod words;
 
+pub use advice::{EXPIRED, advice_for_any};
 pub use age::Age;
 pub use audit::{AuditPage, AuditRow};
 pub use commit_order::{CommitOrder, CommitOrderSet};
@@ -53,9 +55,10 @@ pub use protocol::{Effect, Reply, Request};
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
 pub use repairs::{lost_ids, lost_rights};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
+pub use status::problem::{Problem, ProblemSeverity};
 pub use status::verdict::{
-    OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, Problem, RELAY_LIMIT_SECONDS,
-    SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, advice_for_any, unknown_destination,
+    CUT_NOTES, OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS,
+    SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, unknown_destination,
 };
 pub use status::{DestinationRow, Status, StatusOptions, status};
 pub use words::{age_in_words, for_a_shell, messages_in_words, messages_wait_in_words};

@@ -340,17 +340,39 @@ pub(crate) fn can_be_redriven(code: &str) -> bool {
 
 /// What a message's code means, and what to do. The longest matching pattern wins.
 pub(crate) fn meaning(code: &str) -> (&'static str, &'static str) {
-    let matching = patterns().filter(|(pattern, _)| match pattern.strip_suffix('*') {
-        Some(prefix) => code.starts_with(prefix),
-        None => code == *pattern,
-    });
-    match matching.max_by_key(|(pattern, _)| pattern.len()) {
-        Some((_, row)) => (row.meaning, row.advice),
+    match row_of(code) {
+        Some(row) => (row.meaning, row.advice),
         None => (
             "the relay does not know this code and treats the failure as temporary",
             "read the error text. Redrive the message if it is dead",
         ),
     }
+}
+
+fn row_of(code: &str) -> Option<&'static Row> {
+    let matching = patterns().filter(|(pattern, _)| match pattern.strip_suffix('*') {
+        Some(prefix) => code.starts_with(prefix),
+        None => code == *pattern,
+    });
+    matching.max_by_key(|(pattern, _)| pattern.len()).map(|(_, row)| row)
+}
+
+/// Whether two known codes have the same cause.
+pub(crate) fn is_like(code: &str, other: &str) -> bool {
+    row_of(code).zip(row_of(other)).is_some_and(|(one, other)| one.codes == other.codes)
+}
+
+/// The name of a code's class.
+pub(crate) fn class_of(code: &str) -> Option<&'static str> {
+    let codes = row_of(code)?.codes;
+    let class = CLASSES.iter().find(|class| class.rows.iter().any(|row| row.codes == codes));
+    class.map(|class| class.name)
+}
+
+/// What to do about a run that failed with this code.
+pub(crate) fn advice_for_run(code: &str) -> Option<&'static str> {
+    let of_run = RUN_FAILURES.iter().find(|row| row.codes.split(' ').any(|listed| listed == code));
+    of_run.or_else(|| row_of(code)).map(|row| row.advice)
 }
 
 fn patterns() -> impl Iterator<Item = (&'static str, &'static Row)> {

@@ -3,17 +3,19 @@
 //! Facts are gathered here; what they mean is decided in `status/verdict.rs`, which touches nothing.
 
 pub(crate) mod activity;
+pub(crate) mod problem;
 pub(crate) mod verdict;
 
 use outbox_store::{
     ActivePause, COUNTED_ROWS, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker,
-    Repairs, Store,
+    Store,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::age::Age;
 use crate::failure::VerbError;
-use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Problem};
+use problem::Problem;
+use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS};
 
 /// How a status is asked for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,13 +26,20 @@ pub struct StatusOptions {
     pub oldest_due_limit: Option<Age>,
 }
 
+impl StatusOptions {
+    fn limit_seconds(self) -> f64 {
+        self.oldest_due_limit
+            .map_or(OLDEST_DUE_LIMIT_SECONDS, |limit| limit.duration().as_secs_f64())
+    }
+}
+
 /// What an operator sees on one screen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Status {
     /// Whether there are no problems.
     pub healthy: bool,
-    /// What needs a person.
+    /// What needs a person: one problem for each cause, the worst first.
     pub problems: Vec<Problem>,
     /// What is worth knowing, but needs nobody.
     pub notes: Vec<Problem>,
@@ -85,33 +94,31 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     let database = store.database_status().await?;
     let last_runs = store.last_runs().await?;
     let states = store.destination_states().await?;
-    let (destinations, unknown) = store.destination_status_and_unknown(COUNTED_ROWS).await?;
+    let counted = store.count_destinations(COUNTED_ROWS).await?;
+    let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let facts = Facts {
-        destinations,
+        waits: store.waits(&stuck).await?,
+        destinations: counted.destinations,
+        unknown: counted.unknown,
+        first_dead: counted.first_dead,
         pauses: states.pauses,
         breakers: states.breakers,
         last_runs,
         database,
+        repairs: store.repairs().await?,
+        hidden_rows: store.hidden_rows().await?,
     };
-    let mut judged = Status::new(facts, &unknown, &store.repairs().await?, options);
-    // It comes first, because every other figure may be wrong.
-    if let Some(problem) = verdict::row_security(&store.hidden_rows().await?) {
-        judged.problems.insert(0, problem);
-        judged.healthy = false;
-    }
-    Ok(judged)
+    Ok(Status::new(facts, options))
 }
 
 impl Status {
-    fn new(facts: Facts, unknown: &[String], repairs: &Repairs, options: StatusOptions) -> Self {
-        let limit = options
-            .oldest_due_limit
-            .map_or(OLDEST_DUE_LIMIT_SECONDS, |limit| limit.duration().as_secs_f64());
-        let (problems, notes) = verdict::verdict(&facts, unknown, repairs, limit);
+    fn new(facts: Facts, options: StatusOptions) -> Self {
+        let problems = verdict::problems(&facts, options.limit_seconds());
+        let notes = verdict::notes(&facts, &problems);
         let of = &facts.destinations;
         let sum = |count: fn(&DestinationStatus) -> i64| of.iter().map(count).sum::<i64>();
         let row = |counts: DestinationStatus| DestinationRow {
-            is_unknown: unknown.contains(&counts.backlog.destination),
+            is_unknown: facts.unknown.contains(&counts.backlog.destination),
             counts,
         };
         Self {
@@ -137,14 +144,6 @@ impl Status {
             database: facts.database,
         }
     }
-
-    /// A problem's advice with placeholders for destination and group, so that similar problems can share it.
-    pub fn next_of_any(&self, problem: &Problem) -> Option<String> {
-        let Some(name) = &problem.destination else { return problem.next.clone() };
-        let dead = self.dead_letters.iter().filter(|count| count.destination == *name);
-        let advice = verdict::advice_for_any(&problem.code, verdict::all_lack_a_route(dead));
-        advice.or_else(|| problem.next.clone())
-    }
 }
 
 #[cfg(test)]
@@ -164,7 +163,7 @@ mod tests {
             of
         };
         let facts = Facts { destinations: vec![of("a", 3, 1.5), of("b", 4, 0.5)], ..healthy() };
-        let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
+        let status = Status::new(facts, StatusOptions::default());
         let Status { due, retrying, scheduled, claimed, dead, .. } = status;
         assert_eq!((due, retrying, scheduled, claimed, dead), (7, 10, 4, 2, 0));
         assert!((status.oldest_due_seconds - 1.5).abs() < f64::EPSILON);
@@ -186,7 +185,7 @@ mod tests {
             (with(|of| (of.backlog.held_groups, of.backlog.held) = (1, 3)), false),
             (with(|of| of.backlog.breaker_open = true), false),
         ] {
-            let status = Status::new(facts, &[], &Repairs::default(), StatusOptions::default());
+            let status = Status::new(facts, StatusOptions::default());
             assert_eq!(status.healthy, is_healthy, "{status:?}");
         }
     }
@@ -207,14 +206,15 @@ mod tests {
         let destinations = vec![
             destination("unknown-1"),
             destination("unknown-2"),
-            dead("a", "too_large"),
-            dead("b", "AccessDenied"),
+            dead("a", "timeout"),
+            dead("b", "timeout"),
             dead("c", "no_route"),
         ];
-        let unknown = ["unknown-1".to_owned(), "unknown-2".to_owned()];
-        let facts = Facts { destinations, ..healthy() };
-        let status = Status::new(facts, &unknown, &Repairs::default(), StatusOptions::default());
-        let shared: Vec<_> = status.problems.iter().map(|of| status.next_of_any(of)).collect();
+        let unknown = vec!["unknown-1".to_owned(), "unknown-2".to_owned()];
+        let facts = Facts { destinations, unknown, ..healthy() };
+        let status = Status::new(facts, StatusOptions::default());
+        let advice = status.problems.iter().filter_map(|of| of.next.as_deref());
+        let shared: Vec<_> = advice.map(crate::advice_for_any).collect();
         assert_eq!(shared[0], shared[1]);
         assert_eq!(shared[2], shared[3]);
         assert_ne!(shared[3], shared[4]);
@@ -229,11 +229,7 @@ mod tests {
         let facts = Facts { destinations: vec![of], ..healthy() };
         for (limit, is_healthy) in [("3m", false), ("200s", true), ("1h", true)] {
             let options = StatusOptions { oldest_due_limit: Some(limit.parse().unwrap()) };
-            assert_eq!(
-                Status::new(facts.clone(), &[], &Repairs::default(), options).healthy,
-                is_healthy,
-                "{limit}"
-            );
+            assert_eq!(Status::new(facts.clone(), options).healthy, is_healthy, "{limit}");
         }
     }
 }

@@ -60,9 +60,10 @@ pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, 
 pub use operator::status::activity::{Activity, ActivityStep, RecentRun};
 pub use operator::status::backlog::Backlog;
 pub use operator::status::overview::{
-    ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
-    OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
+    ActivePause, COUNTED_ROWS, Counted, DatabaseStatus, DestinationStates, DestinationStatus,
+    FirstDead, OpenBreaker, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
 };
+pub use operator::status::waits::Wait;
 #[cfg(feature = "wake")]
 pub use outbox_wake::{WakeError, Waker};
 pub use producer::{Producer, enqueue, receive};

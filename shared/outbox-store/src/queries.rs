@@ -164,6 +164,9 @@ queries! {
             prepared_name, prepared_seconds, slot_name, slot_in_use, slot_age_transactions, live_rows, dead_rows,
             table_bytes, index_bytes, vacuumed_seconds_ago
         ];
+        waits(TEXT_ARRAY, INT8) -> [
+            destination, reason, n_messages, oldest_seconds, id, message_group, error_code, next_seconds
+        ];
         knows_destination(TEXT) -> [known];
         recent_runs() -> [function, run_by, ended_ms, duration_ms, error_code, n_messages];
         activity(INT8, INT4) -> [

@@ -87,7 +87,7 @@ async fn status_gives_the_same_advice_once_however_many_destinations_need_it() {
     }
     let ended = outbox(&db.url(), &["status"]).await;
     for (advice, n_times) in [
-        ("outbox redrive --destination DESTINATION --reason", 1),
+        ("outbox redrive --destination DESTINATION --code x --reason", 1),
         ("outbox redrive --destination ordres --code no_route --to", 1),
         ("1 message dead for", 3),
         ("outbox redrive", 2),
@@ -96,7 +96,7 @@ async fn status_gives_the_same_advice_once_however_many_destinations_need_it() {
     }
     let (status, _) = answer(&db, &["status"]).await;
     let next = status["problems"][0]["next"].as_str().unwrap();
-    assert!(next.contains("--destination events --reason"), "{next}");
+    assert!(next.contains("--destination events --code x --reason"), "{next}");
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ async fn a_dead_letters_cause_is_found_and_the_message_redriven_in_three_command
     assert_eq!(db.status(1).await, "pending");
 
     let shown = said(&["show", "1"]).await;
-    assert!(shown.contains("redrive by ada by ") && shown.contains(": route added"), "{shown}");
+    assert!(shown.contains("redrive by ada on ") && shown.contains(": route added"), "{shown}");
 }
 
 #[tokio::test]

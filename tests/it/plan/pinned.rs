@@ -9,7 +9,7 @@ use crate::statement;
 
 const N_SENT: u64 = 20_000;
 
-fn statements() -> [(&'static str, String); 8] {
+fn statements() -> [(&'static str, String); 9] {
     let lease = "gen_random_uuid(), 'test', 60000, 0, 1";
     [
         ("due", String::new()),
@@ -27,6 +27,7 @@ fn statements() -> [(&'static str, String); 8] {
         ("claimable", "ARRAY['orders'], 500, 500".to_owned()),
         ("next_wake", "ARRAY['orders'], 0, 0".to_owned()),
         ("destination_status", "300000".to_owned()),
+        ("waits", "ARRAY['orders'], 10000".to_owned()),
     ]
 }
 

@@ -135,7 +135,7 @@ async fn a_relay_that_has_not_run_for_ten_minutes_is_a_problem() {
     db.pending(1).await;
     assert!(status(&db).await.1.is_empty(), "the timer may not have come yet");
     age_messages(&db, "11 minutes").await;
-    assert_eq!(status(&db).await.1, ["relay_not_running", "due_too_long"]);
+    assert_eq!(status(&db).await.1, ["relay_not_running"]);
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 day'").await;
     assert_eq!(status(&db).await.1, ["relay_not_running"], "though nothing is due");
 }

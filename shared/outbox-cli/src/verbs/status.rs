@@ -1,6 +1,8 @@
 //! `outbox status`
 
+mod lines;
 pub(crate) mod screen;
+mod verdict;
 
 use outbox_ops::{Failure, Request, Status, StatusOptions};
 
@@ -17,7 +19,7 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let options = StatusOptions { oldest_due_limit: args.oldest_due_limit };
     let status: Status = Backend::open(via).await?.send(Request::Status(options)).await?;
-    let lines: Vec<_> = status.destinations.iter().map(|row| &row.counts).collect();
+    let lines = lines::of(&status);
     output.show_list(&status, &lines, || screen::text(&status, Colour::for_stdout()))?;
     Ok(if status.healthy { Exit::Ok } else { Exit::Problem })
 }

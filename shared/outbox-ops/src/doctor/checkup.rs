@@ -1,6 +1,6 @@
 //! What is found of settings, users' triggers and rights: what can harm though every statement works.
 
-use outbox_store::Fact;
+use outbox_store::{Fact, Login};
 
 use super::finding::Finding;
 
@@ -11,15 +11,16 @@ const VACUUM_IS_LATE: u64 = 500_000_000;
 const NO_WRITES_SOON: u64 = 1_500_000_000;
 
 /// What the facts mean. A group of facts without anything to tell has one finding that says so.
-pub(super) fn judge(facts: &[Fact], schema: &str) -> Vec<Finding> {
-    let mut findings: Vec<_> = facts.iter().filter_map(|fact| finding(fact, schema)).collect();
+pub(super) fn judge(facts: &[Fact], schema: &str, role: Login) -> Vec<Finding> {
+    let mut findings: Vec<_> =
+        facts.iter().filter_map(|fact| finding(fact, schema, role)).collect();
     if !findings.iter().any(|finding| finding.subject == "settings") {
         findings.push(Finding::ok("settings", "no harmful server setting found"));
     }
     findings
 }
 
-fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
+fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
     let Fact { aspect, name, value } = fact;
     match aspect.as_str() {
         "setting" => setting(name, value),
@@ -54,7 +55,7 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
         )),
         "shut_out" => Some(Finding::note("policies", shut_out(name, value, schema))),
         "login_shut_out" => Some(Finding::problem("policies", shut_out(name, value, schema))),
-        "too_many" => Some(Finding::note(
+        "too_many" if role == Login::Relay => Some(Finding::note(
             "rights",
             format!(
                 "this login has {name} on {value}, which the relay doesn't need. Find the grant \
@@ -65,8 +66,10 @@ fn finding(fact: &Fact, schema: &str) -> Option<Finding> {
         "login" => Some(Finding::note(
             "login",
             format!(
-                "{name} has {value} rights, far more than the relay needs. Create a separate \
-                 login and run `GRANT outbox_relay TO that_login`"
+                "{name} has {value} rights, far more than the {} needs. Create a separate \
+                 login and run `GRANT {} TO that_login`",
+                role.as_str(),
+                role.group()
             ),
         )),
         "age" => age(name, value),
@@ -130,8 +133,30 @@ mod tests {
 
     fn judged(aspect: &str, name: &str, value: &str) -> (Severity, String) {
         let [aspect, name, value] = [aspect, name, value].map(str::to_owned);
-        let finding = judge(&[Fact { aspect, name, value }], "outbox").swap_remove(0);
+        let finding = judge(&[Fact { aspect, name, value }], "outbox", Login::Relay).swap_remove(0);
         (finding.severity, finding.advice)
+    }
+
+    #[test]
+    fn advice_on_too_many_rights_is_for_the_role_that_is_checked() {
+        let fact =
+            |aspect: &str| Fact { aspect: aspect.into(), name: "x".into(), value: "y".into() };
+        for (role, grant) in [
+            (
+                Login::Producer,
+                "the producer needs. Create a separate login and run `GRANT outbox_producer",
+            ),
+            (
+                Login::Consumer,
+                "the consumer needs. Create a separate login and run `GRANT outbox_consumer",
+            ),
+            (Login::Admin, "the admin needs. Create a separate login and run `GRANT outbox_admin"),
+            (Login::Purge, "the purge needs. Create a separate login and run `GRANT outbox_admin"),
+        ] {
+            let findings = judge(&[fact("login"), fact("too_many")], "outbox", role);
+            assert!(findings[0].advice.contains(grant), "{findings:?}");
+            assert!(findings.iter().all(|of| !of.advice.contains("relay")), "{findings:?}");
+        }
     }
 
     #[test]

@@ -106,7 +106,7 @@ fn not_sent(row: &Row) -> NotSent {
 }
 
 /// As `not_sent.sql` calls them.
-fn reason(name: &str) -> NotSentReason {
+pub(crate) fn reason(name: &str) -> NotSentReason {
     let name: StrDeserializer<'_, value::Error> = name.into_deserializer();
     NotSentReason::deserialize(name).unwrap_or(NotSentReason::Due)
 }

@@ -2,21 +2,20 @@
 
 use std::cmp::Reverse;
 
-use outbox_ops::{Problem, Status, age_in_words};
+use outbox_ops::{EXPIRED, Status, age_in_words};
 use outbox_store::{
     ALL_DESTINATIONS, ActivePause, Backlog, DatabaseStatus, DeadCount, DestinationStatus, LastRun,
     Storage,
 };
 use serde_json::Value;
 
-use crate::colour::{Colour, DIM, GREEN, RED, YELLOW};
-use crate::output::{messages, plain, table, wrapped};
+use crate::colour::{Colour, DIM};
+use crate::output::{messages, table, wrapped};
 
 /// A terminal's width, less a little.
-const WIDTH: usize = 78;
+pub(super) const WIDTH: usize = 78;
 
-/// Problems of one kind, and lines about the dead, that are shown in full: it is to be one screen.
-const MOST_ALIKE: usize = 5;
+/// How many lines about dead messages are shown, so that it stays one screen.
 const MOST_CODES: usize = 12;
 
 pub(super) fn text(status: &Status, colour: Colour) -> String {
@@ -27,10 +26,10 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
         parts.push(waiting(status));
     }
     if !status.dead_letters.is_empty() {
-        parts.push(most_dead(&status.dead_letters));
+        parts.push(most_dead(&status.dead_letters) + &uncounted_dead(status));
     }
     parts.push(surroundings(status, colour));
-    parts.push(verdict(status, colour));
+    parts.push(super::verdict::text(status, colour));
     parts.join("\n\n")
 }
 
@@ -54,16 +53,23 @@ pub(crate) fn held_by_pause<'a>(backlog: impl IntoIterator<Item = &'a Backlog>) 
     (n_held > 0).then(|| format!("held by a pause: {messages} for {names}"))
 }
 
-/// The dead by destination and code, the most first where there are many.
+/// The dead by destination and code, the most first where there are many. Expired ones come last.
 fn most_dead(dead: &[DeadCount]) -> String {
     if dead.len() <= MOST_CODES {
         return dead_by_code(dead);
     }
     let mut most = dead.to_vec();
-    most.sort_by_key(|count| Reverse(count.messages));
+    most.sort_by_key(|count| (count.code.as_deref() == Some(EXPIRED), Reverse(count.messages)));
     most.truncate(MOST_CODES);
     let n_more = dead.len() - MOST_CODES;
     format!("{}\n and {n_more} more; see --output json", dead_by_code(&most))
+}
+
+/// A line for the table of dead messages, if counting stopped before the last one.
+fn uncounted_dead(status: &Status) -> String {
+    let n_listed: i64 = status.dead_letters.iter().map(|count| count.messages).sum();
+    let line = "\n and more that were not counted; see the view outbox.dead_letter";
+    if n_listed > status.dead { line.to_owned() } else { String::new() }
 }
 
 /// What waits, by destination; held groups only where there are any.
@@ -117,7 +123,7 @@ fn row(
     let mut cells = vec![name];
     cells.extend(waiting.map(at_least));
     cells.push(if dead > 0 { at_least(dead) } else { "0".to_owned() });
-    cells.extend(held_groups.map(|count| count.to_string()));
+    cells.extend(held_groups.map(|count| if count > 0 { at_least(count) } else { "0".to_owned() }));
     cells.push(age_in_words(oldest_due_seconds));
     cells
 }
@@ -216,68 +222,6 @@ fn size(bytes: i64) -> String {
         10_485_760..10_737_418_240 => format!("{} MB", bytes >> 20),
         _ => format!("{} GB", bytes >> 30),
     }
-}
-
-/// `healthy`, or each problem with what to do next; then what is worth knowing.
-fn verdict(status: &Status, colour: Colour) -> String {
-    let mut lines = Vec::new();
-    match status.problems.len() {
-        0 => lines.push(colour.paint(GREEN.bold(), "healthy")),
-        1 => lines.push(colour.paint(RED.bold(), "not healthy: 1 problem")),
-        n => lines.push(colour.paint(RED.bold(), &format!("not healthy: {n} problems"))),
-    }
-    for alike in with_the_same_advice(status) {
-        let shown = alike.iter().take(MOST_ALIKE);
-        lines.extend(shown.flat_map(|problem| sentence(problem, &colour.paint(RED.bold(), "-"))));
-        if let Some(n_more) = alike.len().checked_sub(MOST_ALIKE).filter(|&n_more| n_more > 0) {
-            let code = &alike[0].code;
-            lines.push(format!("  and {n_more} more of {code}; see --output json"));
-        }
-        let next =
-            if alike.len() == 1 { alike[0].next.clone() } else { status.next_of_any(alike[0]) };
-        lines.extend(next.as_deref().into_iter().flat_map(advice));
-    }
-    for note in &status.notes {
-        lines.extend(sentence(note, &colour.paint(YELLOW, "note:")));
-        lines.extend(note.next.as_deref().into_iter().flat_map(advice));
-    }
-    lines.extend(held_by_pause(status.destinations.iter().map(|row| &row.counts.backlog)));
-    lines.join("\n")
-}
-
-/// The problems in their order, but those with the same advice together, so that it is given once.
-fn with_the_same_advice(status: &Status) -> Vec<Vec<&Problem>> {
-    let mut all: Vec<Vec<&Problem>> = Vec::new();
-    for problem in &status.problems {
-        let is_alike = |of: &&mut Vec<&Problem>| {
-            of[0].code == problem.code && status.next_of_any(of[0]) == status.next_of_any(problem)
-        };
-        match all.iter_mut().find(is_alike) {
-            Some(alike) => alike.push(problem),
-            None => all.push(vec![problem]),
-        }
-    }
-    all
-}
-
-fn sentence(problem: &Problem, bullet: &str) -> Vec<String> {
-    let lines = wrapped(&problem.text, WIDTH - 6);
-    let line = |(n, line)| if n == 0 { format!("{bullet} {line}") } else { format!("  {line}") };
-    lines.iter().enumerate().map(line).collect()
-}
-
-/// Wraps advice, but never after its colon, so that a command can be copied.
-fn advice(next: &str) -> Vec<String> {
-    let lines = match next.split_once(": ") {
-        Some((advice, command)) if next.chars().count() > WIDTH - 4 => {
-            let mut lines = wrapped(&format!("{advice}:"), WIDTH - 4);
-            lines.push(plain(&format!("  {command}")));
-            lines
-        }
-        Some(_) => vec![plain(next)],
-        None => wrapped(next, WIDTH - 4),
-    };
-    lines.iter().map(|line| format!("    {line}")).collect()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf};
 
-use crate::meaning::can_be_redriven;
+use crate::advice::{Cure, REASON, resume, resume_group};
 use crate::moment::time;
 use crate::words::for_a_shell;
 
@@ -13,22 +13,20 @@ pub(super) fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
         "dispatched" => (Vec::new(), Vec::new()),
         "dead" => {
             let mut waits = vec!["an operator to redrive or discard it".to_owned()];
-            let code = message.last_error_code.as_deref().unwrap_or_default();
-            let redrive = format!("outbox redrive {id} --reason \"...\"");
-            let mut next = match code {
-                "no_route" => vec![
+            let redrive = format!("outbox redrive {id} {REASON}");
+            let mut next = match Cure::of(message.last_error_code.as_deref()) {
+                Cure::Redrive => vec![redrive],
+                Cure::FixFirst => vec![format!("{redrive}   # after the fix, or it dies again")],
+                Cure::Reroute => vec![
                     format!("{redrive}   # after fixing OUTBOX_DESTINATIONS"),
-                    format!("outbox redrive {id} --to DESTINATION --reason \"...\""),
+                    format!("outbox redrive {id} --to DESTINATION {REASON}"),
                 ],
-                code if can_be_redriven(code) => vec![redrive],
-                _ => Vec::new(),
+                Cure::Replace | Cure::Discard => Vec::new(),
             };
-            next.push(format!("outbox discard {id} --yes --reason \"...\""));
+            next.push(format!("outbox discard {id} --yes {REASON}"));
             if let (true, Some(group)) = (message.holds_group, &message.message_group) {
                 waits.push("until then it blocks the rest of its group".to_owned());
-                let destination = for_a_shell(&message.destination);
-                let group = for_a_shell(group);
-                next.push(format!("outbox resume {destination} --group {group} --reason \"...\""));
+                next.push(resume_group(&message.destination, group));
             }
             (waits, next)
         }
@@ -52,8 +50,7 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
         let since = time(*paused_ms);
         let why = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         waits.push(format!("the end of a pause of {what}, since {since} by {paused_by}{why}"));
-        let name = if name == "*" { String::new() } else { format!("{destination} ") };
-        next.push(format!("outbox resume {name}--reason \"...\""));
+        next.push(resume(name));
     }
     if let Some(BreakerOf { opened_ms, probe_ms, code }) = &message.breaker {
         let code = code.as_deref().unwrap_or("no code");
@@ -64,9 +61,8 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
              {since}{}",
             probe.unwrap_or_default()
         ));
-        next.push(format!(
-            "outbox resume {destination} --reason \"...\"   # retries now; fix the cause first"
-        ));
+        let retry = resume(&message.destination);
+        next.push(format!("{retry}   # retries now; fix the cause first"));
     }
     if let Some(GroupHead { id, is_dead }) = message.head {
         let what = if is_dead { ", which is dead and blocks the group" } else { "" };

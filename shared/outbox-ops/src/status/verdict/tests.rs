@@ -1,11 +1,13 @@
 use outbox_store::{
-    Backlog, DestinationStatus, LastRuns, OpenTransaction, PreparedTransaction, SlotHorizon,
-    Storage,
+    Backlog, DestinationStatus, LastRun, LastRuns, OpenTransaction, PreparedTransaction,
+    SCHEMA_VERSION, SlotHorizon, Storage,
 };
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
+
+mod causes;
 
 /// A destination without anything.
 pub(in crate::status) fn destination(name: &str) -> DestinationStatus {
@@ -46,6 +48,11 @@ fn ran(ended_seconds_ago: f64) -> LastRun {
 pub(in crate::status) fn healthy() -> Facts {
     Facts {
         destinations: Vec::new(),
+        unknown: Vec::new(),
+        first_dead: Vec::new(),
+        waits: Vec::new(),
+        repairs: Repairs::default(),
+        hidden_rows: Vec::new(),
         pauses: Vec::new(),
         breakers: Vec::new(),
         last_runs: LastRuns { relay: Some(ran(30.0)), purge: Some(ran(1_800.0)) },
@@ -99,7 +106,9 @@ fn but(change: impl FnOnce(&mut Facts)) -> Facts {
 }
 
 fn verdict(facts: &Facts, limit: f64) -> (Vec<Problem>, Vec<Problem>) {
-    super::verdict(facts, &[], &Repairs::default(), limit)
+    let problems = problems(facts, limit);
+    let notes = notes(facts, &problems);
+    (problems, notes)
 }
 
 fn codes(of: &[Problem]) -> Vec<&str> {
@@ -131,7 +140,7 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
             &[],
             "",
         ),
-        (but(|f| f.destinations.push(late("orders"))), &["due_too_long"], "outbox doctor"),
+        (but(|f| f.destinations.push(late("orders"))), &["due_too_long"], "--until-drained"),
         (but(|f| f.pauses.push(paused("orders"))), &[], ""),
         (
             but(|f| {
@@ -173,7 +182,7 @@ fn what_waits_for_a_person_is_told_with_the_command_that_ends_it() {
                 let mut held = destination("orders");
                 held.backlog.held_groups = 1;
                 held.backlog.held = 2;
-                held.held_group = Some("customer 7".to_owned());
+                f.waits.push(causes::wait("orders", NotSentReason::BehindDead));
                 f.destinations.push(held);
             }),
             &["groups_held"],
@@ -186,7 +195,7 @@ fn what_waits_for_a_person_is_told_with_the_command_that_ends_it() {
                 f.destinations.push(with_dead);
             }),
             &["dead"],
-            "outbox redrive --destination orders --reason \"...\"",
+            "outbox list --status dead --destination orders",
         ),
     ]);
 }
@@ -221,7 +230,7 @@ fn a_function_that_does_not_run_or_fails_is_told() {
                 f.destinations.push(late("orders"));
                 f.destinations[0].oldest_waiting_seconds = 601.0;
             }),
-            &["relay_not_running", "due_too_long"],
+            &["relay_not_running"],
             "outbox relay --until-drained",
         ),
         (
@@ -348,9 +357,13 @@ prop_compose! {
         breakers in prop::collection::vec("[a-d]", 0..3),
         relay_ran in prop::option::of(0.0..1_200.0_f64),
         takes_writes in any::<bool>(),
+        waits in prop::collection::vec(("[a-d]", prop::sample::select(&causes::REASONS[..]), 0.0..1e9_f64), 0..8),
     ) -> Facts {
         let mut facts = healthy();
         facts.destinations = destinations;
+        facts.waits = waits.iter().map(|(name, reason, oldest_seconds)| {
+            Wait { oldest_seconds: *oldest_seconds, ..causes::wait(name, *reason) }
+        }).collect();
         facts.pauses = pauses.iter().map(|name| paused(name)).collect();
         facts.breakers = breakers.iter().map(|name| open(name)).collect();
         facts.last_runs.relay = relay_ran.map(ran);
@@ -369,7 +382,9 @@ proptest! {
         for of in facts.destinations.iter().filter(|of| of.backlog.oldest_due_seconds > limit) {
             let name = &of.backlog.destination;
             let is_told = problems.iter().any(|problem| {
-                ["paused", "due_too_long"].contains(&problem.code.as_str()) && problem.text.contains(name)
+                let listed = problem.text.split_once(" at: ").is_some_and(|(_, names)| names.contains(name));
+                let is_about_it = problem.destination.as_ref() == Some(name);
+                listed || (is_about_it && problem.code != "dead")
             });
             prop_assert!(is_told, "{name}: {problems:?}");
         }
@@ -383,10 +398,10 @@ fn unknown_destinations_share_their_advice_and_ten_may_not_be_all() {
         let facts = but(|facts| {
             facts.destinations = names.iter().map(|name| late(name)).collect();
             let report = json!({ "unknown_destinations": names });
+            facts.unknown.clone_from(&names);
             facts.last_runs.relay = Some(LastRun { report, ..ran(30.0) });
         });
-        let (problems, notes) =
-            super::verdict(&facts, &names, &Repairs::default(), OLDEST_DUE_LIMIT_SECONDS);
+        let (problems, notes) = verdict(&facts, OLDEST_DUE_LIMIT_SECONDS);
         assert_ne!(problems[0].next, problems[1].next);
         assert_eq!(codes(&notes), expected);
     }

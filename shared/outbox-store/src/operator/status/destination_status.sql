@@ -5,7 +5,7 @@
 -- Returns the columns of the view outbox.backlog; is_bounded tells whether there is more of any kind than was counted.
 -- age_is_bounded tells whether an older one may be among what was not counted.
 -- And oldest_waiting_seconds since the oldest unfinished message was enqueued, one held_group, and dead_codes: an array
--- of code, messages and oldest_dead_seconds.
+-- of code, messages, oldest_dead_seconds and first_id.
 -- And is_unknown: messages are due, and no relay has the destination in its settings. Each run writes down the due
 -- destinations that it lacks. What counts is the latest run of each function or machine since the oldest message fell due.
 -- Uses run_latest_idx, message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx,
@@ -175,14 +175,16 @@ CROSS JOIN LATERAL (
 CROSS JOIN LATERAL (
     SELECT coalesce(sum(of_code.n_messages), 0)::bigint AS dead,
            coalesce(jsonb_agg(jsonb_build_object(
-               'code', of_code.code, 'messages', of_code.n_messages, 'oldest_dead_seconds', of_code.oldest_seconds
+               'code', of_code.code, 'messages', of_code.n_messages, 'oldest_dead_seconds', of_code.oldest_seconds,
+               'first_id', of_code.first_id
            ) ORDER BY of_code.code), '[]') AS codes
     FROM (
         SELECT dead.last_error_code AS code,
                count(*) AS n_messages,
+               min(dead.id) AS first_id,
                extract(epoch FROM now() - min(dead.dead_at))::double precision AS oldest_seconds
         FROM (
-            SELECT m.last_error_code, m.dead_at
+            SELECT m.id, m.last_error_code, m.dead_at
             FROM outbox.message AS m
             WHERE m.destination >= named.destination AND m.destination <= named.destination
               AND m.dead_at IS NOT NULL

@@ -161,8 +161,33 @@ pub struct Storage {
     pub vacuumed_seconds_ago: Option<f64>,
 }
 
+/// The counts of all destinations, and what a verdict needs besides.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Counted {
+    /// The destinations that have unfinished or dead messages, by name.
+    pub destinations: Vec<DestinationStatus>,
+    /// Those with due messages that no recent relay has in its settings.
+    pub unknown: Vec<String>,
+    /// A message for each entry of their `dead_letters`.
+    pub first_dead: Vec<FirstDead>,
+}
+
+/// The first dead message of a destination with this code.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FirstDead {
+    /// The destination's logical name.
+    pub destination: String,
+    /// Its last error code.
+    pub code: Option<String>,
+    /// Its row id.
+    pub id: i64,
+}
+
 #[derive(Deserialize)]
 struct CodeCount {
+    first_id: i64,
     code: Option<String>,
     messages: i64,
     oldest_dead_seconds: f64,
@@ -189,11 +214,25 @@ impl Store {
         &self,
         counted_rows: u32,
     ) -> Result<(Vec<DestinationStatus>, Vec<String>), Error> {
+        let Counted { destinations, unknown, .. } = self.count_destinations(counted_rows).await?;
+        Ok((destinations, unknown))
+    }
+
+    /// Like [`Store::destination_status`], with all that the query finds.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn count_destinations(&self, counted_rows: u32) -> Result<Counted, Error> {
         let params = [(&i64::from(counted_rows) as _, Type::INT8)];
         let [rows] = self.guarded([(include_str!("destination_status.sql"), &params)]).await?;
         let unknown = rows.iter().filter(|row| row.get("is_unknown"));
         let unknown = unknown.map(|row| row.get("destination")).collect();
-        Ok((rows.iter().map(destination_status).collect(), unknown))
+        Ok(Counted {
+            destinations: rows.iter().map(destination_status).collect(),
+            unknown,
+            first_dead: rows.iter().flat_map(first_dead).collect(),
+        })
     }
 
     /// Lists pauses and open breakers, also of destinations without any message.
@@ -246,6 +285,15 @@ impl Store {
         let [rows] = self.guarded([(include_str!("knows_destination.sql"), &params)]).await?;
         Ok(rows[0].get("known"))
     }
+}
+
+fn first_dead(row: &Row) -> impl Iterator<Item = FirstDead> {
+    let Json(codes): Json<Vec<CodeCount>> = row.get("dead_codes");
+    codes.into_iter().map(|of| FirstDead {
+        destination: row.get("destination"),
+        code: of.code,
+        id: of.first_id,
+    })
 }
 
 fn destination_status(row: &Row) -> DestinationStatus {

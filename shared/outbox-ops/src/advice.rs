@@ -1,0 +1,137 @@
+//! The commands that `status` and `show` suggest, and which of them helps a dead message. Names are quoted for a shell.
+
+use outbox_store::ALL_DESTINATIONS;
+
+use crate::meaning::{can_be_redriven, class_of};
+use crate::words::for_a_shell;
+
+/// The end of every command that changes something.
+pub(crate) const REASON: &str = "--reason \"...\"";
+
+/// The code of messages that outlived their destination's `max_age`.
+pub const EXPIRED: &str = "expired";
+
+/// What helps a dead message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cure {
+    /// The failure may have passed.
+    Redrive,
+    /// A redrive fails again until a setting or the target changes.
+    FixFirst,
+    /// Its destination was unknown. Only older relays mark such messages dead.
+    Reroute,
+    /// The message itself is wrong.
+    Replace,
+    /// It is too late to send it.
+    Discard,
+}
+
+impl Cure {
+    pub(crate) fn of(code: Option<&str>) -> Self {
+        match code.unwrap_or_default() {
+            EXPIRED => Self::Discard,
+            "no_route" => Self::Reroute,
+            "payload_not_json" => Self::Replace,
+            code if !can_be_redriven(code) => Self::Replace,
+            code => match class_of(code) {
+                Some("Defect" | "Permanent" | "Lost claims") => Self::FixFirst,
+                _ => Self::Redrive,
+            },
+        }
+    }
+}
+
+/// An option with its value. A value that starts with a hyphen needs the `=`, or it would be read as another option.
+pub(crate) fn option(name: &str, value: &str) -> String {
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    format!("--{name}{separator}{}", for_a_shell(value))
+}
+
+/// Ends a pause, and makes an open breaker try at once.
+pub(crate) fn resume(destination: &str) -> String {
+    if destination == ALL_DESTINATIONS {
+        return format!("outbox resume {REASON}");
+    }
+    format!("outbox resume {} {REASON}", for_a_shell(destination))
+}
+
+/// Lets a group continue without the dead message that holds it.
+pub(crate) fn resume_group(destination: &str, group: &str) -> String {
+    format!("outbox resume {} {} {REASON}", for_a_shell(destination), option("group", group))
+}
+
+/// The advice with placeholders for its destination and group, so that similar problems can share it.
+pub fn advice_for_any(next: &str) -> String {
+    let mut words = Vec::new();
+    let mut rest = next;
+    while !rest.is_empty() {
+        let placeholder = match words[..] {
+            [.., "--destination"] => Some("DESTINATION"),
+            [.., "outbox", "resume"] if !rest.starts_with("--") => Some("DESTINATION"),
+            [.., "--group"] => Some("GROUP"),
+            _ => None,
+        };
+        let joined = ["--destination", "--group"]
+            .into_iter()
+            .find_map(|option| Some((option, rest.strip_prefix(option)?.strip_prefix('=')?)));
+        let (word, after) = match (placeholder, joined) {
+            (Some(placeholder), _) => (placeholder, after_shell_word(rest)),
+            (None, Some(joined)) => joined,
+            (None, None) => rest.split_once(' ').unwrap_or((rest, "")),
+        };
+        words.push(word);
+        rest = after;
+    }
+    words.join(" ")
+}
+
+/// What follows the first word, which [`for_a_shell`] wrote.
+fn after_shell_word(text: &str) -> &str {
+    let escapes_in_quotes = text.starts_with("$'");
+    let mut is_quoted = false;
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' if escapes_in_quotes || !is_quoted => _ = characters.next(),
+            '\'' => is_quoted = !is_quoted,
+            ' ' if !is_quoted => break,
+            _ => {}
+        }
+    }
+    characters.as_str()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failure_that_may_have_passed_gets_a_plain_redrive() {
+        for (code, cure) in [
+            ("InternalError", Cure::Redrive),
+            ("timeout", Cure::Redrive),
+            ("Nonesuch", Cure::Redrive),
+            ("too_large", Cure::FixFirst),
+            ("InvalidParameterValue", Cure::FixFirst),
+            ("no_outcome", Cure::FixFirst),
+            ("no_route", Cure::Reroute),
+            ("payload_not_json", Cure::Replace),
+            ("invalid_character", Cure::Replace),
+            ("expired", Cure::Discard),
+        ] {
+            assert_eq!(Cure::of(Some(code)), cure, "{code}");
+        }
+    }
+
+    #[test]
+    fn placeholders_replace_any_name() {
+        for name in ["g7", "customer 7", "o'hara --group x", "-x", "a\\", "it's \u{1b}\\", ""] {
+            assert_eq!(
+                advice_for_any(&format!("it's held: {}", resume_group("orders", name))),
+                "it's held: outbox resume DESTINATION --group GROUP --reason \"...\"",
+                "{name}"
+            );
+        }
+        assert_eq!(advice_for_any(&resume("*")), resume("*"));
+    }
+}

@@ -1,0 +1,80 @@
+//! One cause of trouble, with its symptoms and what to do about it.
+
+use serde::{Deserialize, Serialize};
+
+/// A problem, or a note. An older admin function sends only `code`, `text` and `next`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Problem {
+    /// The kind of problem, as a label of few values.
+    pub code: String,
+    /// How bad it is. Notes have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub severity: Option<ProblemSeverity>,
+    /// The cause in a few words, without the destination's name. Notes have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
+    /// One sentence.
+    pub text: String,
+    /// What it causes, in short phrases such as `60 waiting`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub symptoms: Vec<String>,
+    /// What to do next. A command, of a shell or of SQL, comes last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Set if the problem concerns one destination.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
+    /// Row id of the message to look at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_id: Option<i64>,
+    /// That message's group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_group: Option<String>,
+}
+
+/// How bad a problem is, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemSeverity {
+    /// Messages can't flow.
+    Critical,
+    /// It needs a person soon.
+    Warning,
+    /// It is deliberate.
+    Info,
+}
+
+impl Problem {
+    pub(super) fn new(
+        severity: ProblemSeverity,
+        code: &str,
+        title: &str,
+        text: impl Into<String>,
+    ) -> Self {
+        Self { severity: Some(severity), title: Some(title.to_owned()), ..Self::note(code, text) }
+    }
+
+    pub(super) fn note(code: &str, text: impl Into<String>) -> Self {
+        Self { code: code.to_owned(), text: text.into(), ..Self::default() }
+    }
+
+    pub(super) fn advise(self, next: impl Into<String>) -> Self {
+        Self { next: Some(next.into()), ..self }
+    }
+
+    pub(super) fn about(self, destination: &str) -> Self {
+        Self { destination: Some(destination.to_owned()), ..self }
+    }
+
+    pub(super) fn showing(mut self, symptoms: impl IntoIterator<Item = String>) -> Self {
+        self.symptoms.extend(symptoms);
+        self
+    }
+
+    /// Problems with the same value differ only in their destination and figures.
+    pub fn cause(&self) -> (&str, Option<&str>) {
+        (&self.code, self.title.as_deref())
+    }
+}

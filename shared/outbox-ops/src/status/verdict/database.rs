@@ -1,0 +1,144 @@
+//! Problems of the database itself.
+
+use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
+
+use super::{Facts, exceeds};
+use crate::repairs::{MIGRATE, hidden_rows, lost_ids, lost_rights};
+use crate::status::problem::Problem;
+use crate::status::problem::ProblemSeverity::{Critical, Warning};
+use crate::words::age_in_words;
+
+/// An outbox is vacuumed every few minutes. A transaction that holds that back for an hour lets the table grow.
+pub const TRANSACTION_LIMIT_SECONDS: f64 = 3_600.0;
+
+/// An unused replication slot is a problem once it holds vacuum back by this many transactions.
+pub const SLOT_LIMIT_TRANSACTIONS: i32 = 1_000_000;
+
+/// More dead row versions than this, and than live rows, mean that vacuum is behind.
+const DEAD_ROWS_LIMIT: i64 = 100_000;
+
+/// All problems but that of [`stops_relays`].
+pub(super) fn problems(facts: &Facts) -> Vec<Problem> {
+    let database = &facts.database;
+    let ids = lost_ids(&facts.repairs).map(|(lost, statements)| {
+        Problem::new(Critical, "ids_behind", "Ids are behind after a copy", lost)
+            .advise(format!("{MIGRATE}; or {statements}"))
+    });
+    let stopping = stops_relays(facts);
+    let rights = rights_missing(facts).filter(|rights| Some(rights) != stopping.as_ref());
+    let problems = [
+        row_security(&facts.hidden_rows),
+        rights,
+        ids,
+        open_transaction(database),
+        prepared_transaction(database),
+        replication_slot(database),
+    ];
+    problems.into_iter().flatten().collect()
+}
+
+/// The problem of a database on which no relay can work.
+pub(super) fn stops_relays(facts: &Facts) -> Option<Problem> {
+    if facts.database.takes_writes {
+        let relay = Login::Relay.group();
+        let has_lost = facts.repairs.rights.iter().any(|repair| repair.of == relay);
+        return rights_missing(facts).filter(|_| has_lost);
+    }
+    let text = "the database is read-only or a replica, so nothing can be sent or purged";
+    let next =
+        "set OUTBOX_DATABASE_URL to the primary, or check SHOW default_transaction_read_only";
+    Some(Problem::new(Critical, "read_only", "Database is read-only", text).advise(next))
+}
+
+fn rights_missing(facts: &Facts) -> Option<Problem> {
+    let lost = lost_rights(&facts.repairs)?;
+    Some(Problem::new(Critical, "rights_missing", "Roles have lost rights", lost).advise(MIGRATE))
+}
+
+/// Only what hides messages, pauses or runs from a relay or an operator. `outbox doctor` reports the rest.
+fn row_security(hidden: &[HiddenRows]) -> Option<Problem> {
+    let matters = |of: &&HiddenRows| {
+        ["message", "destination", "run"].contains(&&*of.table) && (of.is_login || !of.is_owner)
+    };
+    let (text, statements) = hidden_rows(&hidden.iter().filter(matters).collect::<Vec<_>>())?;
+    let text = format!("{text}, so messages may wait unseen");
+    Some(Problem::new(Critical, "rows_hidden", "Row security hides rows", text).advise(statements))
+}
+
+fn open_transaction(database: &DatabaseStatus) -> Option<Problem> {
+    let open = database.oldest_transaction.as_ref()?;
+    let state = open.state.as_deref().unwrap_or("in an unknown state");
+    let application = match open.application_name.as_deref() {
+        None | Some("") => "an unnamed application",
+        Some(name) => name,
+    };
+    let age = age_in_words(open.age_seconds);
+    let pid = open.pid;
+    exceeds(open.age_seconds, TRANSACTION_LIMIT_SECONDS).then(|| {
+        let text = format!(
+            "a transaction has been open for {age} ({application}, {state}), which keeps vacuum \
+             from removing old rows"
+        );
+        Problem::new(Warning, "old_transaction", "Old transaction blocks vacuum", text)
+            .advise(format!("end it in that application, or: SELECT pg_terminate_backend({pid})"))
+    })
+}
+
+fn prepared_transaction(database: &DatabaseStatus) -> Option<Problem> {
+    let prepared = database.prepared_transaction.as_ref()?;
+    exceeds(prepared.age_seconds, TRANSACTION_LIMIT_SECONDS).then(|| {
+        let name = &prepared.name;
+        let age = age_in_words(prepared.age_seconds);
+        let text = format!("the transaction {name} was prepared {age} ago and never ended");
+        let title = "Prepared transaction blocks vacuum";
+        Problem::new(Warning, "old_prepared_transaction", title, text).advise(format!(
+            "COMMIT PREPARED or ROLLBACK PREPARED '{}', whichever its coordinator decided",
+            name.replace('\'', "''")
+        ))
+    })
+}
+
+fn replication_slot(database: &DatabaseStatus) -> Option<Problem> {
+    let slot = database.replication_slot.as_ref()?;
+    let name = &slot.name;
+    let n = slot.age_transactions;
+    (!slot.in_use && n > SLOT_LIMIT_TRANSACTIONS).then(|| {
+        let text =
+            format!("the unused replication slot {name} holds back vacuum by {n} transactions");
+        Problem::new(Warning, "unused_slot", "Unused replication slot blocks vacuum", text)
+            .advise(format!("start its consumer, or: SELECT pg_drop_replication_slot('{name}')"))
+    })
+}
+
+pub(super) fn notes(database: &DatabaseStatus) -> Vec<Problem> {
+    let mut notes = Vec::new();
+    let DatabaseStatus { hidden_sessions, storage, schema_version, .. } = database;
+    if *hidden_sessions > 0 {
+        let sessions = if *hidden_sessions == 1 { "session" } else { "sessions" };
+        notes.push(Problem::note(
+            "hidden_sessions",
+            format!(
+                "the schema's owner can't see {hidden_sessions} {sessions}, so status may miss a \
+                 long transaction"
+            ),
+        ).advise("GRANT pg_read_all_stats TO the owner of the schema"));
+    }
+    if storage.dead_rows > DEAD_ROWS_LIMIT.max(storage.live_rows) {
+        let n_dead = storage.dead_rows;
+        notes.push(
+            Problem::note(
+                "dead_row_versions",
+                format!("vacuum is falling behind: {n_dead} dead row versions"),
+            )
+            .advise("end any old transactions, then: VACUUM outbox.message"),
+        );
+    }
+    if *schema_version > SCHEMA_VERSION {
+        let text = format!(
+            "the schema (version {schema_version}) is newer than this program (version \
+             {SCHEMA_VERSION}): upgrade the program"
+        );
+        notes.push(Problem::note("newer_schema", text));
+    }
+    notes
+}

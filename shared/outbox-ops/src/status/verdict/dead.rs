@@ -1,0 +1,130 @@
+//! Dead messages. Those of a destination are one problem, together with the groups that they hold. Expired ones are another.
+
+use std::cmp::Reverse;
+
+use outbox_store::{DeadCount, DestinationStatus, NotSentReason};
+
+use super::Facts;
+use super::waiting::{at_least, first_of, oldest};
+use crate::advice::{Cure, EXPIRED, REASON, option, resume_group};
+use crate::status::problem::Problem;
+use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
+use crate::words::messages_in_words;
+
+/// How many error codes a sentence names.
+const MOST_CODES: usize = 5;
+
+/// `destination_status.sql` counts no more held groups than this.
+const MOST_HELD_GROUPS: i64 = 1_000;
+
+pub(super) fn problems(of: &DestinationStatus, facts: &Facts) -> impl Iterator<Item = Problem> {
+    let (expired, mut failed): (Vec<_>, Vec<_>) =
+        of.dead_letters.iter().partition(|count| count.code.as_deref() == Some(EXPIRED));
+    failed.sort_by_key(|count| Reverse(count.messages));
+    let n_expired = expired.first().map_or(0, |count| count.messages);
+    // Every held group has a dead message, which the count may not have reached.
+    let n_failed = (of.backlog.dead - n_expired).max(of.backlog.held_groups);
+    let dead = (n_failed > 0).then(|| dead(of, n_failed, &failed, facts));
+    let dead =
+        dead.map(|dead| if of.backlog.held_groups > 0 { holding(dead, of, facts) } else { dead });
+    dead.into_iter().chain((n_expired > 0).then(|| self::expired(of, n_expired)))
+}
+
+/// Whether counting stopped before the last dead message. It then reads one row more than it reports.
+fn is_cut(of: &DestinationStatus) -> bool {
+    of.dead_letters.iter().map(|count| count.messages).sum::<i64>() > of.backlog.dead
+}
+
+/// `counts` has the most frequent code first, and the advice is for that code.
+fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Facts) -> Problem {
+    let name = &of.backlog.destination;
+    let codes = counts.iter().map(|DeadCount { code, messages, .. }| {
+        let messages = at_least((*messages).min(n_dead), is_cut(of));
+        format!("{messages} {}", code.as_deref().unwrap_or("without a code"))
+    });
+    let codes = first_of(&codes.collect::<Vec<_>>(), MOST_CODES);
+    let colon = if codes.is_empty() { "" } else { ": " };
+    let least = if is_cut(of) { "at least " } else { "" };
+    let messages = messages_in_words(n_dead.unsigned_abs());
+    let text = format!("{least}{messages} dead for {name}{colon}{codes}");
+    let code = counts.first().and_then(|count| count.code.as_deref());
+    let mut first = facts.first_dead.iter().filter(|first| first.destination == *name);
+    let id = first.find(|first| first.code.as_deref() == code).map(|first| first.id);
+    let problem = Problem::new(Warning, "dead", "Dead messages", text)
+        .about(name)
+        .showing([format!("{} dead", at_least(n_dead, is_cut(of)))])
+        .advise(advice(of, code, id));
+    Problem { message_id: id.filter(|_| n_dead == 1), ..problem }
+}
+
+fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String {
+    let destination = option("destination", &of.backlog.destination);
+    let those = code.map(|code| format!("{destination} {}", option("code", code)));
+    match (Cure::of(code), those, id) {
+        (Cure::Redrive, Some(those), _) => {
+            format!("once the target works again: outbox redrive {those} {REASON}")
+        }
+        (Cure::Reroute, Some(those), _) => format!(
+            "add it to OUTBOX_DESTINATIONS and redrive, or send them elsewhere: outbox redrive \
+             {those} --to OTHER {REASON}"
+        ),
+        (Cure::Replace | Cure::Discard, Some(those), _) => format!(
+            "a redrive would fail again. Fix the producer, enqueue valid messages, then: outbox \
+             discard {those} {REASON}"
+        ),
+        (_, _, Some(id)) => format!("see what to fix before a redrive: outbox show {id}"),
+        (_, _, None) => format!("outbox list --status dead {destination}"),
+    }
+}
+
+/// Adds the held groups to the problem of the dead messages.
+fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
+    let name = &of.backlog.destination;
+    let (n_groups, n_behind) = (of.backlog.held_groups, of.backlog.held);
+    let groups = at_least(n_groups, n_groups >= MOST_HELD_GROUPS);
+    let groups = format!("{groups} {}", if n_groups == 1 { "group" } else { "groups" });
+    let behind = messages_in_words(n_behind.unsigned_abs());
+    let mut problem = Problem {
+        code: "groups_held".to_owned(),
+        title: Some("Dead messages hold their groups".to_owned()),
+        text: format!("{name}: dead messages block {groups} with {behind} waiting; {}", dead.text),
+        ..dead
+    };
+    problem.symptoms.push(format!("{groups} held"));
+    if n_behind > 0 {
+        problem.severity = Some(Critical);
+        problem.symptoms.push(format!("{} waiting", at_least(n_behind, of.is_bounded)));
+    }
+    // Resuming helps only a group in which a message is due.
+    if let Some(wait) = facts.wait(of, NotSentReason::BehindDead)
+        && let Some(group) = &wait.message_group
+    {
+        problem.symptoms.push(oldest(wait.oldest_seconds));
+        problem.message_id = Some(wait.id);
+        problem.message_group = Some(group.clone());
+        problem.next = Some(format!(
+            "redrive or discard the dead message (`outbox show {}` says which), or let its group \
+             continue without it: {}",
+            wait.id,
+            resume_group(name, group)
+        ));
+    }
+    problem
+}
+
+/// Expired messages are expected losses, unless there are so many that they may hide other dead messages.
+fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
+    let name = &of.backlog.destination;
+    let n_expired = n_expired.min(of.backlog.dead);
+    let messages = messages_in_words(n_expired.unsigned_abs());
+    let text = format!("{messages} for {name} passed its max_age unsent");
+    let (severity, text) = if is_cut(of) {
+        (Warning, format!("at least {text}. Counting stopped, so there may be other dead messages"))
+    } else {
+        (Info, text)
+    };
+    Problem::new(severity, EXPIRED, "Messages expired", text)
+        .about(name)
+        .showing([format!("{} expired", at_least(n_expired, is_cut(of)))])
+        .advise(format!("outbox discard {} --code {EXPIRED} {REASON}", option("destination", name)))
+}

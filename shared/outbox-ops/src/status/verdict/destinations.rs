@@ -1,0 +1,155 @@
+//! Causes that stop a whole destination: no relay has it, its breaker is open, or it is paused.
+
+use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, OpenBreaker};
+
+use super::waiting::Waiting;
+use super::{Facts, exceeds};
+use crate::advice::{REASON, option, resume};
+use crate::meaning::{class_of, is_like, meaning};
+use crate::status::problem::Problem;
+use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
+use crate::words::{age_in_words, messages_wait_in_words};
+
+/// A title for each code and for those with the same cause.
+const FAILURE_TITLES: [(&str, &str); 7] = [
+    ("ResourceNotFound", "Target does not exist"),
+    ("AccessDenied", "Relay may not send to the target"),
+    ("KMSAccessDenied", "Target's KMS key is unusable"),
+    ("connect_failed", "Relay can't connect to AWS"),
+    ("timeout", "Target does not answer"),
+    ("Throttling", "AWS is throttling"),
+    ("S3.AccessDenied", "Large bodies can't be uploaded"),
+];
+
+pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
+    let mut problems: Vec<_> = facts.breakers.iter().map(|open| breaker(open, facts)).collect();
+    let mut under_pause_of_all = Vec::new();
+    for of in &facts.destinations {
+        let name = &of.backlog.destination;
+        if facts.unknown.contains(name) {
+            problems.push(unknown_destination(of));
+        }
+        // It opened between two queries, or the list of breakers was cut.
+        if of.backlog.breaker_open && !has_listed_breaker(name, facts) {
+            problems.push(breaker_open(name, None, "", facts));
+        }
+        if !may_be_overdue(of, limit) {
+            continue;
+        }
+        if let Some(pause) = facts.pause_of(name) {
+            problems.push(paused(of, &format!(" {}", who_and_why(pause))));
+        } else if facts.pause_of(ALL_DESTINATIONS).is_some() {
+            under_pause_of_all.push(Waiting::at(of));
+        } else if of.backlog.paused {
+            problems.push(paused(of, ""));
+        }
+    }
+    problems.extend(pause_of_all(&Waiting::sum(under_pause_of_all), facts));
+    problems
+}
+
+/// A backlog that is too large to scan may hide an overdue message.
+pub(super) fn may_be_overdue(of: &DestinationStatus, limit: f64) -> bool {
+    of.age_is_bounded || exceeds(of.backlog.oldest_due_seconds, limit)
+}
+
+/// Whether one of [`problems`] explains all of this destination's overdue messages.
+pub(super) fn is_stopped(of: &DestinationStatus, facts: &Facts) -> bool {
+    let Backlog { destination: name, paused, breaker_open, .. } = &of.backlog;
+    let is_paused = *paused || has_pause(name, facts);
+    is_paused || *breaker_open || has_listed_breaker(name, facts) || facts.unknown.contains(name)
+}
+
+fn has_pause(name: &str, facts: &Facts) -> bool {
+    facts.pause_of(name).or_else(|| facts.pause_of(ALL_DESTINATIONS)).is_some()
+}
+
+fn has_listed_breaker(name: &str, facts: &Facts) -> bool {
+    facts.breakers.iter().any(|open| open.destination == name)
+}
+
+/// The problem of a destination that no relay knows. It ends with the next deploy, unless the name is mistyped.
+pub fn unknown_destination(of: &DestinationStatus) -> Problem {
+    let Backlog { destination: name, due, retrying, scheduled, claimed, .. } = &of.backlog;
+    let n_waiting = due + retrying + scheduled + claimed;
+    let messages_wait = messages_wait_in_words(n_waiting.unsigned_abs());
+    let text = format!("{messages_wait} for {name}, which no relay has in its settings");
+    Problem::new(Critical, "unknown_destination", "No relay has this destination", text)
+        .about(name)
+        .showing(Waiting::at(of).symptoms())
+        .advise(format!(
+            "add it to OUTBOX_DESTINATIONS, or if it is misspelt: outbox redrive --pending {} \
+             --to NAME {REASON}",
+            option("destination", name)
+        ))
+}
+
+fn paused(of: &DestinationStatus, details: &str) -> Problem {
+    let name = &of.backlog.destination;
+    let age = age_in_words(of.backlog.oldest_due_seconds);
+    let text = format!("{name} has been paused{details}. A message has been due for {age}");
+    Problem::new(Info, "paused", "Paused", text)
+        .about(name)
+        .showing(Waiting::at(of).symptoms())
+        .advise(resume(name))
+}
+
+fn pause_of_all(waiting: &Waiting<'_>, facts: &Facts) -> Option<Problem> {
+    let pause = facts.pause_of(ALL_DESTINATIONS).filter(|_| !waiting.destinations.is_empty())?;
+    let text =
+        format!("all destinations have been paused {}{}", who_and_why(pause), waiting.sentence());
+    let problem = Problem::new(Info, "paused", "All destinations are paused", text);
+    Some(problem.showing(waiting.symptoms()).advise(resume(ALL_DESTINATIONS)))
+}
+
+/// `for 2 h 0 min by ada@host (queue is repaired)`.
+fn who_and_why(pause: &ActivePause) -> String {
+    let reason = if pause.reason.is_empty() { "no reason given" } else { &pause.reason };
+    format!("for {} by {} ({reason})", age_in_words(pause.seconds), pause.by)
+}
+
+fn breaker(breaker: &OpenBreaker, facts: &Facts) -> Problem {
+    let OpenBreaker { destination, seconds, probe_in_seconds, error_code, .. } = breaker;
+    let details = format!(
+        ": requests have failed with {} for {}; next try {}",
+        error_code.as_deref().unwrap_or("an unknown code"),
+        age_in_words(*seconds),
+        when(*probe_in_seconds)
+    );
+    breaker_open(destination, error_code.as_deref(), &details, facts)
+}
+
+fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) -> Problem {
+    let of = facts.destinations.iter().find(|of| of.backlog.destination == name);
+    let symptoms = of.map(|of| Waiting::at(of).symptoms()).unwrap_or_default();
+    let severity = if symptoms.is_empty() { Warning } else { Critical };
+    let title = code.and_then(failure_title).unwrap_or("Requests keep failing");
+    // The advice for other classes is about single messages.
+    let fix = code.filter(|code| class_of(code) == Some("DestinationFault"));
+    let fix = fix.map_or("check the target and the network", |code| meaning(code).1);
+    // `resume` would also end a pause.
+    let retry = if has_pause(name, facts) {
+        "The relay tries again after the pause".to_owned()
+    } else {
+        format!("The breaker then closes by itself. To retry now: {}", resume(name))
+    };
+    Problem::new(severity, "breaker_open", title, format!("breaker open for {name}{details}"))
+        .about(name)
+        .showing(symptoms)
+        .advise(format!("{fix}. {retry}"))
+}
+
+/// The cause of a failed request in a few words.
+pub(super) fn failure_title(code: &str) -> Option<&'static str> {
+    match code {
+        "NonExistentQueue" | "QueueDoesNotExist" | "QueueDeletedRecently" => {
+            Some("Queue does not exist")
+        }
+        _ => FAILURE_TITLES.iter().find(|(like, _)| is_like(code, like)).map(|(_, title)| *title),
+    }
+}
+
+/// `in 12 s`, or `right now`.
+pub(super) fn when(seconds: f64) -> String {
+    if seconds > 0.0 { format!("in {}", age_in_words(seconds)) } else { "right now".to_owned() }
+}

@@ -1,0 +1,89 @@
+//! Problems of a relay or a purge that fails or does not run.
+
+use outbox_store::LastRun;
+
+use super::waiting::Waiting;
+use super::{Facts, exceeds};
+use crate::meaning::advice_for_run;
+use crate::status::problem::Problem;
+use crate::status::problem::ProblemSeverity::{Critical, Warning};
+use crate::words::age_in_words;
+
+/// A timer starts a relay each minute. What the latest run took is added: a long one leaves its row when it ends.
+/// So is the interval that a relay with a slower timer has recorded.
+pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
+
+/// A purge runs each hour, or each day.
+pub const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
+
+pub(super) const SEND_NOW: &str = "send the backlog now: outbox relay --until-drained";
+
+/// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a message needs one.
+pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem> {
+    let not_running = |text: String| {
+        Problem::new(Critical, "relay_not_running", "No relay is running", text)
+            .advise(format!("check the relay's schedule and logs, or {SEND_NOW}"))
+    };
+    let Some(last) = &facts.last_runs.relay else {
+        let ages = facts.destinations.iter().map(|of| of.oldest_waiting_seconds);
+        let waiting = ages.fold(0.0, f64::max);
+        let age = age_in_words(waiting);
+        return (has_overdue || exceeds(waiting, RELAY_LIMIT_SECONDS)).then(|| {
+            not_running(format!("no relay has run yet, and a message was enqueued {age} ago"))
+        });
+    };
+    let age = age_in_words(last.ended_seconds_ago);
+    let interval = last.interval_seconds().unwrap_or_default();
+    if exceeds(last.ended_seconds_ago, RELAY_LIMIT_SECONDS + interval + last.duration_seconds) {
+        let failure = last.error_code.iter().map(|code| format!("last run failed with {code}"));
+        return Some(not_running(format!("no relay has run for {age}")).showing(failure));
+    }
+    let code = last.error_code.as_ref()?;
+    let text = format!("the relay's last run, {age} ago, failed with {code}");
+    let next = advice_for_run(code).unwrap_or("search the relay's log for \"run failed\"");
+    Some(Problem::new(Critical, "relay_failed", "Relay's last run failed", text).advise(next))
+}
+
+/// The problem of messages that fell due after the last run, which is usual with a slow timer and no wake.
+pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem {
+    let age = age_in_words(last.ended_seconds_ago);
+    let timer = last.interval_seconds().map(age_in_words);
+    let check = if timer.is_some() { "that producers send wakes" } else { "the relay's schedule" };
+    let timer =
+        timer.map(|timer| format!(", and its timer runs every {timer}")).unwrap_or_default();
+    let text = format!("the relay last ran {age} ago{timer}{}", waiting.sentence());
+    Problem::new(Warning, "waiting_for_run", "Waiting for the relay's next run", text)
+        .showing(waiting.symptoms())
+        .advise(format!("check {check}, or {SEND_NOW}"))
+}
+
+pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
+    let last = facts.last_runs.purge.as_ref()?;
+    let code = last.error_code.as_ref()?;
+    let age = age_in_words(last.ended_seconds_ago);
+    let text = format!("the purge's last run, {age} ago, failed with {code}");
+    Some(
+        Problem::new(Warning, "purge_failed", "Purge's last run failed", text)
+            .advise("outbox purge"),
+    )
+}
+
+pub(super) fn notes(facts: &Facts) -> Vec<Problem> {
+    let mut notes = Vec::new();
+    if facts.last_runs.relay.is_none() {
+        notes.push(Problem::note("relay_not_running", "no relay has run yet"));
+    }
+    match &facts.last_runs.purge {
+        None if facts.database.storage.live_rows > 0 => {
+            notes.push(Problem::note("purge_not_running", "no purge has run yet"));
+        }
+        Some(LastRun { error_code: None, ended_seconds_ago: seconds, .. })
+            if exceeds(*seconds, PURGE_LIMIT_SECONDS) =>
+        {
+            let text = format!("no purge has run for {}", age_in_words(*seconds));
+            notes.push(Problem::note("purge_not_running", text));
+        }
+        _ => {}
+    }
+    notes
+}

@@ -1,0 +1,163 @@
+//! One problem for each cause, the worst first.
+
+use outbox_store::DeadCount;
+use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
+
+use super::*;
+use crate::ProblemSeverity::{Critical, Info, Warning};
+
+pub(super) static REASONS: [NotSentReason; 5] =
+    [BehindDead, BehindScheduled, Retrying, Claimed, Due];
+
+/// One message that has waited for ten minutes.
+pub(super) fn wait(name: &str, reason: NotSentReason) -> Wait {
+    Wait {
+        destination: name.to_owned(),
+        reason,
+        messages: 1,
+        oldest_seconds: 600.0,
+        id: 7,
+        message_group: Some("customer 7".to_owned()),
+        error_code: None,
+        next_seconds: 90.0,
+    }
+}
+
+fn with_dead(name: &str, counts: &[(&str, i64)]) -> DestinationStatus {
+    let mut of = destination(name);
+    for &(code, messages) in counts {
+        of.backlog.dead += messages;
+        of.dead_letters.push(DeadCount {
+            destination: name.to_owned(),
+            code: Some(code.to_owned()),
+            messages,
+            oldest_dead_seconds: 1.0,
+        });
+    }
+    of
+}
+
+fn ranked(facts: &Facts) -> Vec<Problem> {
+    problems(facts, OLDEST_DUE_LIMIT_SECONDS)
+}
+
+#[test]
+fn a_cause_that_stops_everything_takes_the_ages_as_its_symptoms() {
+    let stops: [(fn(&mut Facts), &str); 5] = [
+        (|f| f.last_runs.relay = Some(ran(900.0)), "relay_not_running"),
+        (|f| f.last_runs.relay = None, "relay_not_running"),
+        (|f| f.last_runs.relay.as_mut().unwrap().error_code = Some("x".into()), "relay_failed"),
+        (|f| (f.database.takes_writes, f.last_runs.relay) = (false, Some(ran(900.0))), "read_only"),
+        (|f| f.pauses.push(paused("*")), "paused"),
+    ];
+    for (stop, code) in stops {
+        let mut facts = but(stop);
+        facts.destinations = vec![late("events"), late("orders")];
+        facts.waits = vec![wait("events", Due), wait("orders", Retrying)];
+        let problems = ranked(&facts);
+        assert_eq!(codes(&problems), [code]);
+        let symptoms = ["2 waiting", "oldest 10 min", "2 destinations"].map(str::to_owned);
+        assert!(problems[0].symptoms.ends_with(&symptoms), "{problems:?}");
+
+        facts.waits[1].reason = BehindScheduled;
+        assert!(codes(&ranked(&facts)).contains(&"behind_scheduled"), "{code} doesn't explain it");
+    }
+}
+
+#[test]
+fn a_cause_in_one_group_does_not_explain_the_other_messages() {
+    for (reasons, expected) in [
+        (&[BehindScheduled][..], &["behind_scheduled"][..]),
+        (&[BehindScheduled, Due], &["due_too_long", "behind_scheduled"]),
+        (&[Retrying], &["retrying"]),
+        (&[Retrying, Claimed, Due], &["due_too_long", "retrying"]),
+    ] {
+        let facts = but(|f| {
+            f.destinations.push(late("orders"));
+            f.waits = reasons.iter().map(|reason| wait("orders", *reason)).collect();
+        });
+        assert_eq!(codes(&ranked(&facts)), expected);
+    }
+}
+
+#[test]
+fn throttling_explains_the_whole_backlog() {
+    let facts = but(|f| {
+        f.destinations.push(late("orders"));
+        let error_code = Some("RequestThrottled".to_owned());
+        f.waits = vec![Wait { error_code, ..wait("orders", Retrying) }, wait("orders", Due)];
+    });
+    let problems = ranked(&facts);
+    assert_eq!(codes(&problems), ["retrying"]);
+    assert_eq!(problems[0].title.as_deref(), Some("AWS is throttling"));
+}
+
+#[test]
+fn many_destinations_with_one_cause_bury_no_other_cause() {
+    let facts = but(|f| {
+        f.unknown = (0..30).map(|n| format!("d{n}")).collect();
+        f.destinations = f.unknown.iter().map(|name| late(name)).collect();
+        f.destinations[7].backlog.due = 9;
+        f.destinations.extend([late("billing"), with_dead("emails", &[("timeout", 1)])]);
+        f.pauses.push(paused("billing"));
+    });
+    let problems = ranked(&facts);
+    assert_eq!(codes(&problems[..3]), ["unknown_destination", "dead", "unknown_destination"]);
+    assert_eq!(
+        problems[0].symptoms,
+        ["9 waiting", "oldest 10 min", "also at 29 other destinations"]
+    );
+    assert_eq!(codes(&problems[31..]), ["paused"]);
+}
+
+#[test]
+fn expired_messages_rank_below_other_dead_ones_and_are_discarded() {
+    let mut facts = healthy();
+    facts.destinations.push(with_dead("codes", &[("expired", 900), ("timeout", 1)]));
+    let [dead, expired] = &ranked(&facts)[..] else { panic!() };
+    assert_eq!(
+        (dead.severity, &*dead.text),
+        (Some(Warning), "1 message dead for codes: 1 timeout")
+    );
+    assert_eq!(expired.severity, Some(Info));
+    let discard = "outbox discard --destination codes --code expired --reason \"...\"";
+    assert_eq!(expired.next.as_deref(), Some(discard));
+
+    facts.destinations = vec![with_dead("codes", &[("expired", 1_001)])];
+    facts.destinations[0].backlog.dead = 1_000;
+    let [cut] = &ranked(&facts)[..] else { panic!() };
+    assert_eq!(
+        (cut.severity, &cut.symptoms[..]),
+        (Some(Warning), &["1000+ expired".to_owned()][..])
+    );
+    assert!(cut.text.contains("there may be other dead messages"), "{cut:?}");
+}
+
+#[test]
+fn a_breaker_is_critical_once_messages_wait_and_its_advice_ends_no_pause() {
+    let mut facts = but(|f| f.breakers.push(open("orders")));
+    assert_eq!(ranked(&facts)[0].severity, Some(Warning));
+    facts.destinations.push(late("orders"));
+    assert_eq!(codes(&ranked(&facts)), ["breaker_open"]);
+    facts.pauses.push(paused("orders"));
+    let [breaker, _pause] = &ranked(&facts)[..] else { panic!() };
+    assert_eq!(breaker.severity, Some(Critical));
+    assert!(!breaker.next.as_ref().unwrap().contains("outbox resume"), "{breaker:?}");
+}
+
+#[test]
+fn a_failed_run_suggests_doctor_only_if_doctor_can_find_the_cause() {
+    for (code, suggests_doctor) in
+        [("42501", true), ("timeout", false), ("40P01", false), ("x", false)]
+    {
+        let facts = but(|f| f.last_runs.relay.as_mut().unwrap().error_code = Some(code.into()));
+        let next = ranked(&facts).remove(0).next.unwrap();
+        assert_eq!(next.contains("doctor"), suggests_doctor, "{code}: {next}");
+    }
+}
+
+#[test]
+fn a_cut_list_of_pauses_says_so() {
+    let facts = but(|f| f.pauses = (0..MOST_STATES).map(|n| paused(&format!("d{n}"))).collect());
+    assert_eq!(codes(&notes(&facts, &[])), ["more_pauses_or_breakers"]);
+}

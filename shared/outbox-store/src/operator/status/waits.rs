@@ -1,0 +1,58 @@
+//! What due messages wait for, so that a status can name the cause of an age.
+
+use tokio_postgres::types::Type;
+
+use crate::error::Error;
+use crate::relay::not_sent::{NotSentReason, reason};
+use crate::store::Store;
+
+/// How many rows of each kind of index to look at. Each may need a lookup of its group's first message.
+const SAMPLED_ROWS: i64 = 10_000;
+
+/// The due or retrying messages of one destination that wait for the same reason.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub struct Wait {
+    /// The destination's logical name.
+    pub destination: String,
+    /// `BehindDead`, `BehindScheduled`, `Retrying`, `Claimed` or `Due`.
+    pub reason: NotSentReason,
+    /// How many of them the sample has.
+    pub messages: i64,
+    /// How long the oldest has been due.
+    pub oldest_seconds: f64,
+    /// Row id of the message that the oldest waits for, which may be itself.
+    pub id: i64,
+    /// That message's group.
+    pub message_group: Option<String>,
+    /// That message's last error code.
+    pub error_code: Option<String>,
+    /// Seconds until that message's scheduled time or next attempt. It may be infinite.
+    pub next_seconds: f64,
+}
+
+impl Store {
+    /// Says what the due and retrying messages of these destinations wait for, judging by a sample of limited size.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn waits(&self, destinations: &[&str]) -> Result<Vec<Wait>, Error> {
+        if destinations.is_empty() {
+            return Ok(Vec::new());
+        }
+        let params = [(&destinations as _, Type::TEXT_ARRAY), (&SAMPLED_ROWS as _, Type::INT8)];
+        let [rows] = self.guarded([(include_str!("waits.sql"), &params)]).await?;
+        let waits = rows.iter().map(|row| Wait {
+            destination: row.get("destination"),
+            reason: reason(row.get("reason")),
+            messages: row.get("n_messages"),
+            oldest_seconds: row.get("oldest_seconds"),
+            id: row.get("id"),
+            message_group: row.get("message_group"),
+            error_code: row.get("error_code"),
+            next_seconds: row.get("next_seconds"),
+        });
+        Ok(waits.collect())
+    }
+}

@@ -1,0 +1,196 @@
+//! One problem for each cause, the worst first, and advice that helps when it is followed.
+
+use outbox_tests::endpoint::Endpoint;
+use outbox_tests::{Database, Process};
+use serde_json::{Value, json};
+
+use super::{age_messages, ran, status};
+use crate::cli::{answer, command, outbox};
+use crate::function::set_up;
+
+/// Seven causes, ten minutes after they began.
+async fn a_bad_night() -> Database {
+    let db = Database::fresh().await;
+    db.run(
+        r#"INSERT INTO outbox.message (destination, message_type, payload, message_group, available_at)
+           VALUES ('reminders', 't', '{}', 'c7', now() + interval '1 day'), ('reminders', 't', '{}', 'c7', NULL),
+                  ('orders', 't', '{}', 'a', NULL), ('orders', 't', '{}', '-o''hara $(x)', NULL),
+                  ('orders', 't', '{}', '-o''hara $(x)', NULL), ('emails', 't', '{}', NULL, NULL),
+                  ('codes', 't', '{}', NULL, NULL), ('billing', 't', '{}', NULL, NULL),
+                  ('ordres', 't', '{}', NULL, NULL), ('warehouse', 't', '{}', NULL, NULL);
+           UPDATE outbox.message
+           SET dead_at = now(), dead_reason = 'defect', holds_group = message_group IS NOT NULL,
+               last_error_code = CASE id WHEN 6 THEN 'payload_not_json' WHEN 7 THEN 'expired' ELSE 'too_large' END
+           WHERE id IN (3, 4, 6, 7);
+           INSERT INTO outbox.destination (name, failed_requests, last_error_code, breaker_opened_at, probe_at)
+           VALUES ('warehouse', 5, 'NonExistentQueue', now(), now() + interval '1 minute');
+           SELECT outbox.record_run('relay', 'test', 0, NULL, '{"unknown_destinations": ["ordres"], "oldest_due_seconds": 1}')"#,
+    )
+    .await;
+    answer(&db, &["pause", "billing", "--reason", "outage", "--operator", "dana"]).await;
+    age_messages(&db, "10 minutes").await;
+    db
+}
+
+fn problem<'a>(status: &'a Value, code: &str) -> &'a Value {
+    let mut problems = status["problems"].as_array().unwrap().iter();
+    problems.find(|problem| problem["code"] == code).unwrap_or_else(|| panic!("{code}: {status}"))
+}
+
+/// The arguments of the command that ends a problem's advice, as a shell splits them.
+fn suggested(problem: &Value) -> Vec<String> {
+    let (_, arguments) = problem["next"].as_str().unwrap().rsplit_once("outbox ").unwrap();
+    let script = format!("printf '%s\\n' {arguments}");
+    let split = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+    String::from_utf8(split.stdout).unwrap().lines().map(str::to_owned).collect()
+}
+
+/// Runs the suggested command, and returns what it prints.
+async fn follow(db: &Database, problem: &Value) -> String {
+    let mut words = suggested(problem);
+    if ["discard", "redrive"].contains(&words[0].as_str()) {
+        words.push("--yes".to_owned());
+    }
+    let words: Vec<_> =
+        words.iter().map(|word| if word == "NAME" { "events" } else { word }).collect();
+    let ended = Process::start(command(&db.url(), &words)).ended().await;
+    assert_eq!(ended.code, Some(0), "{words:?}: {}", ended.output);
+    ended.stdout
+}
+
+#[tokio::test]
+async fn each_cause_is_one_problem_and_the_worst_comes_first() {
+    let db = a_bad_night().await;
+    let (found, _) = status(&db).await;
+    let problems = found["problems"].as_array().unwrap();
+    let field = |of: &Value, name: &str| of[name].as_str().unwrap().to_owned();
+    let line =
+        |of| ["severity", "code", "destination", "title"].map(|name| field(of, name)).join(" ");
+    assert_eq!(
+        problems.iter().map(line).collect::<Vec<_>>(),
+        [
+            "critical breaker_open warehouse Queue does not exist",
+            "critical unknown_destination ordres No relay has this destination",
+            "critical groups_held orders Dead messages hold their groups",
+            "warning dead emails Dead messages",
+            "warning behind_scheduled reminders Scheduled message holds its group",
+            "info expired codes Messages expired",
+            "info paused billing Paused",
+        ]
+    );
+    assert_eq!(problems[0]["symptoms"][0], "1 waiting");
+    let link = |of: &Value| json!([of["message_id"], of["message_group"]]);
+    assert_eq!(link(&problems[2]), json!([4, "-o'hara $(x)"]), "nothing waits in the group a");
+    assert_eq!(link(&problems[4]), json!([1, "c7"]));
+
+    let screen = outbox(&db.url(), &["status"]).await.stdout;
+    let heading = |of| format!("\n{}: {}\n- ", field(of, "severity"), field(of, "title"));
+    let positions: Vec<_> = problems.iter().map(|of| screen.find(&heading(of))).collect();
+    assert!(positions[0].is_some() && positions.is_sorted(), "{screen}");
+    assert!(screen.contains("\n  1 waiting, oldest 1"), "{screen}");
+    assert!(screen.contains(" by dana on "), "{screen}");
+}
+
+#[tokio::test]
+async fn following_each_suggestion_removes_its_problem() {
+    let db = a_bad_night().await;
+    for code in
+        ["breaker_open", "unknown_destination", "dead", "behind_scheduled", "expired", "paused"]
+    {
+        follow(&db, problem(&status(&db).await.0, code)).await;
+        let (found, problems) = status(&db).await;
+        assert!(!problems.contains(&code.to_owned()), "{found}");
+    }
+
+    follow(&db, problem(&status(&db).await.0, "groups_held")).await;
+    let (found, _) = status(&db).await;
+    assert_eq!(found["held"], 0);
+    // The other group has nothing waiting, and a redrive would fail again.
+    let held = problem(&found, "groups_held");
+    assert_eq!(
+        (suggested(held).join(" "), &held["severity"]),
+        ("show 3".into(), &json!("warning"))
+    );
+    assert!(follow(&db, held).await.contains("max_bytes"));
+}
+
+#[tokio::test]
+async fn a_message_behind_a_retrying_one_points_to_it() {
+    let db = Database::fresh().await;
+    ran(&db, "relay", 20, "NULL").await;
+    db.insert(3, "'orders'", "'c7'").await;
+    age_messages(&db, "10 minutes").await;
+    db.run(
+        "UPDATE outbox.message
+         SET attempts = 1, first_failed_at = now(), available_at = now() + interval '1 hour', last_error_code = 'InternalError'
+         WHERE id = 1",
+    )
+    .await;
+    let (found, problems) = status(&db).await;
+    assert_eq!(problems, ["retrying"]);
+    let retrying = &found["problems"][0];
+    assert_eq!(
+        (&retrying["message_id"], &retrying["symptoms"][0]),
+        (&json!(1), &json!("3 waiting"))
+    );
+    assert!(follow(&db, retrying).await.contains("AWS failed temporarily"));
+}
+
+/// There are too many groups to list, and the stuck one is last by name.
+#[tokio::test]
+async fn a_scheduled_message_that_holds_its_group_is_found_among_many_groups() {
+    let db = Database::fresh().await;
+    ran(&db, "relay", 20, "NULL").await;
+    db.insert(2_502, "'orders'", "CASE WHEN i > 2500 THEN 'z' ELSE 'g' || i END").await;
+    db.run(
+        "UPDATE outbox.message SET available_at = 'infinity' WHERE id = 2501;
+         UPDATE outbox.message SET created_at = now() - interval '1 day' WHERE id > 2500",
+    )
+    .await;
+    let (found, code) = answer(&db, &["status", "--oldest-due-limit", "1h"]).await;
+    assert_eq!(
+        (super::codes(&found["problems"]), code),
+        (vec!["behind_scheduled".into()], Some(1))
+    );
+    assert_eq!(found["problems"][0]["message_id"], 2_501);
+}
+
+#[tokio::test]
+async fn running_the_suggested_relay_sends_what_is_overdue() {
+    for (ended_seconds_ago, code) in
+        [(20, "due_too_long"), (1_800, "waiting_for_run"), (7_200, "relay_not_running")]
+    {
+        let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+        db.pending(1).await;
+        age_messages(&db, "10 minutes").await;
+        ran(&db, "relay", ended_seconds_ago, "NULL").await;
+        db.run(r#"UPDATE outbox.run SET report = '{"interval_seconds": 3600}'"#).await;
+        let (found, problems) = status(&db).await;
+        assert_eq!(problems, [code]);
+        let mut relay = set_up("outbox", &db.url_as("outbox_relay").await, &endpoint);
+        relay.args(suggested(&found["problems"][0]));
+        assert_eq!(Process::start(relay).ended().await.code, Some(0));
+        assert!(status(&db).await.1.is_empty(), "{code}");
+    }
+}
+
+#[tokio::test]
+async fn as_ndjson_every_problem_is_on_a_line_that_has_counts() {
+    let db = a_bad_night().await;
+    db.run(
+        "UPDATE outbox.destination SET name = 'idle' WHERE name = 'warehouse';
+         UPDATE outbox.run SET error_code = 'timeout'",
+    )
+    .await;
+    let ended = outbox(&db.url(), &["status", "--output", "ndjson"]).await;
+    let lines: Vec<Value> = ended.stdout.lines().map(|line| line.parse().unwrap()).collect();
+    let (found, problems) = status(&db).await;
+    let n_due: i64 = lines.iter().map(|line| line["due"].as_i64().unwrap()).sum();
+    assert_eq!((json!(n_due), ended.code), (found["due"].clone(), Some(1)));
+    let listed = lines.iter().filter_map(|line| line["problems"].as_array());
+    assert_eq!(listed.flatten().count(), problems.len());
+    for (name, code) in [("*", "relay_failed"), ("idle", "breaker_open"), ("emails", "dead")] {
+        let line = lines.iter().find(|line| line["destination"] == name).unwrap();
+        assert_eq!(line["problems"][0]["code"], code);
+    }
+}
