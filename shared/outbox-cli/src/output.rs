@@ -9,6 +9,7 @@ use serde::Serialize;
 use terminal_size::Width;
 
 use crate::args::Form;
+use crate::wake::warn;
 
 pub(crate) use outbox_ops::messages_in_words as messages;
 
@@ -42,6 +43,11 @@ impl Output {
             Form::Ndjson => items.iter().try_for_each(|item| self.show(item, String::new)),
             Form::Table | Form::Json => self.show(answer, text),
         }
+    }
+
+    /// Says on standard error that a list in JSON is cut. The text for people says so itself.
+    pub(crate) fn note_cut(self, note: Option<&str>) {
+        warn(note.filter(|_| self.0 != Form::Table));
     }
 }
 

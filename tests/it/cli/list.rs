@@ -1,9 +1,9 @@
 //! `outbox list`
 
-use outbox_tests::Database;
+use outbox_tests::{Database, Process, eventually};
 use serde_json::{Value, json};
 
-use super::{answer, outbox};
+use super::{answer, command, outbox};
 
 /// The ids that a list has, in its order.
 async fn listed(db: &Database, args: &[&str]) -> Vec<i64> {
@@ -147,4 +147,43 @@ async fn a_list_shows_neither_payloads_nor_headers_and_its_table_is_plain_where_
     let lines: Vec<Value> =
         ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!((&lines[0]["id"], &lines[1]["id"], lines.len()), (&json!(6), &json!(5), 2));
+}
+
+#[tokio::test]
+async fn a_cut_list_says_so_in_every_format_and_a_whole_one_does_not() {
+    let db = Database::fresh().await;
+    db.pending(3).await;
+    for form in ["table", "json", "ndjson"] {
+        for (limit, n_notes) in [("2", 1), ("4", 0)] {
+            let ended = outbox(&db.url(), &["list", "--limit", limit, "--output", form]).await;
+            assert_eq!(ended.output.matches("--after 2").count(), n_notes, "{}", ended.output);
+            assert!(form == "table" || !ended.stdout.contains("--after"), "{}", ended.stdout);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_cut_audit_log_says_so_in_every_format() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    for (n_more, is_cut) in [(19, false), (2, true)] {
+        db.run(&format!(
+            "INSERT INTO outbox.audit (actor, action, n_messages, reason)
+             SELECT 'ada', 'pause', 0, 'test' FROM generate_series(1, {n_more})"
+        ))
+        .await;
+        for form in ["table", "json", "ndjson"] {
+            let ended = outbox(&db.url(), &["show", "1", "--output", form]).await;
+            assert_eq!(ended.output.contains("older audit entries"), is_cut, "{}", ended.output);
+            assert_eq!(ended.stdout.contains("audit_is_cut"), is_cut && form != "table");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_tail_that_cannot_follow_every_message_says_so() {
+    let db = Database::fresh().await;
+    db.pending(501).await;
+    let tail = Process::start(command(&db.url(), &["tail", "--output", "ndjson"]));
+    eventually("the note", async || tail.output().contains("may be missing").then_some(())).await;
 }

@@ -17,6 +17,7 @@ pub(crate) async fn run(
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
     let page: Page = Backend::open(via).await?.send(Request::List(Box::new(list))).await?;
     output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
+    output.note_cut(cut(&page).as_deref());
     Ok(Exit::Ok)
 }
 
@@ -93,20 +94,22 @@ fn row(item: &Item) -> Vec<String> {
     ]
 }
 
-/// How to go on.
+/// Says that the list may be incomplete, and how to go on.
+fn cut(page: &Page) -> Option<String> {
+    let next = page.next?;
+    Some(if page.ended_early {
+        let n_found = messages(page.messages.len() as u64);
+        format!(
+            "the search stopped after 10 s with {n_found} found: add filters, or continue with \
+             --after {next}"
+        )
+    } else {
+        format!("there may be more: continue with --after {next}")
+    })
+}
+
 fn remarks(page: &Page) -> Vec<String> {
-    let mut remarks = Vec::new();
-    if let Some(next) = page.next {
-        remarks.push(if page.ended_early {
-            let n_found = messages(page.messages.len() as u64);
-            format!(
-                "the search stopped after 10 s with {n_found} found: add filters, or continue \
-                 with --after {next}"
-            )
-        } else {
-            format!("there may be more: continue with --after {next}")
-        });
-    }
+    let mut remarks = Vec::from_iter(cut(page));
     if page.messages.iter().any(|item| item.status == "dead") {
         remarks.push("to see why a message is dead and what to do, run outbox show ID".to_owned());
     }

@@ -10,6 +10,8 @@ use crate::colour::{Colour, DIM};
 use crate::exit::Exit;
 use crate::output::{Output, hanging, plain, width, wrapped};
 
+const AUDIT_IS_CUT: &str = "there may be older audit entries: see the table outbox.audit";
+
 pub(crate) async fn run(
     args: &args::Show,
     via: Option<&str>,
@@ -26,6 +28,7 @@ pub(crate) async fn run(
         return write_payload(&shown);
     }
     output.show(&shown, || text(&shown, width(), Colour::for_stdout()))?;
+    output.note_cut(shown.audit_is_cut.then_some(AUDIT_IS_CUT));
     Ok(if shown.messages.is_empty() { Exit::Problem } else { Exit::Ok })
 }
 
@@ -70,6 +73,7 @@ fn text(shown: &Shown, width: usize, colour: Colour) -> String {
             shown.audit.iter().map(|of| hanging("  ", &audit_line(of), width)).collect::<Vec<_>>();
         parts.push(format!("audit log, newest first:\n{}", actions.join("\n")));
     }
+    parts.extend(shown.audit_is_cut.then(|| hanging("", AUDIT_IS_CUT, width)));
     parts.join("\n\n")
 }
 

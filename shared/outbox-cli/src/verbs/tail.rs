@@ -14,11 +14,14 @@ use crate::colour::Colour;
 use crate::exit::{self, Exit};
 use crate::output::{Output, plain};
 use crate::signals::stop_at_signal;
+use crate::wake::warn;
 
 use follow::{Event, Following};
 
 /// Longest wait between two tries while the database is away.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+const CUT_NOTE: &str = "many messages are pending or dead, so changes to the older ones may be missing: see outbox list";
 
 pub(crate) async fn run(
     args: &Tail,
@@ -52,7 +55,9 @@ async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Fail
     let mut following = begin(&backend).await?;
     let colour = Colour::for_stdout();
     let mut pause = interval;
+    let mut cut_note = Some(CUT_NOTE);
     loop {
+        warn(cut_note.take_if(|_| following.is_cut));
         match poll(&backend, &following).await {
             Ok((seen, is_full)) => {
                 pause = interval;

@@ -11,6 +11,9 @@ use crate::failure::VerbError;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::time;
 
+/// The limit in `audit_of.sql`.
+const MAX_AUDIT_ENTRIES: usize = 20;
+
 /// Which message to show, and whether with its content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,6 +40,9 @@ pub struct Shown {
     pub messages: Vec<ShownMessage>,
     /// What operators did to it, newest first. Only the latest rows of `outbox.audit` are searched.
     pub audit: Vec<PastAction>,
+    /// Whether `audit` has reached its limit, so that older entries may be missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audit_is_cut: bool,
     /// What to do if there is no message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
@@ -147,6 +153,7 @@ impl Show {
         let advice = messages.is_empty().then(|| not_there(&audit));
         Ok(Shown {
             messages: messages.into_iter().map(ShownMessage::from).collect(),
+            audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
             audit: audit.into_iter().map(PastAction::from).collect(),
             advice,
         })

@@ -42,6 +42,8 @@ pub(super) struct Following {
     missing: BTreeSet<i64>,
     /// What was last seen of each.
     known: BTreeMap<i64, String>,
+    /// Whether there have been too many messages to follow them all.
+    pub(super) is_cut: bool,
 }
 
 impl Following {
@@ -55,6 +57,8 @@ impl Following {
         }
         following.after = after;
         following.known = kept.into_iter().map(|id| (id, String::new())).collect();
+        // A tail starts with at most half as many pending messages, and as many dead ones.
+        following.is_cut = following.known.len() >= MOST / 2;
         following
     }
 
@@ -112,6 +116,7 @@ impl Following {
         }
         while self.known.len() > MOST {
             self.known.pop_first();
+            self.is_cut = true;
         }
     }
 }
