@@ -1409,6 +1409,25 @@ $function$;
 COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
 -- end sql/schema/enqueue_many.sql
 
+-- begin sql/schema/backdate.sql
+-- Keeps an event's original time when `outbox enqueue` reads it from an export.
+--
+-- A producer may not write created_at itself, because a message's age counts from greatest(created_at, available_at). A future time
+-- would hide the message from the alarms, and a past one would make it overdue at once.
+
+CREATE OR REPLACE FUNCTION outbox.backdate(ids bigint[], created_ats timestamptz[]) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    UPDATE outbox.message AS m
+    SET created_at = created_ats[array_position(ids, m.id)], available_at = greatest(m.available_at, now())
+    WHERE m.id = ANY (ids)
+      AND m.created_at = now() -- The current transaction has enqueued it.
+      AND m.claimed_by IS NULL
+      AND created_ats[array_position(ids, m.id)] BETWEEN timestamptz 'epoch' AND now()
+$function$;
+COMMENT ON FUNCTION outbox.backdate IS 'Gives messages that the current transaction has enqueued an earlier created_at. Their age still counts from now. It ignores other messages, and times in the future or before 1970.';
+-- end sql/schema/backdate.sql
+
 -- begin sql/schema/cancel.sql
 -- Cancelling and rescheduling, in the producer's transaction.
 --
@@ -2671,7 +2690,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
     outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
-    outbox.change_unclaimed, outbox.enqueued_in_transaction,
+    outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
@@ -2703,7 +2722,7 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
     outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
-    outbox.change_unclaimed, outbox.enqueued_in_transaction,
+    outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination
     TO outbox_producer;

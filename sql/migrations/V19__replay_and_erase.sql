@@ -517,6 +517,25 @@ $function$;
 COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';
 -- end sql/schema/commit_order.sql
 
+-- begin sql/schema/backdate.sql
+-- Keeps an event's original time when `outbox enqueue` reads it from an export.
+--
+-- A producer may not write created_at itself, because a message's age counts from greatest(created_at, available_at). A future time
+-- would hide the message from the alarms, and a past one would make it overdue at once.
+
+CREATE OR REPLACE FUNCTION outbox.backdate(ids bigint[], created_ats timestamptz[]) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    UPDATE outbox.message AS m
+    SET created_at = created_ats[array_position(ids, m.id)], available_at = greatest(m.available_at, now())
+    WHERE m.id = ANY (ids)
+      AND m.created_at = now() -- The current transaction has enqueued it.
+      AND m.claimed_by IS NULL
+      AND created_ats[array_position(ids, m.id)] BETWEEN timestamptz 'epoch' AND now()
+$function$;
+COMMENT ON FUNCTION outbox.backdate IS 'Gives messages that the current transaction has enqueued an earlier created_at. Their age still counts from now. It ignores other messages, and times in the future or before 1970.';
+-- end sql/schema/backdate.sql
+
 -- begin sql/schema/replay.sql
 -- A replay sends dispatched messages again. It inserts a copy of each, and never changes the original.
 --
@@ -719,6 +738,7 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
+GRANT EXECUTE ON FUNCTION outbox.backdate TO outbox_producer;
 GRANT UPDATE (first_due_at) ON outbox.message TO outbox_relay;
 GRANT INSERT (target, target_seen_at, claim_check), UPDATE (target, target_seen_at, claim_check) ON outbox.destination TO outbox_relay;
 GRANT SELECT ON outbox.replay TO outbox_admin;

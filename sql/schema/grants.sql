@@ -19,7 +19,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
     outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
-    outbox.change_unclaimed, outbox.enqueued_in_transaction,
+    outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
@@ -51,7 +51,7 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
     outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
-    outbox.change_unclaimed, outbox.enqueued_in_transaction,
+    outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination
     TO outbox_producer;

@@ -62,13 +62,13 @@ pub(crate) enum Verb {
     Migrate(Migrate),
     /// Enqueue messages from a JSON file
     ///
-    /// Each object needs destination, message_type and payload, and may have any other argument of
-    /// outbox.enqueue. Times without an offset are UTC. Archives (gzipped or not) and the JSON
-    /// output of `outbox show` work too.
+    /// Each object needs destination, message_type and payload, and may have created_at or any
+    /// other argument of outbox.enqueue. Times without an offset are UTC. Archives (gzipped or
+    /// not), rows of outbox.message and the JSON output of `outbox show` work too.
     ///
-    /// With one object per line, every 1,000 messages are committed together. A bad line stops the
-    /// command and rolls back its transaction. Messages with a message_id are safe to enqueue
-    /// again.
+    /// With one object per line, every 1,000 messages or 4 MiB are committed together. Lines from a
+    /// slow pipe are committed within a second. After a bad line or Ctrl-C, the command says where
+    /// to continue. Messages with a message_id are safe to enqueue again.
     Enqueue(Enqueue),
     /// Publish due messages until stopped
     ///
@@ -185,9 +185,12 @@ pub(crate) struct Enqueue {
     /// File to read; - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Start at this line, to continue after an error
+    /// Start at this line, to continue after an error or an interruption
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
     pub(crate) from_line: u64,
+    /// Don't check whether psql has doubled the file's backslashes
+    #[arg(long)]
+    pub(crate) keep_backslashes: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -58,12 +58,14 @@ async fn carry_out(verb: Verb, via: Option<String>, output: Output) -> Result<Ex
     let via = via::choose(&verb, via)?;
     let via = via.as_deref();
     // These stop gracefully, with their own handlers.
-    if !matches!(verb, Verb::Relay(_) | Verb::Bench(_) | Verb::Tail(_)) && std::process::id() == 1 {
+    if !matches!(verb, Verb::Relay(_) | Verb::Bench(_) | Verb::Tail(_) | Verb::Enqueue(_))
+        && std::process::id() == 1
+    {
         signals::exit_at_signal()?;
     }
     match verb {
         Verb::Migrate(args) => migrate::run(&args, via, output).await,
-        Verb::Enqueue(args) => enqueue::run(args, output).await,
+        Verb::Enqueue(args) => Box::pin(enqueue::run(args, output)).await,
         Verb::Relay(args) => relay::run(&args, output).await,
         Verb::Purge(args) => purge::run(&args, output).await,
         Verb::Doctor(args) => doctor::run(args, via, output).await,

@@ -12,6 +12,8 @@ use flate2::read::MultiGzDecoder;
 /// More than any file of settings or certificates has.
 const MAX_SETTING_BYTES: u64 = 16 << 20;
 
+const PEEK_BYTES: usize = 256 << 10;
+
 /// A text on its way, in UTF-8 unless it is something unknown.
 pub type Text = Box<dyn Read + Send>;
 
@@ -66,10 +68,13 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// The first bytes, and the input from its beginning.
-fn peek<R: Read + Send + 'static>(mut input: R) -> io::Result<(Vec<u8>, impl Read + Send)> {
+/// The first bytes, and the input from its beginning. It waits for six, and takes any more that come with them.
+fn peek<R: Read + Send + 'static>(input: R) -> io::Result<(Vec<u8>, impl Read + Send)> {
+    let mut input = BufReader::with_capacity(PEEK_BYTES, input);
     let mut start = Vec::new();
     input.by_ref().take(6).read_to_end(&mut start)?;
+    start.extend(input.buffer());
+    let input = input.into_inner();
     Ok((start.clone(), Cursor::new(start).chain(input)))
 }
 
@@ -98,8 +103,8 @@ impl<R: Read> Utf16<R> {
     /// Decodes the next stretch; an empty one at the end.
     fn decode(&mut self) -> io::Result<()> {
         let mut units = Vec::new();
-        while units.len() < 4_096 || units.last().is_some_and(|unit| matches!(unit, 0xd800..0xdc00))
-        {
+        // Two first halves in a row are an error, so one more unit is enough to end a pair.
+        while units.len() < 4_096 || matches!(units[4_095..], [0xd800..0xdc00]) {
             if self.input.fill_buf()?.is_empty() {
                 break;
             }
@@ -107,7 +112,12 @@ impl<R: Read> Utf16<R> {
             self.input.read_exact(&mut bytes).map_err(|_| {
                 invalid("it is cut off in the middle of a UTF-16 character".to_owned())
             })?;
-            units.push((self.unit)(bytes));
+            let unit = (self.unit)(bytes);
+            units.push(unit);
+            // A pipe's next bytes may be long in coming.
+            if self.input.buffer().len() < 2 && !matches!(unit, 0xd800..0xdc00) {
+                break;
+            }
         }
         let text = String::from_utf16(&units).map_err(|error| invalid(error.to_string()))?;
         self.text = Cursor::new(text.into_bytes());

@@ -104,6 +104,17 @@ impl Error {
         }
     }
 
+    /// Whether the server itself refused the statement and rolled back. After any other error, a commit may have succeeded.
+    #[doc(hidden)]
+    pub fn has_rolled_back(&self) -> bool {
+        let Self::Database(error) = self else { return false };
+        // A pooler reports a lost server with a code of class 08.
+        error.as_db_error().is_some_and(|error| {
+            error.parsed_severity() == Some(tokio_postgres::error::Severity::Error)
+                && !error.code().code().starts_with("08")
+        })
+    }
+
     /// Whether somebody else held a lock for too long.
     pub fn is_lock_timeout(&self) -> bool {
         matches!(self, Self::Database(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE))

@@ -89,3 +89,5 @@ pub use schema::set_up::{LoginStep, end_session_when_idle, set_up_login, stop_wi
 pub use store::Store;
 pub use time_limits::TimeLimits;
 pub use tokio_postgres::Client;
+#[doc(hidden)]
+pub use tokio_postgres::Transaction;

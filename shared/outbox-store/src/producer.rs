@@ -53,6 +53,7 @@ pub struct Producer {
     enqueued_before: String,
     other_types: String,
     lock_groups: String,
+    backdate: String,
     receive: String,
 }
 
@@ -64,6 +65,7 @@ impl Producer {
             enqueued_before: schema.statement(include_str!("enqueued_before.sql")),
             other_types: schema.statement(include_str!("other_types.sql")),
             lock_groups: schema.statement(outbox_producer::sql::LOCK_GROUPS),
+            backdate: schema.statement(include_str!("backdate.sql")),
             receive: schema.statement(outbox_producer::sql::RECEIVE),
         }
     }
@@ -153,6 +155,33 @@ impl Producer {
         is_partial: bool,
     ) -> Result<(), Error> {
         Ok(sql::lock_groups(client, &self.lock_groups, messages, is_partial).await?)
+    }
+
+    /// Sets `created_at` of messages that this transaction has enqueued. Each pair is an id and a time.
+    ///
+    /// # Errors
+    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
+    #[doc(hidden)]
+    pub async fn backdate<C: GenericClient>(
+        &self,
+        client: &C,
+        times: Vec<(i64, &str)>,
+    ) -> Result<(), Error> {
+        let (ids, times): (Vec<i64>, Vec<&str>) = times.into_iter().unzip();
+        if !ids.is_empty() {
+            let params = [(&ids as _, Type::INT8_ARRAY), (&times as _, Type::TEXT_ARRAY)];
+            client.query_typed(&self.backdate, &params).await?;
+        }
+        Ok(())
+    }
+
+    /// The id of the caller's transaction, as `pg_xact_status` takes it.
+    ///
+    /// # Errors
+    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
+    #[doc(hidden)]
+    pub async fn transaction_id<C: GenericClient>(&self, client: &C) -> Result<String, Error> {
+        Ok(client.query_typed_one(include_str!("transaction_id.sql"), &[]).await?.get("id"))
     }
 
     /// See [`receive`].

@@ -217,6 +217,8 @@ queries! {
         enqueue(TEXT, TEXT, TEXT, TEXT, UUID, JSONB, TEXT, TEXT, TEXT, TEXT, TEXT) -> [id];
         enqueued_before(UUID_ARRAY, TEXT_ARRAY) -> [id];
         other_types(UUID_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [has_other_type];
+        backdate(INT8_ARRAY, TEXT_ARRAY) -> [];
+        transaction_id() -> [id];
         lock_groups(TEXT_ARRAY, TEXT_ARRAY, BOOL) -> [];
         receive(TEXT, UUID) -> [is_first];
     }

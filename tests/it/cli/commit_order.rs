@@ -126,6 +126,7 @@ async fn a_file_of_large_messages_does_not_deadlock_over_a_group_that_comes_late
     let url = db.url_as("outbox_producer").await;
     let other = begun(&db, "SELECT outbox.enqueue('ledger', 't', 'p', 1)").await;
     let file = lines([("orders", 1); 5], 900_000) + &lines([("ledger", 1)], 1);
+    let file = file.replace('\n', " "); // One line is one transaction.
     let ((code, said), ()) = tokio::join!(enqueue(&url, &file, &[]), async {
         db.lock_waits(1).await;
         other.batch_execute("SELECT outbox.enqueue('orders', 't', 'p', 1); COMMIT").await.unwrap();

@@ -5,25 +5,46 @@ use std::process::Stdio;
 
 use outbox_tests::Database;
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt;
+use tokio::process::Child;
 
 use super::command;
 
-/// Runs it with that standard input; its exit code and what it said.
+mod exports;
+mod interrupted;
+mod pipes;
+
+/// Runs it with a file of that text as standard input; its exit code and what it said.
 pub(super) async fn enqueue(
     database_url: &str,
     input: &str,
     args: &[&str],
 ) -> (Option<i32>, String) {
-    let args = [&["enqueue", "--output", "json", "--file", "-"], args].concat();
-    let mut command = command(database_url, &args);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    // It may end before it has read everything.
-    _ = child.stdin.take().unwrap().write_all(input.as_bytes()).await;
-    let output = child.wait_with_output().await.unwrap();
+    let output = start(database_url, file_of(input), args).wait_with_output().await.unwrap();
     let said = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8(said).unwrap())
+}
+
+fn start(database_url: &str, input: Stdio, args: &[&str]) -> Child {
+    let args = [&["enqueue", "--output", "json", "--file", "-"], args].concat();
+    let mut command = command(database_url, &args);
+    command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+/// With a pipe, timing would decide where transactions end.
+fn file_of(text: &str) -> Stdio {
+    let path = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
+    std::fs::write(&path, text).unwrap();
+    let file = std::fs::File::open(&path).unwrap();
+    std::fs::remove_file(path).unwrap();
+    file.into()
+}
+
+/// Its exit code, its answer and its standard error.
+async fn ended(child: Child) -> (Option<i32>, Value, String) {
+    let output = child.wait_with_output().await.unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    let answer = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{said}"));
+    (output.status.code(), answer, said)
 }
 
 /// A line for each of the numbers.
@@ -175,4 +196,14 @@ async fn a_line_of_another_type_under_a_known_message_id_gets_a_warning() {
     let (code, said) = enqueue(&db.url_as("outbox_producer").await, &lines.join("\n"), &[]).await;
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("line 3: not enqueued") && !said.contains("line 2"), "{said}");
+}
+
+#[tokio::test]
+async fn a_second_failure_does_not_send_the_user_back_to_the_first_line() {
+    let db = Database::fresh().await;
+    let input = lines(1..=7) + "nonsense";
+    let (code, answer, said) =
+        ended(start(&db.url(), file_of(&input), &["--from-line", "5"])).await;
+    assert_eq!((code, answer), (Some(1), json!({ "enqueued": 0, "last_line": 4, "next_line": 5 })));
+    assert!(said.contains("continue with --from-line 5"), "{said}");
 }

@@ -1,63 +1,92 @@
 //! `outbox enqueue`: a file of messages into the outbox, a thousand to a transaction.
+//!
+//! `source` opens the file, `reader` parses it, and `chunks` divides it. `feed` runs those three in a thread, and `transaction`
+//! writes what they deliver.
 
 mod chunks;
+mod cursor;
+mod feed;
 mod given;
-mod source;
+mod psql;
+mod reader;
+pub(crate) mod source;
+mod transaction;
 
-use std::collections::HashSet;
-use std::fs::File;
-use std::io::{self, BufReader, Read};
-use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use futures_util::future;
-use indicatif::{ProgressBar, ProgressStyle};
-use outbox_ops::{Failure, FailureKind};
-use outbox_runtime::{Program, Text, connect, plain_text};
+use indicatif::ProgressBar;
+use outbox_ops::Failure;
+use outbox_runtime::{Program, connect};
 use outbox_store::Producer;
 use serde::Serialize;
-use tokio::sync::mpsc;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
-use crate::args::Enqueue;
+use crate::args::{Enqueue, Form};
 use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::{Output, messages};
+use crate::signals::stop_at_any_signal;
 use crate::wake::{wake_relay, warn};
 
-use chunks::{BadLine, Chunk, Chunks};
-use given::Written;
+use feed::Feed;
+use transaction::Writer;
 
-type Input = BufReader<Text>;
+/// How long the last wake may delay the report after a signal.
+const WAKE_WAIT: Duration = Duration::from_secs(2);
 
 /// What is committed so far.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 struct Enqueued {
     #[serde(rename = "enqueued")]
     n_messages: u64,
     /// Messages that were there already, by message id and destination.
     #[serde(rename = "already_there", skip_serializing_if = "is_none")]
     n_there: u64,
-    /// The last line of the last committed transaction; 0 if there is none.
+    /// The last line that is committed or was skipped; 0 if there is none.
     last_line: u64,
-    /// The last line of a transaction whose commit was asked for and not answered.
-    #[serde(skip)]
-    in_doubt: Option<u64>,
+    /// After a failure, the value for `--from-line`. It is unknown while a commit is in doubt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_line: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    in_doubt: Option<InDoubt>,
+}
+
+/// A transaction whose commit got no answer.
+#[derive(Clone, Debug, Serialize)]
+struct InDoubt {
+    last_line: u64,
+    /// Its id, for `pg_xact_status`.
+    transaction: String,
 }
 
 pub(crate) async fn run(args: Enqueue, output: Output) -> Result<Exit, Failure> {
+    let stop = stop_at_any_signal()?;
     let context =
         Context { role: Some("outbox_producer"), ..Context::quiet(Program::CommandLine)? };
-    let (input, progress) = open(&args.file)?;
-    let chunks = read_ahead(Chunks::new(input, args.from_line));
+    let progress = ProgressBar::new_spinner();
+    let producer = Producer::new(&context.schema);
+    let writer = Writer { context: &context, producer, progress: &progress, stop: &stop };
+    let mut enqueued = Enqueued { last_line: args.from_line - 1, ..Enqueued::default() };
 
+    let feed = stop.run_until_cancelled(Feed::open(args, progress.clone())).await.transpose()?;
     let started = Instant::now();
-    let mut enqueued = Enqueued::default();
-    let end = enqueue(&context, chunks, &progress, &mut enqueued).await;
+    let end = match feed {
+        Some(feed) => enqueue(&writer, feed, &mut enqueued).await,
+        None => Err(stopped()),
+    };
     progress.finish_and_clear();
     if enqueued.n_messages > 0 || enqueued.in_doubt.is_some() {
-        warn(wake_relay().await.as_deref());
+        warn(wake_unless_stopped(&stop).await.as_deref());
     }
-    end.map_err(|failure| failure.and(&how_to_go_on(enqueued)))?;
+    if let Err(failure) = end {
+        enqueued.next_line = enqueued.in_doubt.is_none().then_some(enqueued.last_line + 1);
+        if output.0 != Form::Table {
+            // The failure matters more than a closed standard output.
+            _ = output.show(&enqueued, String::new);
+        }
+        return Err(failure.and(&enqueued.how_to_go_on()));
+    }
     output.show(&enqueued, || {
         let seconds = started.elapsed().as_secs_f64();
         let there = match enqueued.n_there {
@@ -69,124 +98,59 @@ pub(crate) async fn run(args: Enqueue, output: Output) -> Result<Exit, Failure> 
     Ok(Exit::Ok)
 }
 
-/// Inserts chunk after chunk, and keeps `enqueued` up to date for the case of a failure.
+/// Writes transaction after transaction, and keeps `enqueued` up to date for the case of a failure.
 async fn enqueue(
-    context: &Context,
-    mut chunks: mpsc::Receiver<Result<Chunk, BadLine>>,
-    progress: &ProgressBar,
+    writer: &Writer<'_>,
+    mut feed: Feed,
     enqueued: &mut Enqueued,
 ) -> Result<(), Failure> {
-    let failed = |error: outbox_store::Error| context.failure(error);
-    context.store()?.check_version().await.map_err(failed)?;
-    let mut client = connect(&context.settings.database).await?;
-    let producer = Producer::new(&context.schema);
-
+    let Writer { context, progress, stop, .. } = *writer;
+    let open = async || {
+        context.store()?.check_version().await.map_err(|error| context.failure(error))?;
+        Ok(connect(&context.settings.database).await?)
+    };
+    let mut client = unless_stopped(stop, open()).await?;
+    let mut can_wake = true;
     let started = Instant::now();
-    while let Some(chunk) = chunks.recv().await {
-        let mut chunk = chunk?;
-        let transaction = client.transaction().await.map_err(|error| failed(error.into()))?;
-        let mut n_messages = 0;
-        let mut n_there = 0;
-        let has_more_chunks = !chunk.ends_transaction;
-        loop {
-            let chunk_messages = chunk.messages.iter().map(|(_, written)| &written.message);
-            let locked =
-                producer.lock_groups(&transaction, chunk_messages.clone(), has_more_chunks);
-            locked.await.map_err(failed)?;
-            let before = producer.enqueued_before(&transaction, chunk_messages).await;
-            // Which ids are there; one that comes twice in the chunk is there the second time.
-            let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
-            // All are sent at once and answered in order. The first error is the one to tell: it fails
-            // whatever comes behind it.
-            let inserts =
-                chunk.messages.iter().map(
-                    async |(_, Written { message, headers })| match headers {
-                        Some(headers) => {
-                            producer.enqueue_with_headers(&transaction, message, &**headers).await
-                        }
-                        None => producer.enqueue(&transaction, message).await,
-                    },
-                );
-            let answers = future::join_all(inserts).await;
-            let (mut repeated_lines, mut repeated) = (Vec::new(), Vec::new());
-            for ((line, written), answer) in chunk.messages.iter().zip(answers) {
-                let id = answer.map_err(|error| refused(context, *line, &error))?;
-                if ids.insert(id) {
-                    n_messages += 1;
-                } else {
-                    n_there += 1;
-                    repeated_lines.push(*line);
-                    repeated.push(&written.message);
-                }
-            }
-            let other_types = producer.other_types(&transaction, &repeated).await;
-            warn_of_other_types(&repeated_lines, &other_types.map_err(failed)?, progress);
-            if chunk.ends_transaction {
-                break;
-            }
-            let next = chunks
-                .recv()
-                .await
-                .ok_or_else(|| Failure::problem("reading the file stopped unexpectedly"))?;
-            chunk = next?;
+    while let Some(chunk) = unless_stopped(stop, feed.first()).await? {
+        if chunk.messages.is_empty() {
+            enqueued.last_line = chunk.lines_read;
+            continue;
         }
-        enqueued.in_doubt = Some(chunk.lines_read);
-        transaction.commit().await.map_err(|error| failed(error.into()))?;
-        *enqueued = Enqueued {
-            n_messages: enqueued.n_messages + n_messages,
-            n_there: enqueued.n_there + n_there,
-            last_line: chunk.lines_read,
-            in_doubt: None,
-        };
+        // The server may close a connection that waits long for a pipe.
+        if client.is_closed() {
+            client = unless_stopped(stop, open()).await?;
+        }
+        writer.write(&mut client, chunk, &mut feed, enqueued).await?;
         progress.set_message(enqueued.with_rate(started));
+        // A slow pipe may never end, so its messages can't wait for the last wake.
+        if feed.is_slow
+            && can_wake
+            && let Some(warning) = stop.run_until_cancelled(wake_relay()).await.flatten()
+        {
+            writer.warn(&warning);
+            can_wake = false;
+        }
     }
     Ok(())
 }
 
-/// Such a line is another event and not a retry, so it is lost unless it gets its own message id.
-fn warn_of_other_types(lines: &[u64], other_types: &[bool], progress: &ProgressBar) {
-    for (line, _) in lines.iter().zip(other_types).filter(|(_, is_other)| **is_other) {
-        let problem = "not enqueued: its message_id already names a message of another type";
-        progress.suspend(|| warn(Some(&format!("line {line}: {problem}"))));
+async fn unless_stopped<T>(
+    stop: &CancellationToken,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(stopped()))
+}
+
+fn stopped() -> Failure {
+    Failure::problem("stopped by a signal")
+}
+
+async fn wake_unless_stopped(stop: &CancellationToken) -> Option<String> {
+    tokio::select! {
+        warning = wake_relay() => warning,
+        () = async { stop.cancelled().await; sleep(WAKE_WAIT).await } => None,
     }
-}
-
-/// The file, or standard input, with a progress bar that shows on a terminal only.
-fn open(path: &Path) -> Result<(Input, ProgressBar), Failure> {
-    if path == Path::new("-") {
-        let progress = ProgressBar::new_spinner().with_style(style("{spinner} {bytes}  {msg}"));
-        return Ok((text(progress.wrap_read(io::stdin()), path)?, progress));
-    }
-    let cannot_open = |error| Failure::usage(format!("cannot open {}: {error}", path.display()));
-    let file = File::open(path).map_err(cannot_open)?;
-    let n_bytes = file.metadata().map_err(cannot_open)?.len();
-    let progress = ProgressBar::new(n_bytes)
-        .with_style(style("{bar:32} {bytes}/{total_bytes}  {msg}  {eta} left"));
-    Ok((text(progress.wrap_read(file), path)?, progress))
-}
-
-fn text(file: impl Read + Send + 'static, path: &Path) -> Result<Input, Failure> {
-    let text = plain_text(file);
-    text.map(BufReader::new)
-        .map_err(|error| Failure::problem(format!("cannot read {}: {error}", path.display())))
-}
-
-fn style(template: &str) -> ProgressStyle {
-    ProgressStyle::with_template(template).expect("the templates above are well formed")
-}
-
-/// Reads and parses in a thread of its own: the connection must not wait for a slow pipe, and a second
-/// core shares the work. One waiting chunk is enough to keep both busy.
-fn read_ahead(chunks: Chunks<Input>) -> mpsc::Receiver<Result<Chunk, BadLine>> {
-    let (sender, receiver) = mpsc::channel(1);
-    std::thread::spawn(move || {
-        for chunk in chunks {
-            if sender.blocking_send(chunk).is_err() {
-                break;
-            }
-        }
-    });
-    receiver
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes the field as it is")]
@@ -194,40 +158,28 @@ fn is_none(count: &u64) -> bool {
     *count == 0
 }
 
-impl From<BadLine> for Failure {
-    fn from(BadLine { line, problem }: BadLine) -> Self {
-        Self::problem(format!("line {line}: {problem}"))
-    }
-}
-
-/// Blames the line that the database refused, unless the database was not reached.
-fn refused(context: &Context, line: u64, error: &outbox_store::Error) -> Failure {
-    let failure = context.store_failure(error);
-    match failure.kind() {
-        FailureKind::Problem => Failure::problem(format!("line {line}: {}", failure.message)),
-        _ => failure,
-    }
-}
-
-/// What is in the outbox after a failure, and what to do about the rest.
-fn how_to_go_on(enqueued: Enqueued) -> String {
-    let Enqueued { last_line, in_doubt, .. } = enqueued;
-    let next = last_line + 1;
-    match (last_line, in_doubt) {
-        (_, Some(last)) => format!(
-            "lines up to {last_line} are committed. The commit of lines {next} to {last} got no \
-             answer: check with `outbox list`, then continue with --from-line"
-        ),
-        (0, None) => "nothing was enqueued".to_owned(),
-        (_, None) => {
-            format!("lines up to {last_line} are committed: continue with --from-line {next}")
+impl Enqueued {
+    /// What is in the outbox after a failure, and what to do about the rest.
+    fn how_to_go_on(&self) -> String {
+        let last_line = self.last_line;
+        let next = last_line + 1;
+        if let Some(InDoubt { last_line: last, transaction }) = &self.in_doubt {
+            return format!(
+                "the commit of lines {next} to {last} got no answer. Run SELECT \
+                 pg_xact_status('{transaction}') in the database: if it says committed, continue \
+                 with --from-line {}; if aborted, with --from-line {next}",
+                last + 1
+            );
+        }
+        match (self.n_messages + self.n_there, last_line) {
+            (0, 0) => "nothing was enqueued".to_owned(),
+            (0, _) => format!("nothing was enqueued: continue with --from-line {next}"),
+            _ => format!("lines up to {last_line} are committed: continue with --from-line {next}"),
         }
     }
-}
 
-impl Enqueued {
     /// `20000 messages, 8000 a second`.
-    fn with_rate(self, since: Instant) -> String {
+    fn with_rate(&self, since: Instant) -> String {
         let elapsed_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
         let rate = (self.n_messages + self.n_there).saturating_mul(1_000) / elapsed_ms;
         format!("{}, {rate} a second", messages(self.n_messages + self.n_there))

@@ -16,7 +16,7 @@ use deadpool_postgres::{
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Config};
+use tokio_postgres::{CancelToken, Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connect::carried::{Unopened, carried};
@@ -102,6 +102,13 @@ pub async fn connect(database: &Database) -> Result<Client, Error> {
     let opened = connector.open(&database.connection).await;
     let (client, _task) = opened.map_err(|error| explain_failure(database, &error))?;
     Ok(client)
+}
+
+/// Asks the server to cancel the statement that a connection is running. The server doesn't say whether it did.
+pub async fn cancel_statement(database: &Database, token: &CancelToken) {
+    if let Ok(tls) = tls::connector(&database.security) {
+        _ = tokio::time::timeout(PROBE_TIMEOUT, token.cancel_query(tls)).await;
+    }
 }
 
 /// One connection to the server itself, with nothing between that hands it to others from transaction to

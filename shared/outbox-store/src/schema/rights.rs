@@ -176,6 +176,7 @@ const PRODUCER: &[Right] = &[
     ("EXECUTE", "reschedule", ""),
     ("EXECUTE", "change_unclaimed", ""),
     ("EXECUTE", "enqueued_in_transaction", ""),
+    ("EXECUTE", "backdate", ""),
 ];
 
 #[rustfmt::skip]

@@ -1,24 +1,47 @@
-//! An object of a file: a message as `outbox.enqueue` takes it, as an archive or `outbox show` has it, or an answer of
-//! `outbox show` with several.
+//! An object of a file: a message as `outbox.enqueue` takes it, a row of a view or an archive, or an answer of `outbox show`
+//! with several.
 
+use std::cell::Cell;
 use std::fmt;
 
 use outbox::{NewMessage, json_problem};
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeSeed, Error, IgnoredAny, IntoDeserializer, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::de::{
+    DeserializeSeed, Error, IgnoredAny, IntoDeserializer, MapAccess, SeqAccess, Visitor,
+};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use super::psql::Clues;
+
+/// The highest limit that a destination can have.
+const MAX_PAYLOAD_BYTES: usize = 16 << 20;
+
+/// The limit for the text of any other field. Headers may have 1 MiB, and escapes make them longer.
+const MAX_FIELD_BYTES: u64 = 4 << 20;
+
+/// An error quotes an unknown key, so keys must be short.
+const MAX_KEY_BYTES: usize = 256;
+
+/// The limit for an object's list `messages`, which is held in memory.
+const MAX_LISTED: usize = 100_000;
 
 /// The messages of one object.
-pub(super) struct Given(pub(super) Vec<Written>);
+pub(super) struct Given {
+    pub(super) messages: Vec<Written>,
+    pub(super) clues: Clues,
+}
 
 /// A message as it is written.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Written {
+    /// The message without its headers.
     pub(super) message: NewMessage,
-    /// Its headers, digit for digit; in the message their numbers are rounded.
+    /// Raw, because a parser would round their numbers.
     pub(super) headers: Option<Box<RawValue>>,
+    pub(super) created_at: Option<String>,
 }
 
 /// Fields of rows and replies that no producer sets. They are ignored.
@@ -28,14 +51,15 @@ const OF_THE_ROW: &[&str] = &[
     "ahead_id",
     "attempts",
     "audit",
+    "audit_is_cut",
     "broker_message_id",
     "can_redrive",
     "claimed_by",
-    "created_at",
     "dead_at",
     "dead_reason",
     "dispatched_at",
     "ended_early",
+    "first_due_at",
     "first_failed_at",
     "holds_group",
     "last_error",
@@ -45,89 +69,243 @@ const OF_THE_ROW: &[&str] = &[
     "message_id_generated",
     "next",
     "padding",
-    "payload_bytes",
+    "replay_id",
     "status",
     "waits_for",
     "claim_token",
 ];
 
-impl<'de> Deserialize<'de> for Given {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Object;
-        impl<'de> Visitor<'de> for Object {
-            type Value = Given;
+/// Parses one object.
+#[derive(Clone, Copy)]
+pub(super) struct Object<'a> {
+    /// How many more bytes the current field may have. The input counts it down, and fails at 0.
+    n_left: &'a Cell<u64>,
+    is_listed: bool,
+}
 
-            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("an object with destination, message_type and payload")
-            }
+impl<'a> Object<'a> {
+    pub(super) fn new(n_left: &'a Cell<u64>) -> Self {
+        Self { n_left, is_listed: false }
+    }
+}
 
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Given, A::Error> {
-                let mut headers = None;
-                let mut fields = Fields::of(map, &mut headers);
-                fields.advance()?;
-                if fields.name.as_deref() != Some("messages") {
-                    let message = NewMessage::deserialize(MapAccessDeserializer::new(fields))?;
-                    return Ok(Given(vec![Written { message, headers }]));
-                }
-                let given: Vec<Given> = fields.map.next_value()?;
-                while fields.map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-                Ok(Given(given.into_iter().flat_map(|Given(messages)| messages).collect()))
+impl<'de> DeserializeSeed<'de> for Object<'_> {
+    type Value = Given;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Given, D::Error> {
+        deserializer.deserialize_map(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Object<'_> {
+    type Value = Given;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object with destination, message_type and payload")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Given, A::Error> {
+        let mut fields = Fields::of(map, self.n_left);
+        fields.advance()?;
+        if self.is_listed || fields.name.as_deref() != Some("messages") {
+            let message = NewMessage::deserialize(MapAccessDeserializer::new(&mut fields))?;
+            return Ok(fields.into_given(message));
+        }
+        let messages = fields.map.next_value_seed(List(Self { is_listed: true, ..self }))?;
+        while fields.map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
+        Ok(Given { messages, clues: Clues { is_time_in_z: Some(true), ..Clues::default() } })
+    }
+}
+
+/// Parses the list `messages` of `outbox show`.
+struct List<'a>(Object<'a>);
+
+impl<'de> DeserializeSeed<'de> for List<'_> {
+    type Value = Vec<Written>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Vec<Written>, D::Error> {
+        deserializer.deserialize_seq(self)
+    }
+}
+
+impl<'de> Visitor<'de> for List<'_> {
+    type Value = Vec<Written>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an array of messages")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<Written>, A::Error> {
+        let mut messages = Vec::new();
+        while let Some(given) = list.next_element_seed(self.0)? {
+            messages.extend(given.messages);
+            if messages.len() > MAX_LISTED {
+                return Err(A::Error::custom(format!(
+                    "messages has more than {MAX_LISTED} entries; write one message per line"
+                )));
             }
         }
-        deserializer.deserialize_map(Object)
+        Ok(messages)
     }
 }
 
-/// The fields that a producer sets. All rules about them are those of [`NewMessage`].
-struct Fields<'h, A> {
+/// Passes on the fields that a producer sets. All rules about them are those of [`NewMessage`].
+struct Fields<'a, A> {
     map: A,
+    n_left: &'a Cell<u64>,
     /// That of the next field.
     name: Option<String>,
+    last_name: String,
+    /// Whether it has a field that only exports have.
     is_of_row: bool,
     has_payload: bool,
-    headers: &'h mut Option<Box<RawValue>>,
+    headers: Option<Box<RawValue>>,
     lacks_headers: bool,
+    created_at: Option<String>,
+    payload_bytes: Option<usize>,
+    /// The message id that a replayed row was published with.
+    sent_as: Option<Uuid>,
+    clues: Clues,
 }
 
-impl<'de, 'h, A: MapAccess<'de>> Fields<'h, A> {
-    fn of(map: A, headers: &'h mut Option<Box<RawValue>>) -> Self {
-        let is_of_row = false;
-        let has_payload = false;
-        let lacks_headers = false;
-        Self { map, name: None, is_of_row, has_payload, headers, lacks_headers }
+impl<'de, 'a, A: MapAccess<'de>> Fields<'a, A> {
+    fn of(map: A, n_left: &'a Cell<u64>) -> Self {
+        Self {
+            map,
+            n_left,
+            name: None,
+            last_name: String::new(),
+            is_of_row: false,
+            has_payload: false,
+            headers: None,
+            lacks_headers: false,
+            created_at: None,
+            payload_bytes: None,
+            sent_as: None,
+            clues: Clues { has_jsonb_order: true, ..Clues::default() },
+        }
     }
 
-    /// Goes on to the next field, unless one is at hand.
+    fn into_given(self, mut message: NewMessage) -> Given {
+        let Self { headers, created_at, mut clues, .. } = self;
+        message.message_id = self.sent_as.or(message.message_id);
+        let stated = self.payload_bytes.filter(|_| message.payload.contains('\\'));
+        clues.has_stated_size = stated.map(|n_bytes| n_bytes == message.payload.len());
+        clues.is_time_in_z = created_at.as_ref().map(|time| time.ends_with('Z'));
+        Given { messages: vec![Written { message, headers, created_at }], clues }
+    }
+
+    /// Goes on to the next field of a [`NewMessage`], unless one is at hand.
     fn advance(&mut self) -> Result<(), A::Error> {
         while self.name.is_none() {
-            let Some(name) = self.map.next_key::<String>()? else { return Ok(()) };
-            if name == "header_names" {
-                self.lacks_headers = !self.map.next_value::<Vec<IgnoredAny>>()?.is_empty();
-            } else if name == "id" {
-                // An export has the row's number here. Anything else was meant to identify the message.
-                if !matches!(self.map.next_value()?, Value::Number(_) | Value::Null) {
-                    return Err(A::Error::custom(
-                        "the key id cannot be set, because the database assigns it; put your own UUID in message_id",
-                    ));
+            let Some(name) = self.next_name()? else { return Ok(()) };
+            match name.as_str() {
+                "header_names" => {
+                    self.lacks_headers = !self.value::<Vec<IgnoredAny>>(&name)?.is_empty();
                 }
-            } else if OF_THE_ROW.contains(&name.as_str()) {
-                self.map.next_value::<IgnoredAny>()?;
-                self.is_of_row |= name == "status";
-            } else {
-                self.name = Some(name);
+                "id" => {
+                    // An export has the row's number here. Anything else was meant to identify the message.
+                    let id = self.raw(&name)?;
+                    if !is_number(&id) && id.get() != "null" {
+                        return Err(A::Error::custom(
+                            "the key id cannot be set, because the database assigns it; put your own UUID in message_id",
+                        ));
+                    }
+                }
+                "created_at" => {
+                    let raw = self.raw(&name)?;
+                    let time = serde_json::from_str(raw.get());
+                    self.created_at = time.unwrap_or_else(|_| Some(raw.get().to_owned()));
+                }
+                "payload_bytes" => self.payload_bytes = self.raw(&name)?.get().parse().ok(),
+                "erased_at" => {
+                    if self.raw(&name)?.get() != "null" {
+                        return Err(A::Error::custom(
+                            "the message was erased, so it can't be sent again; leave out rows with erased_at",
+                        ));
+                    }
+                }
+                "sent_as" => self.sent_as = self.value(&name)?,
+                _ if OF_THE_ROW.contains(&name.as_str()) => {
+                    self.map.next_value::<IgnoredAny>()?;
+                    self.is_of_row = true;
+                }
+                _ => self.name = Some(name),
             }
         }
         Ok(())
     }
 
-    /// What `outbox list` and `outbox show` leave out unless told otherwise would be lost.
+    fn next_name(&mut self) -> Result<Option<String>, A::Error> {
+        let Some(name) = self.bounded("a key", A::next_key::<String>)? else { return Ok(None) };
+        if name.len() > MAX_KEY_BYTES {
+            return Err(A::Error::custom(format!("a key is longer than {MAX_KEY_BYTES} bytes")));
+        }
+        self.clues.has_jsonb_order &= (self.last_name.len(), &self.last_name) < (name.len(), &name);
+        self.last_name.clone_from(&name);
+        Ok(Some(name))
+    }
+
+    fn raw(&mut self, name: &str) -> Result<Box<RawValue>, A::Error> {
+        self.bounded(name, A::next_value)
+    }
+
+    fn value<T: for<'t> Deserialize<'t>>(&mut self, name: &str) -> Result<T, A::Error> {
+        serde_json::from_str(self.raw(name)?.get()).map_err(|error| wrong(name, &error))
+    }
+
+    /// Stops reading at the limit, so that an oversized field is never held in memory.
+    fn bounded<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(&mut A) -> Result<T, A::Error>,
+    ) -> Result<T, A::Error> {
+        self.n_left.set(MAX_FIELD_BYTES);
+        let read = read(&mut self.map);
+        if self.n_left.replace(u64::MAX) == 0 {
+            let limit = MAX_FIELD_BYTES >> 20;
+            return Err(A::Error::custom(format!("{name} is longer than {limit} MiB")));
+        }
+        read
+    }
+
+    /// A payload is a text. One that is given as JSON becomes its text, digit for digit.
+    fn payload(&mut self) -> Result<String, A::Error> {
+        let raw: Box<RawValue> = self.map.next_value()?;
+        let payload = match raw.get() {
+            "null" => {
+                Err(A::Error::custom("the payload is null; give a string or another JSON value"))?
+            }
+            text if text.starts_with('"') => {
+                serde_json::from_str(text).map_err(|error| wrong::<A::Error>("payload", &error))?
+            }
+            json => {
+                self.clues.has_spaced_payload = json.contains("\": ");
+                without_blanks(json)
+            }
+        };
+        if payload.len() > MAX_PAYLOAD_BYTES {
+            return Err(A::Error::custom(format!(
+                "the payload has {} bytes, and no destination allows more than {} MiB",
+                payload.len(),
+                MAX_PAYLOAD_BYTES >> 20
+            )));
+        }
+        Ok(payload)
+    }
+
+    /// Some exports leave out the payload or the headers, which would be lost.
     fn check_complete(&self) -> Result<(), A::Error> {
         let lacks_payload = self.is_of_row && !self.has_payload;
         if lacks_payload || (self.lacks_headers && self.headers.is_none()) {
-            let what = if lacks_payload { "payload" } else { "headers" };
+            let what = if lacks_payload {
+                "payload, which outbox list and the view message_status leave out"
+            } else {
+                "headers"
+            };
             return Err(A::Error::custom(format!(
-                "the message was exported without its {what}; export it with outbox show ID \
-                 --payload --headers --output ndjson"
+                "the message was exported without its {what}; export rows of outbox.message, or \
+                 use outbox show ID --payload --headers --output ndjson"
             )));
         }
         Ok(())
@@ -152,29 +330,32 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Fields<'_, A> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
         let name = self.name.take().unwrap_or_default();
-        let raw: Box<RawValue> = self.map.next_value()?;
-        let problem = |error| A::Error::custom(format!("{} in {name}", json_problem(&error, None)));
-        let is_number = raw.get().starts_with(|c: char| c == '-' || c.is_ascii_digit());
+        if name == "payload" {
+            return seed.deserialize(self.payload()?.into_deserializer());
+        }
+        let raw = self.raw(&name)?;
+        let no_headers = || Value::Object(serde_json::Map::new());
         let value = match name.as_str() {
-            "payload" => Value::String(text_of::<A::Error>(&raw)?),
-            "message_group" | "correlation_id" if is_number => raw.get().into(),
-            "headers" if raw.get() == "null" => Value::Object(serde_json::Map::new()),
-            "headers" => serde_json::from_str(self.headers.insert(raw).get()).map_err(problem)?,
-            _ => serde_json::from_str(raw.get()).map_err(problem)?,
+            "message_group" | "correlation_id" if is_number(&raw) => {
+                seed.deserialize(Value::from(raw.get()))
+            }
+            "headers" if raw.get() == "null" => seed.deserialize(no_headers()),
+            "headers" if raw.get().starts_with('{') => {
+                self.headers = Some(raw);
+                seed.deserialize(no_headers())
+            }
+            _ => seed.deserialize(&mut serde_json::Deserializer::from_reader(raw.get().as_bytes())),
         };
-        seed.deserialize(value).map_err(problem)
+        value.map_err(|error| wrong(&name, &error))
     }
 }
 
-/// A payload is a text. One that is given as JSON becomes its text, digit for digit.
-fn text_of<E: Error>(payload: &RawValue) -> Result<String, E> {
-    match payload.get() {
-        "null" => Err(E::custom("the payload is null; give a string or another JSON value")),
-        text if text.starts_with('"') => {
-            serde_json::from_str(text).map_err(|error| E::custom(json_problem(&error, None)))
-        }
-        json => Ok(without_blanks(json)),
-    }
+fn wrong<E: Error>(name: &str, error: &serde_json::Error) -> E {
+    E::custom(format!("{} in {name}", json_problem(error, None)))
+}
+
+fn is_number(raw: &RawValue) -> bool {
+    raw.get().starts_with(|c: char| c == '-' || c.is_ascii_digit())
 }
 
 /// JSON on one line, with nothing between its parts.
@@ -194,11 +375,33 @@ fn without_blanks(json: &str) -> String {
 mod tests {
     use super::*;
 
+    fn written(text: &str) -> Result<Vec<Written>, String> {
+        let mut parser = serde_json::Deserializer::from_str(text);
+        let given = Object::new(&Cell::new(u64::MAX)).deserialize(&mut parser);
+        given.map(|given| given.messages).map_err(|error| error.to_string())
+    }
+
     fn read(text: &str) -> Result<Vec<NewMessage>, String> {
-        let messages = |Given(given)| given.into_iter().map(|Written { message, .. }| message);
-        serde_json::from_str(text)
-            .map(|it| messages(it).collect())
-            .map_err(|error| error.to_string())
+        Ok(written(text)?.into_iter().map(|written| written.message).collect())
+    }
+
+    #[test]
+    fn a_replayed_row_keeps_the_id_that_it_was_published_with() {
+        let (own, sent) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        for (sent_as, expected) in [(Some(sent), sent), (None, own)] {
+            let row = serde_json::json!({
+                "destination": "d", "message_type": "t", "payload": "p", "message_id": own,
+                "sent_as": sent_as, "replay_id": 7, "first_due_at": null,
+            });
+            assert_eq!(read(&row.to_string()).unwrap()[0].message_id, Some(expected));
+        }
+    }
+
+    #[test]
+    fn an_erased_row_is_refused() {
+        let row = r#"{"destination":"d","message_type":"t","payload":"p","erased_at":null}"#;
+        assert!(read(row).is_ok());
+        assert!(read(&row.replace("null", r#""2026-01-01""#)).unwrap_err().contains("was erased"));
     }
 
     #[test]
@@ -245,8 +448,11 @@ mod tests {
         let row = r#"{"id":7,"message_id":"6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d","destination":"d","message_group":null,
             "message_type":"t","status":"dead","attempts":3,"header_names":["a"],"headers":{"a":"b"},"payload":"p",
             "created_at":"2026-11-30T18:00:00.123456Z","waits_for":[],"next":["outbox redrive 7"]}"#;
-        let [message] = &read(row).unwrap()[..] else { panic!("one message") };
-        assert_eq!((message.payload.as_str(), message.headers.len()), ("p", 1));
+        let [Written { message, headers, created_at }] = &written(row).unwrap()[..] else {
+            panic!("one message")
+        };
+        assert_eq!((&*message.payload, headers.as_ref().unwrap().get()), ("p", r#"{"a":"b"}"#));
+        assert_eq!(created_at.as_deref(), Some("2026-11-30T18:00:00.123456Z"));
         assert!(message.message_id.is_some());
         let answer = format!(r#"{{"audit":[{{"a":1}}],"messages":[{row},{row}],"advice":"x"}}"#);
         assert_eq!(read(&answer).unwrap().len(), 2);

@@ -1,97 +1,33 @@
-//! The bytes of a file of messages, one after another, and where in the file they stand.
+//! Opens a file or standard input as text, whether it is plain, gzipped or UTF-16.
 
-use std::io::{self, BufRead, ErrorKind, Read};
+use std::fs::{File, Metadata};
+use std::io::{self, BufReader};
+use std::os::fd::AsFd;
+use std::path::Path;
 
-/// An input whose line ends of any kind are line feeds. What is skipped or read as one object is bounded.
-pub(super) struct Source<R> {
-    input: R,
-    /// The current line, from 1.
-    pub(super) line: u64,
-    /// Bytes of it that were read.
-    pub(super) column: usize,
-    /// All bytes that were read.
-    pub(super) n_bytes: u64,
-    /// The last of them.
-    pub(super) last: Option<u8>,
-    /// Most bytes of the current stretch, and how many of them are left.
-    limit: u64,
-    n_left: u64,
-    is_after_return: bool,
+use indicatif::ProgressBar;
+use outbox_ops::Failure;
+use outbox_runtime::{Text, plain_text};
+
+const BUFFER_BYTES: usize = 256 << 10;
+
+pub(crate) struct Source {
+    pub(crate) text: BufReader<Text>,
+    /// The size on disk. `None` for a pipe or a terminal, where a read may wait.
+    pub(crate) n_bytes: Option<u64>,
 }
 
-impl<R: BufRead> Source<R> {
-    pub(super) fn new(input: R, limit: u64) -> Self {
-        Self {
-            input,
-            line: 1,
-            column: 0,
-            n_bytes: 0,
-            last: None,
-            limit,
-            n_left: limit,
-            is_after_return: false,
-        }
-    }
-
-    /// Begins a new stretch, which may have so many bytes.
-    pub(super) fn begin(&mut self, limit: u64) {
-        self.limit = limit;
-        self.n_left = limit;
-    }
-
-    /// The number of the last line that was begun.
-    pub(super) fn lines_read(&self) -> u64 {
-        if self.column == 0 { self.line - 1 } else { self.line }
-    }
-
-    /// The next byte, which stays.
-    pub(super) fn peek(&mut self) -> io::Result<Option<u8>> {
-        loop {
-            match self.input.fill_buf() {
-                Ok([]) => return Ok(None),
-                Ok([b'\n', ..]) if self.is_after_return => {
-                    self.input.consume(1);
-                    self.is_after_return = false;
-                }
-                Ok([b'\r', ..]) => return Ok(Some(b'\n')),
-                Ok([byte, ..]) => return Ok(Some(*byte)),
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
-    /// Takes the next byte.
-    pub(super) fn next(&mut self) -> io::Result<Option<u8>> {
-        let Some(byte) = self.peek()? else { return Ok(None) };
-        if self.n_left == 0 {
-            let problem = format!(
-                "the object or whitespace that starts here is longer than {} MiB",
-                self.limit >> 20
-            );
-            return Err(io::Error::new(ErrorKind::InvalidData, problem));
-        }
-        self.is_after_return = self.input.fill_buf()?.first() == Some(&b'\r');
-        self.input.consume(1);
-        self.n_left -= 1;
-        self.n_bytes += 1;
-        self.last = Some(byte);
-        if byte == b'\n' {
-            self.line += 1;
-            self.column = 0;
-        } else {
-            self.column += 1;
-        }
-        Ok(Some(byte))
-    }
-}
-
-/// Byte by byte, so that nothing behind an object is taken with it.
-impl<R: BufRead> Read for Source<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let Some(place) = buffer.first_mut() else { return Ok(0) };
-        let Some(byte) = self.next()? else { return Ok(0) };
-        *place = byte;
-        Ok(1)
-    }
+/// Opens the file, or standard input for `-`. It blocks until a pipe has its first bytes. `progress` counts the bytes read.
+pub(crate) fn open(path: &Path, progress: &ProgressBar) -> Result<Source, Failure> {
+    let cannot_open = |error| Failure::usage(format!("cannot open {}: {error}", path.display()));
+    let cannot_read = |error| Failure::problem(format!("cannot read {}: {error}", path.display()));
+    let file = if path == Path::new("-") {
+        io::stdin().as_fd().try_clone_to_owned().map(File::from)
+    } else {
+        File::open(path)
+    };
+    let file = file.map_err(cannot_open)?;
+    let n_bytes = file.metadata().ok().filter(Metadata::is_file).map(|it| it.len());
+    let text = plain_text(progress.wrap_read(file)).map_err(cannot_read)?;
+    Ok(Source { text: BufReader::with_capacity(BUFFER_BYTES, text), n_bytes })
 }

@@ -1,0 +1,254 @@
+//! The reader and the chunks, tested together.
+
+use std::io::{self, Read};
+
+use super::*;
+
+const GOOD: &str = r#"{"destination":"orders","message_type":"t","payload":"p"}"#;
+
+fn of<R: BufRead>(input: R) -> Chunks<R> {
+    Chunks::new(Reader::new(input, 1, false), Arc::default())
+}
+
+fn from_line(text: &str, line: u64) -> Chunks<&[u8]> {
+    Chunks::new(Reader::new(text.as_bytes(), line, false), Arc::default())
+}
+
+fn chunks(text: &str) -> Vec<Result<Chunk, BadLine>> {
+    from_line(text, 1).collect()
+}
+
+/// What is wrong, after how many messages of ended transactions.
+fn bad_line(text: &str) -> (u64, String) {
+    let BadLine { line, problem } = chunks(text).pop().unwrap().unwrap_err();
+    (line, problem)
+}
+
+/// Numbers of the lines of each transaction.
+fn transactions(chunks: Vec<Result<Chunk, BadLine>>) -> Vec<Vec<u64>> {
+    let mut transactions = vec![vec![]];
+    for chunk in chunks.into_iter().map(Result::unwrap) {
+        assert!(chunk.messages.len() <= CHUNK_MESSAGES);
+        transactions.last_mut().unwrap().extend(chunk.messages.iter().map(|(line, _)| *line));
+        if chunk.ends_transaction {
+            transactions.push(vec![]);
+        }
+    }
+    assert_eq!(transactions.pop(), Some(vec![]), "the last transaction has not ended");
+    transactions
+}
+
+#[test]
+fn a_transaction_ends_after_a_thousand_messages_and_at_the_end() {
+    let transactions = transactions(chunks(&format!("{GOOD}\n").repeat(2_345)));
+    let expected: [Vec<u64>; 3] =
+        [(1..=1_000).collect(), (1_001..=2_000).collect(), (2_001..=2_345).collect()];
+    assert_eq!(transactions, expected);
+}
+
+#[test]
+fn blank_lines_windows_line_ends_a_byte_order_mark_and_a_missing_last_line_end_are_fine() {
+    let text = format!("\u{feff}{GOOD}\r\n\r\n \t\n{GOOD}");
+    assert_eq!(transactions(chunks(&text)), [[1, 4]]);
+    assert_eq!(transactions(chunks(&text.replace("\r\n", "\r"))), [[1, 4]]);
+}
+
+#[test]
+fn objects_are_read_in_whatever_layout_json_allows() {
+    let pretty = GOOD.replace(',', ",\n  ").replace('{', "{\n  ").replace('}', "\n}");
+    for (text, lines) in [
+        (format!("{GOOD}{GOOD} {GOOD}\n{GOOD}"), vec![1, 1, 1, 2]),
+        (format!("{pretty}\n{pretty}\n"), vec![1, 6]),
+        (format!("[{GOOD},{GOOD}]"), vec![1, 1]),
+        (format!("[\n  {pretty},\n  {pretty}\n]\n"), vec![2, 7]),
+        (format!("[]\n[{GOOD}]\n\u{feff}[{GOOD}\n,{GOOD}]"), vec![2, 3, 4]),
+        (format!("\u{1e}{GOOD}\n\u{1e}{GOOD}\n"), vec![1, 2]),
+    ] {
+        assert_eq!(transactions(chunks(&text)), [lines], "{text}");
+    }
+}
+
+#[test]
+fn a_transaction_ends_with_a_line_also_within_an_array() {
+    let in_a_line = format!("[{}]", vec![GOOD; 2_345].join(","));
+    assert_eq!(transactions(chunks(&in_a_line)), [vec![1; 2_345]]);
+    let array = format!("[\n{}\n]\n", vec![GOOD; 2_345].join(",\n"));
+    let sizes: Vec<usize> = transactions(chunks(&array)).iter().map(Vec::len).collect();
+    assert_eq!(sizes, [1_000, 1_000, 345]);
+    let rest = transactions(from_line(&array, 1_002).collect());
+    assert_eq!(rest[0][0], 1_002, "where the first transaction ended");
+}
+
+#[test]
+fn what_is_wrong_between_objects_is_named() {
+    for (text, named) in [
+        (format!("{GOOD},\n{GOOD}"), "unexpected comma"),
+        (format!("[{GOOD},]"), "trailing comma"),
+        (format!("[{GOOD} {GOOD}]"), "a comma is missing"),
+        (format!("[{GOOD}"), "cut off"),
+        (format!("# messages\n{GOOD}"), "JSON has no comments"),
+        (format!("\"{GOOD}"), "an object with destination"),
+    ] {
+        let (line, problem) = bad_line(&text);
+        assert!(line == 1 && problem.contains(named), "{problem}");
+    }
+}
+
+#[test]
+fn a_time_without_an_offset_is_in_utc_and_one_with_two_meanings_is_refused() {
+    let read = |time: &str| {
+        let text = GOOD.replace('}', &format!(r#","available_at":"{time}"}}"#));
+        let chunk = chunks(&text).pop().unwrap();
+        chunk.map(|chunk| chunk.messages[0].1.message.available_at.clone().unwrap())
+    };
+    for time in ["2027-01-07 18:00:00", "2027-01-07T18:00:00Z", "2027-01-07 20:00:00+02"] {
+        assert_eq!(read(time).unwrap(), "2027-01-07T18:00:00.000000Z");
+    }
+    for time in ["2027-01-07 18:00 Europe/Berlin", "2027-01-07 18:00 CET", "0001-01-01T00:00:00Z"] {
+        assert_eq!(read(time).unwrap(), time);
+    }
+    for time in ["07/01/2027", "07/01/2027 18:00 CET", "07/01/2027 18:00:00", "tomorrow"] {
+        assert!(read(time).unwrap_err().problem.contains("in UTC"));
+    }
+}
+
+#[test]
+fn an_empty_file_is_an_empty_transaction() {
+    assert_eq!(transactions(chunks("")), [[0; 0]]);
+    assert_eq!(transactions(chunks("\n\n")), [[0; 0]]);
+}
+
+#[test]
+fn lines_before_the_first_wanted_are_not_even_looked_at() {
+    let text = format!("nonsense\n{GOOD}\n{GOOD}");
+    assert_eq!(transactions(from_line(&text, 3).collect()), [[3]]);
+}
+
+#[test]
+fn a_bad_line_is_named_with_its_column_and_nothing_follows_it() {
+    for (bad, named) in [
+        ("nonsense", "column 2"),
+        (r#"{"destination":"d","message_type":"t"}"#, "missing field `payload`"),
+        (r#"{"destination":"d","message_type":"t","payload":"p","group":"g"}"#, "`group`"),
+        (r#"{"destination":"d","message_type":"t","payload":null}"#, "payload is null"),
+        (r#"{"destination":"d","message_type":"t" // why"#, "JSON has no comments"),
+        (r#"{"destination":"d","message_type":"t","payload":"p",}"#, "trailing comma"),
+        (r#"{"destination":"d" "message_type":"t"}"#, "column 20"),
+    ] {
+        let (line, problem) = bad_line(&format!("{GOOD}\n\n{bad}\n{GOOD}\n"));
+        assert_eq!(line, 3);
+        assert!(problem.contains(named) && !problem.contains("line 1"), "{problem}");
+    }
+}
+
+#[test]
+fn a_value_of_the_wrong_kind_is_named_by_its_kind_and_not_shown() {
+    for (field, named) in [
+        (r#""headers":"s3cret, expected \" too""#, "invalid type: string, expected a map"),
+        (r#""available_at":4111111111111111"#, "invalid type: integer, expected a string"),
+        (r#""message_group":true"#, "invalid type: boolean, expected a string"),
+        (r#""message_id":"s3cret""#, "UUID parsing failed"),
+    ] {
+        let bad = format!(r#"{{"destination":"d","message_type":"t","payload":"p",{field}}}"#);
+        let (_, problem) = bad_line(&bad);
+        assert!(problem.starts_with(named) && problem.contains("(column "), "{problem}");
+        assert!(!problem.contains("s3cret") && !problem.contains("4111"), "{problem}");
+    }
+}
+
+#[test]
+fn a_bad_line_takes_the_whole_of_its_transaction_along_and_leaves_those_before() {
+    let text = format!("{}x\n{GOOD}\n", format!("{GOOD}\n").repeat(1_250));
+    let mut chunks = chunks(&text);
+    assert_eq!(chunks.pop().unwrap().unwrap_err().line, 1_251);
+    let ended = chunks.iter().rposition(|chunk| chunk.as_ref().unwrap().ends_transaction);
+    let committed: usize =
+        chunks[..=ended.unwrap()].iter().map(|c| c.as_ref().unwrap().messages.len()).sum();
+    assert_eq!(committed, 1_000);
+}
+
+#[test]
+fn an_endless_line_is_refused_before_it_fills_the_memory() {
+    let mut chunks = of(io::BufReader::new(io::repeat(b' ')));
+    let BadLine { line, problem } = chunks.next().unwrap().unwrap_err();
+    assert!(line == 1 && problem.contains("longer than 1 MiB"), "{problem}");
+    assert!(chunks.next().is_none());
+}
+
+#[test]
+fn large_messages_go_in_smaller_chunks() {
+    let large = GOOD.replace(":\"p\"", &format!(":\"{}\"", "p".repeat(1_400_000)));
+    let chunks = chunks(&format!("{large}\n").repeat(4));
+    let sizes: Vec<usize> = chunks.iter().map(|c| c.as_ref().unwrap().messages.len()).collect();
+    assert_eq!(sizes, [3, 1]);
+}
+
+#[test]
+fn an_endless_field_is_refused_by_name() {
+    for (start, filler, named) in [
+        (r#"{"destination":""#, b'x', "destination is longer than 4 MiB"),
+        (r#"{"headers":{"a":"#, b'[', "headers is longer than 4 MiB"),
+        (r#"{"id":"#, b'7', "id is longer than 4 MiB"),
+        (r#"{""#, b'x', "a key is longer than 4 MiB"),
+        (GOOD, b'\n', "longer than 1 MiB"),
+    ] {
+        let input = io::BufReader::new(start.as_bytes().chain(io::repeat(filler)));
+        let BadLine { problem, .. } = of(input).find_map(Result::err).unwrap();
+        assert!(problem.contains(named), "{problem}");
+    }
+}
+
+#[test]
+fn an_oversized_key_payload_or_list_is_refused_without_being_quoted() {
+    for (text, named) in [
+        (format!(r#"{{"{}":1}}"#, "k".repeat(257)), "longer than 256 bytes"),
+        (format!(r#"{{"payload":"{}"}}"#, "p".repeat((16 << 20) + 1)), "more than 16 MiB"),
+        (format!(r#"{{"messages":[{}]}}"#, vec![GOOD; 100_001].join(",")), "100000 entries"),
+    ] {
+        let (_, problem) = bad_line(&text);
+        assert!(problem.contains(named) && problem.len() < 200, "{named}");
+    }
+}
+
+#[test]
+fn a_line_is_ready_before_the_next_one_is_complete() {
+    let text = format!("{GOOD}\n{GOOD} {{\"dest");
+    let lines = Arc::new(Mutex::new(Chunk::default()));
+    Chunks::new(Reader::new(text.as_bytes(), 1, false), lines.clone()).next();
+    let lines = lock(&lines);
+    assert_eq!((lines.messages.len(), lines.lines_read), (1, 1));
+}
+
+#[test]
+fn backslashes_that_may_be_doubled_are_refused_if_postgres_wrote_the_line() {
+    for line in [
+        r#"{"destination" : "d", "message_type" : "t", "payload" : "a\\nb"}"#,
+        r#"{"payload": "a\\nb", "destination": "d", "message_type": "t"}"#,
+        r#"{"destination":"d","message_type":"t","payload":{"a": "\\\\"}}"#,
+        r#"{"destination":"d","message_type":"t","payload":"a\\tb","created_at":"2026-01-01T00:00:00+00:00"}"#,
+    ] {
+        assert!(bad_line(line).1.contains("--keep-backslashes"), "{line}");
+        let mut kept = Chunks::new(Reader::new(line.as_bytes(), 1, true), Arc::default());
+        assert!(kept.next().unwrap().is_ok());
+        // COPY never writes a single backslash before a quote.
+        let plain = GOOD.replace(":\"p\"", r#":"\"p\"""#);
+        for text in [format!("{plain}\n{line}"), format!("{line}\n{plain}")] {
+            assert_eq!(transactions(chunks(&text)), [[1, 2]]);
+        }
+    }
+}
+
+#[test]
+fn backslashes_in_a_line_of_unknown_origin_get_one_warning_unless_they_are_clear() {
+    for (payload, n_warnings) in [
+        (r#""C:\\temp""#, 1),
+        (r#""C:\\Users""#, 0),
+        (r#""a\\n\n""#, 0),
+        (r#""C:\\temp","payload_bytes":7"#, 0),
+        (r#""C:\\temp","created_at":"2026-01-01T00:00:00Z""#, 0),
+    ] {
+        let line = format!(r#"{{"destination":"d","message_type":"t","payload":{payload}}}"#);
+        let chunk = chunks(&format!("{line}\n{line}")).pop().unwrap().unwrap();
+        assert_eq!(chunk.warnings.len(), n_warnings, "{payload}");
+    }
+}

@@ -1,0 +1,155 @@
+//! Reads the input in its own thread, so that no transaction and no signal waits for a slow pipe.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Seek, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{env, mem, thread};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use outbox_ops::Failure;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::chunks::{Chunk, Chunks, lock};
+use super::reader::{BadLine, Reader};
+use super::source::{self, Source};
+use crate::args::Enqueue;
+
+/// How long a line from a pipe waits for more lines to share its transaction.
+const PIPE_WAIT: Duration = Duration::from_millis(250);
+
+/// The longest line from a pipe, because it is kept on disk until it ends.
+const MAX_SPOOLED_BYTES: u64 = 1 << 30;
+
+type Sender = mpsc::Sender<Result<Chunk, Failure>>;
+
+pub(super) struct Feed {
+    chunks: mpsc::Receiver<Result<Chunk, Failure>>,
+    /// The complete lines that the reader holds. `None` for a file, which never makes it wait.
+    lines: Option<Arc<Mutex<Chunk>>>,
+    /// Whether the last chunk was taken early, because the input is slow.
+    pub(super) is_slow: bool,
+}
+
+impl Feed {
+    pub(super) async fn open(args: Enqueue, progress: ProgressBar) -> Result<Self, Failure> {
+        // One waiting chunk is enough to keep the reader and the database busy.
+        let (sender, chunks) = mpsc::channel(1);
+        let (opened, on_open) = oneshot::channel();
+        thread::spawn(move || match source::open(&args.file, &progress) {
+            Err(failure) => _ = opened.send(Err(failure)),
+            Ok(Source { text, n_bytes }) => {
+                show_size(&progress, n_bytes);
+                let is_pipe = n_bytes.is_none();
+                let lines = Arc::default();
+                _ = opened.send(Ok(is_pipe.then(|| Arc::clone(&lines))));
+                let reader = Reader::new(text, args.from_line, args.keep_backslashes);
+                if let Err(failure) = send_all(Chunks::new(reader, lines), is_pipe, &sender) {
+                    _ = sender.blocking_send(Err(failure));
+                }
+            }
+        });
+        let lines = on_open.await.map_err(|_| reader_stopped())??;
+        Ok(Self { chunks, lines, is_slow: false })
+    }
+
+    /// The first chunk of the next transaction, or `None` at the end of the input.
+    pub(super) async fn first(&mut self) -> Result<Option<Chunk>, Failure> {
+        self.is_slow = false;
+        let Some(lines) = &self.lines else { return self.chunks.recv().await.transpose() };
+        loop {
+            if let Ok(chunk) = timeout(PIPE_WAIT, self.chunks.recv()).await {
+                return chunk.transpose();
+            }
+            // The reader sends a chunk before it adds later lines. So under the lock, an empty channel means that these come next.
+            let mut lines = lock(lines);
+            if self.chunks.is_empty() && !lines.messages.is_empty() {
+                self.is_slow = true;
+                return Ok(Some(mem::take(&mut *lines)));
+            }
+        }
+    }
+
+    /// The next chunk of an unfinished transaction. It comes from disk, so it doesn't wait for a pipe.
+    pub(super) async fn more(&mut self) -> Result<Chunk, Failure> {
+        self.chunks.recv().await.ok_or_else(reader_stopped)?
+    }
+}
+
+fn reader_stopped() -> Failure {
+    Failure::problem("reading the file stopped unexpectedly")
+}
+
+/// The bar shows on a terminal only.
+fn show_size(progress: &ProgressBar, n_bytes: Option<u64>) {
+    let template = match n_bytes {
+        Some(_) => "{bar:32} {bytes}/{total_bytes}  {msg}  {eta} left",
+        None => "{spinner} {bytes}  {msg}",
+    };
+    progress.set_style(ProgressStyle::with_template(template).expect("both are well formed"));
+    n_bytes.inspect(|&n_bytes| progress.set_length(n_bytes));
+}
+
+fn send_all(
+    mut chunks: impl Iterator<Item = Result<Chunk, BadLine>>,
+    is_pipe: bool,
+    sender: &Sender,
+) -> Result<(), Failure> {
+    let send = |chunk| sender.blocking_send(Ok(chunk)).map_err(|_| reader_stopped());
+    while let Some(chunk) = chunks.next().transpose()? {
+        if chunk.ends_transaction || !is_pipe {
+            send(chunk)?;
+        } else {
+            spool(chunk, &mut chunks)?.try_for_each(|chunk| send(chunk?))?;
+        }
+    }
+    Ok(())
+}
+
+/// Collects the chunks of a long line in a temporary file, and returns them once the line has ended.
+fn spool(
+    mut chunk: Chunk,
+    rest: &mut impl Iterator<Item = Result<Chunk, BadLine>>,
+) -> Result<impl Iterator<Item = Result<Chunk, Failure>>, Failure> {
+    let line = chunk.messages.first().map_or(0, |(line, _)| *line);
+    let refuse = move |cause: String| {
+        let problem = format!("{cause}; write one message per line, or use a file, not a pipe");
+        Failure::from(BadLine { line, problem })
+    };
+    let failed = move |error: io::Error| {
+        refuse(format!("cannot keep this long line in {}: {error}", env::temp_dir().display()))
+    };
+    let mut file = BufWriter::new(nameless_file().map_err(failed)?);
+    let mut n_bytes = 0;
+    loop {
+        n_bytes += chunk.n_bytes;
+        if n_bytes > MAX_SPOOLED_BYTES {
+            return Err(refuse(format!("it is longer than {} GiB", MAX_SPOOLED_BYTES >> 30)));
+        }
+        serde_json::to_writer(&mut file, &chunk).map_err(|error| failed(error.into()))?;
+        if chunk.ends_transaction {
+            break;
+        }
+        chunk = rest.next().ok_or_else(reader_stopped)??;
+    }
+    file.flush().and_then(|()| file.rewind()).map_err(failed)?;
+    let chunks = serde_json::Deserializer::from_reader(BufReader::new(file.into_parts().0));
+    Ok(chunks.into_iter().map(move |chunk| chunk.map_err(|error| failed(error.into()))))
+}
+
+/// It is deleted at once, so no payload stays behind however the program ends.
+fn nameless_file() -> io::Result<File> {
+    let path = env::temp_dir().join(format!("outbox-enqueue-{}", Uuid::new_v4()));
+    let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+    fs::remove_file(path)?;
+    Ok(file)
+}
+
+impl From<BadLine> for Failure {
+    fn from(BadLine { line, problem }: BadLine) -> Self {
+        Self::problem(format!("line {line}: {problem}"))
+    }
+}

@@ -1,0 +1,162 @@
+//! Writes one transaction, and finds out whether it is committed even when a signal arrives.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use futures_util::future;
+use indicatif::ProgressBar;
+use outbox_ops::{Failure, FailureKind};
+use outbox_runtime::cancel_statement;
+use outbox_store::{Client, Error, Producer, Transaction};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::chunks::Chunk;
+use super::feed::Feed;
+use super::given::Written;
+use super::{Enqueued, InDoubt, stopped};
+use crate::context::Context;
+use crate::wake::warn;
+
+/// After a signal, a commit gets this long before it is cancelled, and as long again to answer.
+const COMMIT_WAIT: Duration = Duration::from_secs(2);
+
+pub(super) struct Writer<'a> {
+    pub(super) context: &'a Context,
+    pub(super) producer: Producer,
+    pub(super) progress: &'a ProgressBar,
+    pub(super) stop: &'a CancellationToken,
+}
+
+impl Writer<'_> {
+    /// Writes the transaction that begins with this chunk. `enqueued` is right afterwards, also after a failure.
+    pub(super) async fn write(
+        &self,
+        client: &mut Client,
+        chunk: Chunk,
+        feed: &mut Feed,
+        enqueued: &mut Enqueued,
+    ) -> Result<(), Failure> {
+        let token = client.cancel_token();
+        let cancel = || cancel_statement(&self.context.settings.database, &token);
+        let mut after = enqueued.clone();
+        let inserted = self.insert_all(client, chunk, feed, &mut after);
+        let Some(inserted) = self.stop.run_until_cancelled(inserted).await else {
+            // The server would go on waiting for a lock, and hold this transaction's locks meanwhile.
+            cancel().await;
+            return Err(stopped());
+        };
+        let (transaction, id) = inserted?;
+
+        let give_up = async {
+            self.stop.cancelled().await;
+            sleep(COMMIT_WAIT).await;
+            cancel().await;
+            sleep(COMMIT_WAIT).await;
+        };
+        enqueued.in_doubt = Some(InDoubt { last_line: after.last_line, transaction: id });
+        let answer = tokio::select! {
+            biased;
+            answer = transaction.commit() => answer.map_err(Error::from),
+            () = give_up => return Err(stopped()),
+        };
+        let Err(error) = answer else {
+            *enqueued = after;
+            return Ok(());
+        };
+        if error.has_rolled_back() {
+            enqueued.in_doubt = None;
+        }
+        Err(if self.stop.is_cancelled() { stopped() } else { self.failed(error) })
+    }
+
+    /// Returns the open transaction and its id.
+    async fn insert_all<'c>(
+        &self,
+        client: &'c mut Client,
+        mut chunk: Chunk,
+        feed: &mut Feed,
+        after: &mut Enqueued,
+    ) -> Result<(Transaction<'c>, String), Failure> {
+        let transaction = client.transaction().await.map_err(|error| self.failed(error.into()))?;
+        let has_more_chunks = !chunk.ends_transaction;
+        loop {
+            let messages = chunk.messages.iter().map(|(_, written)| &written.message);
+            let locked = self.producer.lock_groups(&transaction, messages, has_more_chunks);
+            locked.await.map_err(|error| self.failed(error))?;
+            self.insert(&transaction, &chunk, after).await?;
+            if chunk.ends_transaction {
+                break;
+            }
+            chunk = feed.more().await?;
+        }
+        after.last_line = chunk.lines_read;
+        let id = self.producer.transaction_id(&transaction).await;
+        Ok((transaction, id.map_err(|error| self.failed(error))?))
+    }
+
+    async fn insert(
+        &self,
+        transaction: &Transaction<'_>,
+        chunk: &Chunk,
+        after: &mut Enqueued,
+    ) -> Result<(), Failure> {
+        let producer = &self.producer;
+        let failed = |error| self.failed(error);
+        chunk.warnings.iter().for_each(|warning| self.warn(warning));
+        let messages = chunk.messages.iter().map(|(_, written)| &written.message);
+        let before = producer.enqueued_before(transaction, messages).await;
+        // A message that comes twice in the chunk is there the second time.
+        let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
+        // All are sent at once and answered in order. Only the first error counts, because it fails the rest.
+        let inserts =
+            chunk.messages.iter().map(
+                async |(_, Written { message, headers, .. })| match headers {
+                    Some(headers) => {
+                        producer.enqueue_with_headers(transaction, message, &**headers).await
+                    }
+                    None => producer.enqueue(transaction, message).await,
+                },
+            );
+        let answers = future::join_all(inserts).await;
+
+        let (mut repeated_lines, mut repeated, mut times) = (Vec::new(), Vec::new(), Vec::new());
+        for ((line, written), answer) in chunk.messages.iter().zip(answers) {
+            let id = answer.map_err(|error| self.refused(*line, &error))?;
+            if ids.insert(id) {
+                after.n_messages += 1;
+                times.extend(written.created_at.as_deref().map(|time| (id, time)));
+            } else {
+                after.n_there += 1;
+                repeated_lines.push(*line);
+                repeated.push(&written.message);
+            }
+        }
+        producer.backdate(transaction, times).await.map_err(failed)?;
+
+        // Such a line is another event and not a retry, so it is lost unless it gets its own message id.
+        let other_types = producer.other_types(transaction, &repeated).await.map_err(failed)?;
+        for (line, _) in repeated_lines.iter().zip(other_types).filter(|(_, is_other)| *is_other) {
+            let problem = "not enqueued: its message_id already names a message of another type";
+            self.warn(&format!("line {line}: {problem}"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn warn(&self, warning: &str) {
+        self.progress.suspend(|| warn(Some(warning)));
+    }
+
+    fn failed(&self, error: Error) -> Failure {
+        self.context.failure(error)
+    }
+
+    /// Blames the line that the database refused, unless the database was not reached.
+    fn refused(&self, line: u64, error: &Error) -> Failure {
+        let failure = self.context.store_failure(error);
+        match failure.kind() {
+            FailureKind::Problem => Failure::problem(format!("line {line}: {}", failure.message)),
+            _ => failure,
+        }
+    }
+}

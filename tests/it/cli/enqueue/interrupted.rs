@@ -1,0 +1,111 @@
+//! A signal or a lost connection, wherever the program is waiting.
+
+use std::process::Stdio;
+
+use outbox_tests::{Database, program};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use tokio::process::{Child, Command};
+
+use super::pipes::{committed, write};
+use super::{ended, file_of, lines, payloads, start};
+
+fn send(child: &Child, signal: Signal) {
+    let pid = Pid::from_raw(child.id().unwrap().try_into().unwrap()).unwrap();
+    kill_process(pid, signal).unwrap();
+}
+
+/// Starts it on a pipe, through `env` with that option, and waits until two lines are committed.
+async fn waiting_for_a_pipe(db: &Database, option: &str) -> Child {
+    let mut command = Command::new("env");
+    command.env_clear().env("OUTBOX_DATABASE_URL", db.url()).kill_on_drop(true);
+    command.arg(option).arg(program("outbox").as_std().get_program());
+    command.args(["enqueue", "--output", "json", "--file", "-"]);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    write(&mut child, lines(1..=2)).await;
+    committed(db, 2).await;
+    child
+}
+
+/// Starts it on 1,200 lines, and waits until the message 1100 is blocked by a lock that `db` holds.
+async fn blocked(db: &Database, timing: &str, on_cancel: &str) -> Child {
+    db.run(&format!(
+        "CREATE FUNCTION wait() RETURNS trigger LANGUAGE plpgsql AS $$
+         BEGIN
+             LOOP
+                 BEGIN
+                     PERFORM pg_advisory_xact_lock(1);
+                     RETURN NULL;
+                 EXCEPTION WHEN query_canceled THEN {on_cancel};
+                 END;
+             END LOOP;
+         END $$;
+         CREATE CONSTRAINT TRIGGER wait AFTER INSERT ON outbox.message INITIALLY {timing}
+             FOR EACH ROW WHEN (NEW.payload = '1100') EXECUTE FUNCTION wait();
+         SELECT pg_advisory_lock(1)"
+    ))
+    .await;
+    let child = start(&db.url(), file_of(&lines(1..=1_200)), &[]);
+    db.lock_waits(1).await;
+    child
+}
+
+#[tokio::test]
+async fn each_signal_ends_the_wait_for_a_pipe_and_says_where_to_go_on() {
+    for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
+        let db = Database::fresh().await;
+        let mut child = waiting_for_a_pipe(&db, "--default-signal=HUP").await;
+        let _still_open = child.stdin.take();
+        send(&child, signal);
+        let (code, answer, said) = ended(child).await;
+        let expected = json!({ "enqueued": 2, "last_line": 2, "next_line": 3 });
+        assert_eq!((code, answer), (Some(1), expected));
+        assert!(said.contains("signal") && said.contains("--from-line 3"), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn under_nohup_a_hangup_changes_nothing() {
+    let db = Database::fresh().await;
+    let mut child = waiting_for_a_pipe(&db, "--ignore-signal=HUP").await;
+    send(&child, Signal::HUP);
+    write(&mut child, lines(3..=3)).await;
+    committed(&db, 3).await;
+    assert_eq!(ended(child).await.0, Some(0));
+}
+
+#[tokio::test]
+async fn a_signal_cancels_a_blocked_insert_or_commit_and_the_rest_follows_once() {
+    for timing in ["IMMEDIATE", "DEFERRED"] {
+        let db = Database::fresh().await;
+        let child = blocked(&db, timing, "RAISE").await;
+        send(&child, Signal::TERM);
+        let (code, answer, said) = ended(child).await;
+        let expected = json!({ "enqueued": 1_000, "last_line": 1_000, "next_line": 1_001 });
+        assert_eq!((code, answer), (Some(1), expected), "{said}");
+        db.lock_waits(0).await;
+
+        db.run("SELECT pg_advisory_unlock(1)").await;
+        ended(start(&db.url(), file_of(&lines(1..=1_200)), &["--from-line", "1001"])).await;
+        let all: Vec<String> = (1..=1_200).map(|n: u32| n.to_string()).collect();
+        assert_eq!(payloads(&db).await, all);
+    }
+}
+
+#[tokio::test]
+async fn a_commit_without_an_answer_comes_with_a_query_for_its_outcome() {
+    let db = Database::fresh().await;
+    let child = blocked(&db, "DEFERRED", "NULL").await;
+    send(&child, Signal::INT);
+    let (_, answer, said) = ended(child).await;
+    assert_eq!((answer.get("next_line"), &answer["in_doubt"]["last_line"]), (None, &json!(1_200)));
+    assert!(said.contains("committed, continue with --from-line 1201"), "{said}");
+    assert!(said.contains("aborted, with --from-line 1001"), "{said}");
+
+    let query = said.split_once("Run ").unwrap().1.split_once(" in the database").unwrap().0;
+    assert_eq!(db.value::<String>(query).await, "in progress");
+    db.run("SELECT pg_advisory_unlock(1)").await;
+    committed(&db, 1_200).await;
+    assert_eq!(db.value::<String>(query).await, "committed");
+}
