@@ -222,6 +222,7 @@ type Resumed = {
 type Shown = {
   messages: Array<ShownMessage>;
   audit: Array<PastAction>;
+  audit_is_cut?: boolean;
   advice?: string | null;
 };
 
