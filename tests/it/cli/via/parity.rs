@@ -30,13 +30,20 @@ async fn troubled() -> Database {
     db
 }
 
-fn comparable(ended: &Ended) -> (Option<i32>, bool, String) {
-    let parts =
-        ended.output.split_inclusive([',', '\n', '{']).map(|part| match part.split_once(':') {
-            Some((name, _)) if VARYING.iter().any(|varying| name.contains(varying)) => name,
-            _ => part,
-        });
-    (ended.code, ended.stdout.is_empty(), parts.collect())
+/// The exit code, standard output and standard error. The two streams may arrive in any order.
+fn comparable(ended: &Ended) -> (Option<i32>, String, String) {
+    let mut stdout = ended.stdout.split_inclusive('\n').peekable();
+    let lines = ended.output.split_inclusive('\n');
+    let stderr: String = lines.filter(|line| stdout.next_if_eq(line).is_none()).collect();
+    (ended.code, without_varying(&ended.stdout), without_varying(&stderr))
+}
+
+fn without_varying(text: &str) -> String {
+    let parts = text.split_inclusive([',', '\n', '{']).map(|part| match part.split_once(':') {
+        Some((name, _)) if VARYING.iter().any(|varying| name.contains(varying)) => name,
+        _ => part,
+    });
+    parts.collect()
 }
 
 async fn directly(url: &str, args: &str) -> Ended {
