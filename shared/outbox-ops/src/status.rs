@@ -98,8 +98,8 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let facts = Facts {
         waits: store.waits(&stuck).await?,
+        unknown: verdict::unknown(&counted, last_runs.relay.as_ref(), options.limit_seconds()),
         destinations: counted.destinations,
-        unknown: counted.unknown,
         first_dead: counted.first_dead,
         pauses: states.pauses,
         breakers: states.breakers,

@@ -79,9 +79,9 @@ async fn each_cause_is_one_problem_and_the_worst_comes_first() {
         ]
     );
     assert_eq!(problems[0]["symptoms"][0], "1 waiting");
-    let link = |of: &Value| json!([of["message_id"], of["message_group"]]);
-    assert_eq!(link(&problems[2]), json!([4, "-o'hara $(x)"]), "nothing waits in the group a");
-    assert_eq!(link(&problems[4]), json!([1, "c7"]));
+    let points_at = |of: &Value| json!([of["message_id"], of["message_group"]]);
+    assert_eq!(points_at(&problems[2]), json!([4, "-o'hara $(x)"]), "nothing waits in the group a");
+    assert_eq!(points_at(&problems[4]), json!([1, "c7"]));
 
     let screen = outbox(&db.url(), &["status"]).await.stdout;
     let heading = |of| format!("\n{}: {}\n- ", field(of, "severity"), field(of, "title"));
@@ -172,6 +172,24 @@ async fn running_the_suggested_relay_sends_what_is_overdue() {
         assert_eq!(Process::start(relay).ended().await.code, Some(0));
         assert!(status(&db).await.1.is_empty(), "{code}");
     }
+}
+
+#[tokio::test]
+async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_seen_it() {
+    let db = Database::fresh().await;
+    ran(&db, "relay", 1_800, "NULL").await;
+    db.run(r#"UPDATE outbox.run SET report = '{"interval_seconds": 3600}'"#).await;
+    db.insert(2, "CASE i WHEN 1 THEN 'orders' ELSE 'odrers' END", "NULL").await;
+    age_messages(&db, "10 minutes").await;
+    assert_eq!(status(&db).await.1, ["waiting_for_run"], "an older relay records no destinations");
+
+    db.run("INSERT INTO outbox.destination (name, target, target_seen_at) VALUES ('orders', 'queue', now())").await;
+    let (found, problems) = status(&db).await;
+    assert_eq!(problems, ["unknown_destination", "waiting_for_run"]);
+    assert_eq!(found["problems"][0]["destination"], "odrers");
+
+    age_messages(&db, "0 minutes").await;
+    assert!(status(&db).await.1.is_empty(), "an older relay may still send it");
 }
 
 #[tokio::test]

@@ -14,8 +14,8 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use outbox_store::{
-    ActivePause, DatabaseStatus, DestinationStatus, FirstDead, HiddenRows, LastRuns, NotSentReason,
-    OpenBreaker, Repairs, Wait,
+    ActivePause, Counted, DatabaseStatus, DestinationStatus, FirstDead, HiddenRows, LastRun,
+    LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
 };
 
 use super::problem::Problem;
@@ -77,6 +77,29 @@ pub(super) fn need_explaining(destinations: &[DestinationStatus], limit: f64) ->
     stuck.map(|of| of.destination.as_str()).collect()
 }
 
+/// The destinations that no relay has in its settings.
+///
+/// Runs report them, but a run can't name a destination whose messages are newer, or more than ten. The destinations that relays
+/// have recorded fill those gaps. That takes an overdue message that no relay has tried, because an older relay records nothing.
+pub(super) fn unknown(counted: &Counted, last_run: Option<&LastRun>, limit: f64) -> Vec<String> {
+    let backlogs = counted.destinations.iter().map(|of| &of.backlog);
+    let unknown = backlogs.filter(|of| {
+        let age = of.oldest_due_seconds;
+        let is_in_a_gap =
+            last_run.is_some_and(|run| run.ended_seconds_ago > age || names_ten_unknown(run));
+        let is_tried = of.claimed + of.retrying > 0 || of.breaker_open;
+        let is_unrecorded = counted.unrecorded.contains(&of.destination);
+        counted.unknown.contains(&of.destination)
+            || (is_unrecorded && is_in_a_gap && !is_tried && exceeds(age, limit))
+    });
+    unknown.map(|of| of.destination.clone()).collect()
+}
+
+/// A run records only the first ten unknown destinations.
+fn names_ten_unknown(run: &LastRun) -> bool {
+    run.report["unknown_destinations"].as_array().is_some_and(|names| names.len() >= 10)
+}
+
 /// Returns the problems, the worst first.
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut problems = database::problems(facts);
@@ -104,9 +127,7 @@ fn exceeds(age: f64, limit: f64) -> bool {
 fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     let [bounded, more_unknown, more_states] = CUT_NOTES;
     let mut notes = Vec::new();
-    let relay = facts.last_runs.relay.as_ref();
-    let unknown = relay.and_then(|run| run.report["unknown_destinations"].as_array());
-    if unknown.is_some_and(|names| names.len() >= 10) {
+    if facts.last_runs.relay.as_ref().is_some_and(names_ten_unknown) {
         let text = "there may be more unknown destinations, because a run records only ten";
         let next = "list them all, with the relay's settings: outbox doctor --as relay";
         notes.push(Problem::note(more_unknown, text).advise(next));

@@ -8,6 +8,7 @@
 -- of code, messages, oldest_dead_seconds and first_id.
 -- And is_unknown: messages are due, and no relay has the destination in its settings. Each run writes down the due
 -- destinations that it lacks. What counts is the latest run of each function or machine since the oldest message fell due.
+-- And is_unrecorded: in the last seven days, relays have recorded their destinations, but none has recorded this one.
 -- Uses run_latest_idx, message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx,
 -- message_held_idx and message_group_idx.
 WITH RECURSIVE with_dead (destination) AS (
@@ -94,7 +95,12 @@ SELECT named.destination,
                WHERE run.ended_at >= waiting.due_since
                ORDER BY run.relay, run.ended_at DESC
            ) AS latest
-       ), false) AS is_unknown
+       ), false) AS is_unknown,
+       EXISTS (SELECT FROM outbox.destination AS state WHERE state.target_seen_at > now() - interval '7 days')
+           AND NOT EXISTS (
+               SELECT FROM outbox.destination AS state
+               WHERE state.name = named.destination AND state.target_seen_at > now() - interval '7 days'
+           ) AS is_unrecorded
 FROM named
 CROSS JOIN share
 CROSS JOIN LATERAL (

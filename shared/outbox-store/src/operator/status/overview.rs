@@ -169,6 +169,8 @@ pub struct Counted {
     pub destinations: Vec<DestinationStatus>,
     /// Those with due messages that no recent relay has in its settings.
     pub unknown: Vec<String>,
+    /// Those that no relay has recorded among its destinations, although relays record them. An older relay records nothing.
+    pub unrecorded: Vec<String>,
     /// A message for each entry of their `dead_letters`.
     pub first_dead: Vec<FirstDead>,
 }
@@ -226,11 +228,13 @@ impl Store {
     pub async fn count_destinations(&self, counted_rows: u32) -> Result<Counted, Error> {
         let params = [(&i64::from(counted_rows) as _, Type::INT8)];
         let [rows] = self.guarded([(include_str!("destination_status.sql"), &params)]).await?;
-        let unknown = rows.iter().filter(|row| row.get("is_unknown"));
-        let unknown = unknown.map(|row| row.get("destination")).collect();
+        let names_with = |flag: &str| -> Vec<String> {
+            rows.iter().filter(|row| row.get(flag)).map(|row| row.get("destination")).collect()
+        };
         Ok(Counted {
             destinations: rows.iter().map(destination_status).collect(),
-            unknown,
+            unknown: names_with("is_unknown"),
+            unrecorded: names_with("is_unrecorded"),
             first_dead: rows.iter().flat_map(first_dead).collect(),
         })
     }

@@ -43,7 +43,8 @@ fn ranked(facts: &Facts) -> Vec<Problem> {
 
 #[test]
 fn a_cause_that_stops_everything_takes_the_ages_as_its_symptoms() {
-    let stops: [(fn(&mut Facts), &str); 5] = [
+    type Stop = fn(&mut Facts);
+    let stops: [(Stop, &str); 5] = [
         (|f| f.last_runs.relay = Some(ran(900.0)), "relay_not_running"),
         (|f| f.last_runs.relay = None, "relay_not_running"),
         (|f| f.last_runs.relay.as_mut().unwrap().error_code = Some("x".into()), "relay_failed"),
