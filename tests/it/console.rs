@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 mod activity;
 mod audit;
+mod destinations;
 mod limits;
 mod messages;
 

@@ -3,7 +3,7 @@
 //! [`Engine::run`] can't fail. It returns an error beside the report, so no early return can lose the counts.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use outbox_publish::Publish;
 use outbox_store::{EndedRun, Function};
@@ -21,17 +21,22 @@ use crate::run::Run;
 use crate::sender::Sender;
 use crate::span;
 use crate::store::RelayStore;
+use crate::targets::TargetRecorder;
+
+/// A run that lasts this long records the targets beside its work. A shorter one does so at its end, on the same connection.
+const LONG_RUN: Duration = Duration::from_secs(2);
 
 /// A [`Relay`](crate::Relay) for any store.
 pub(crate) struct Engine<P, S> {
     pub(crate) calls: Calls<P, S>,
     version_checked: OnceCell<()>,
     memory: Mutex<Memory>,
+    targets: TargetRecorder,
 }
 
 impl<P: Publish, S: RelayStore> Engine<P, S> {
     pub(crate) fn new(calls: Calls<P, S>) -> Self {
-        Self { calls, version_checked: OnceCell::new(), memory: Mutex::default() }
+        Self { calls, version_checked: OnceCell::new(), memory: Mutex::default(), targets: TargetRecorder::default() }
     }
 
     pub(crate) async fn run(
@@ -40,8 +45,28 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         deadline: Option<Instant>,
         stop: &CancellationToken,
     ) -> FinishedRun {
+        let times = Times::new(Instant::now() + linger, deadline, &self.calls.policy);
+        let mut run = Box::pin(self.run_and_report(times, stop));
+        let finished = match tokio::time::timeout(LONG_RUN, &mut run).await {
+            Ok(finished) => finished,
+            Err(_) => tokio::join!(run, self.record_targets(times)).0,
+        };
+        if finished.error.is_none() {
+            self.record_targets(times).await;
+        }
+        finished
+    }
+
+    async fn record_targets(&self, times: Times) {
+        let Calls { store, destinations, .. } = &self.calls;
+        if self.version_checked.initialized() {
+            let now = SystemTime::now();
+            self.targets.record_if_due(store, destinations, now, times.query_until).await;
+        }
+    }
+
+    async fn run_and_report(&self, times: Times, stop: &CancellationToken) -> FinishedRun {
         let started = Instant::now();
-        let times = Times::new(started + linger, deadline, &self.calls.policy);
         let mut report = FullReport::default();
         let work = async {
             self.drain(times, stop, &mut report).await?;

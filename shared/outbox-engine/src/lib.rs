@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! relay.rs             Relay: the public methods
-//!   engine.rs          starts a run and reports it
+//!   engine.rs          starts a run and reports it (targets.rs: records the destinations of the settings)
 //!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
 //!     run/bookmark.rs  when to move the bookmark, which keeps queries fast during a long transaction
 //!     run/suspects.rs  the phase for messages whose relays died
@@ -40,6 +40,7 @@ mod run;
 mod sender;
 mod span;
 mod store;
+mod targets;
 #[cfg(test)]
 mod tests;
 

@@ -1,7 +1,9 @@
 //! The report of a run: its return value and its log line.
 
-use outbox::{Destinations, Failure};
-use outbox_store::{DueDestination, Tally};
+use std::collections::BTreeMap;
+
+use outbox::{Destinations, Failure, Mark};
+use outbox_store::{DueDestination, Figures, Tally};
 use serde::Serialize;
 
 use crate::error::Error;
@@ -51,6 +53,9 @@ pub struct FullReport {
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
+    /// Only for the run's row in `outbox.run`.
+    #[serde(skip)]
+    pub(crate) by_destination: BTreeMap<String, Figures>,
 }
 
 /// What a run did, and the error that ended it, if any.
@@ -72,7 +77,26 @@ impl FullReport {
         let names = due.iter().map(|due| &due.destination);
         let unknown = names.filter(|name| known.get(name).is_none());
         self.unknown_destinations = unknown.take(MAX_UNKNOWN).cloned().collect();
+        for due in &due {
+            self.figures(&due.destination).waiting_seconds = Some(due.oldest_due_seconds);
+        }
         self.counts.destinations = due;
+    }
+
+    /// Counts marks for their destination. They are not written yet, so this includes those that will be fenced.
+    pub(crate) fn count(&mut self, destination: &str, marks: &[(i64, Mark)]) {
+        let figures = self.figures(destination);
+        for (_, mark) in marks {
+            match mark {
+                Mark::Dispatched { .. } => figures.published += 1,
+                Mark::Retry { .. } | Mark::Dead { .. } => figures.failed += 1,
+                Mark::Released => {}
+            }
+        }
+    }
+
+    fn figures(&mut self, destination: &str) -> &mut Figures {
+        self.by_destination.entry(destination.to_owned()).or_default()
     }
 
     pub(crate) fn add(&mut self, tally: Tally) {

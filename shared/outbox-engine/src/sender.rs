@@ -153,6 +153,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             if self.calls.destinations.batches_groups(&state.settings.name) {
                 batch.packer.batch_groups();
             }
+            self.report.count(&state.settings.name, &marks);
             open.add(marks);
             if state.queue.is_empty() {
                 self.turns.push_back(to);
@@ -340,6 +341,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
     /// Collects the marks that a call led to, and ends the run if the call showed that the relay can't send at all.
     fn collect(&mut self, to: usize, token: ClaimToken, marks: Vec<(i64, Mark)>) {
+        self.report.count(&self.destinations.all[to].settings.name, &marks);
         self.claim(token).add(marks);
         if self.report.own_fault.is_none() {
             self.report.own_fault = self.destinations.fatal_fault(to, &self.calls.destinations);

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
 
-use outbox::ClaimToken;
+use outbox::{ClaimToken, Destinations};
 use outbox_store::{
     Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Store, Tally, Terms,
     Visited, Wanted,
@@ -62,6 +62,8 @@ pub(crate) trait RelayStore: Send + Sync {
         &self,
         run: &EndedRun<'_, FullReport>,
     ) -> impl Future<Output = Answer<bool>> + Send;
+
+    fn record_targets(&self, all: &Destinations) -> impl Future<Output = Answer<bool>> + Send;
 
     /// See [`Error::is_lock_timeout`]. It is part of this trait because only a real server can produce that error.
     fn is_lock_timeout(&self, error: &Error) -> bool;
@@ -122,7 +124,11 @@ impl RelayStore for Store {
     }
 
     async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> Answer<bool> {
-        Store::record_run(self, run).await
+        Store::record_run_with(self, run, &run.report.by_destination).await
+    }
+
+    async fn record_targets(&self, all: &Destinations) -> Answer<bool> {
+        Store::record_targets(self, all).await
     }
 
     fn is_lock_timeout(&self, error: &Error) -> bool {

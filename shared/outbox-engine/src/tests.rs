@@ -13,6 +13,7 @@ mod report;
 mod rig;
 mod runs;
 mod suspects;
+mod targets;
 mod timing;
 
 use std::time::Duration;

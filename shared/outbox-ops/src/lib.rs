@@ -49,6 +49,7 @@ pub use messages::show::{LastError, PastAction, Show, Shown, ShownMessage};
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
+pub use outbox_store::{KnownDestination, KnownDestinations};
 pub use pause::{Pause, Paused, Resume, Resumed};
 pub use protocol::{Effect, Reply, Request};
 #[cfg(feature = "purge")]

@@ -47,6 +47,8 @@ pub enum Request {
     Migrate(Migrate),
     /// Replies with an [`ActivityReport`](crate::ActivityReport).
     Activity(ActivityOptions),
+    /// Replies with [`KnownDestinations`](crate::KnownDestinations).
+    Destinations {},
     /// Replies with an [`AuditPage`](crate::AuditPage).
     Audit {
         /// The `next` of the previous page.
@@ -140,6 +142,10 @@ impl Request {
                 ));
             }
             Self::Activity(options) => Reply::new(&options.run(store).await?),
+            Self::Destinations {} => {
+                store.check_version().await?;
+                Reply::new(&store.known_destinations().await?)
+            }
             Self::Audit { after } => Reply::new(&audit::page(store, *after).await?),
             Self::Search(list) => Reply::new(&list.search(store).await?),
             Self::Dead { destination } => {
@@ -163,6 +169,7 @@ impl Request {
             | Self::List(_)
             | Self::Show(_)
             | Self::Activity(_)
+            | Self::Destinations {}
             | Self::Audit { .. }
             | Self::Search(_)
             | Self::Dead { .. }

@@ -59,6 +59,7 @@ pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
 pub use operator::status::activity::{Activity, ActivityStep, RecentRun};
 pub use operator::status::backlog::Backlog;
+pub use operator::status::known::{KnownDestination, KnownDestinations};
 pub use operator::status::overview::{
     ActivePause, COUNTED_ROWS, Counted, DatabaseStatus, DestinationStates, DestinationStatus,
     FirstDead, OpenBreaker, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
@@ -70,6 +71,7 @@ pub use producer::{Producer, enqueue, receive};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Claim, GroupQuota, Quota, Terms, Wanted};
 pub use relay::due::{Breaker, DueDestination};
+pub use relay::figures::Figures;
 pub use relay::groups::{GroupsFrom, Visited};
 pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};

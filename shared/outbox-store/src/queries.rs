@@ -86,6 +86,7 @@ queries! {
         next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];
         wake_sent(INT8) -> [];
         record_run(TEXT, TEXT, INT8, TEXT, JSONB) -> [recorded];
+        record_targets(TEXT_ARRAY, TEXT_ARRAY) -> [n_recorded];
         last_runs() -> [function, run_by, ended_at, ended_seconds_ago, duration_seconds, error_code, report];
     }
     "operator" {
@@ -169,8 +170,9 @@ queries! {
         ];
         knows_destination(TEXT) -> [known];
         recent_runs() -> [function, run_by, ended_ms, duration_ms, error_code, n_messages];
-        activity(INT8, INT4) -> [
-            at_ms, published, failed, waiting_seconds, now_ms, last_trouble_ms, recorded_since_ms
+        known_destinations(INT8) -> [name, target, seen_seconds_ago];
+        activity(INT8, INT4, TEXT) -> [
+            at_ms, published, failed, waiting_seconds, now_ms, last_trouble_ms, recorded_since_ms, is_partial
         ];
     }
     "operator/doctor" {

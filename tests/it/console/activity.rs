@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{column, query, set_up};
 use crate::function::{self, MINUTE};
 
-fn sum(activity: &Value, field: &str) -> i64 {
+pub(super) fn sum(activity: &Value, field: &str) -> i64 {
     column(&activity["points"], field).iter().filter_map(Value::as_i64).sum()
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use outbox_ops::{
-    ActivityReport, AuditPage, DeadLetters, Discarded, Page, Paused, Preview, Redriven, Resumed,
+    ActivityReport, AuditPage, DeadLetters, Discarded, KnownDestinations, Page, Paused, Preview, Redriven, Resumed,
     Shown, Status,
 };
 use ts_rs::{Config, TS, TypeVisitor};
@@ -17,6 +17,7 @@ pub(crate) fn declarations() -> String {
     types.visit::<AuditPage>();
     types.visit::<DeadLetters>();
     types.visit::<Discarded>();
+    types.visit::<KnownDestinations>();
     types.visit::<Page>();
     types.visit::<Paused>();
     types.visit::<Preview>();

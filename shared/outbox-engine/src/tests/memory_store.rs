@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use outbox::Mark;
+use outbox::{Destinations, Mark};
 use outbox_store::{
     Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Tally, Terms, Visited, Wanted,
 };
@@ -32,6 +32,7 @@ pub(super) enum Query {
     Unlocked,
     Breakers,
     RecordRun,
+    RecordTargets,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -321,6 +322,10 @@ impl RelayStore for MemoryStore {
         let row = (run.report.clone(), run.error_code.map(str::to_owned));
         self.answer(Query::RecordRun, |tables| tables.runs.push(row)).await?;
         Ok(true)
+    }
+
+    async fn record_targets(&self, _: &Destinations) -> Answer<bool> {
+        self.answer(Query::RecordTargets, |_| true).await
     }
 
     fn is_lock_timeout(&self, error: &Error) -> bool {

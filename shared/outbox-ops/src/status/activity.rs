@@ -10,12 +10,15 @@ use crate::moment::time;
 const MAX_HOURS: u32 = 168;
 
 /// The period to report.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ActivityOptions {
     /// Its length; one hour if left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hours: Option<u32>,
+    /// Count only the messages of this destination. The list of runs stays the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
 }
 
 /// The reply to `activity`. Times are in UTC, by the database's clock.
@@ -34,6 +37,9 @@ pub struct ActivityReport {
     pub last_trouble_at: Option<String>,
     /// The start of the first relay run in the period.
     pub recorded_since: Option<String>,
+    /// Whether the destination's points may be too low. A run records about 100 destinations, and an older relay none.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 /// The relays' runs in one step of the period.
@@ -69,11 +75,16 @@ pub struct ActivityRun {
 }
 
 impl ActivityOptions {
-    /// Checks the period.
+    /// Checks the period and the destination's name.
     ///
     /// # Errors
     /// [`VerbError::Usage`] says what is allowed.
-    pub fn check(self) -> Result<(), VerbError> {
+    pub fn check(&self) -> Result<(), VerbError> {
+        let is_name = |name: &str| (1..=128).contains(&name.chars().count()) && !name.contains('\0');
+        if !self.destination.as_deref().is_none_or(is_name) {
+            let allowed = "allowed: 1 to 128 characters, for example \"orders\"";
+            return Err(VerbError::Usage(format!("the destination's name is invalid; {allowed}")));
+        }
         match self.hours {
             Some(hours) if !(1..=MAX_HOURS).contains(&hours) => Err(VerbError::Usage(format!(
                 "{hours} hours are not allowed; allowed: 1 to {MAX_HOURS}, for example 24"
@@ -82,11 +93,11 @@ impl ActivityOptions {
         }
     }
 
-    pub(crate) async fn run(self, store: &Store) -> Result<ActivityReport, VerbError> {
+    pub(crate) async fn run(&self, store: &Store) -> Result<ActivityReport, VerbError> {
         self.check()?;
         store.check_version().await?;
         let step_seconds = self.hours.unwrap_or(1) * 60;
-        let activity = store.activity(step_seconds).await?;
+        let activity = store.activity_of(self.destination.as_deref(), step_seconds).await?;
         let points = activity.steps.into_iter().map(|step| ActivityPoint {
             at: time(step.at_ms),
             published: step.published,
@@ -108,6 +119,7 @@ impl ActivityOptions {
             runs: runs.collect(),
             last_trouble_at: activity.last_trouble_ms.map(time),
             recorded_since: activity.recorded_since_ms.map(time),
+            is_partial: activity.is_partial,
         })
     }
 }

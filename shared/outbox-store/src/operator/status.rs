@@ -2,5 +2,6 @@
 
 pub(crate) mod activity;
 pub(crate) mod backlog;
+pub(crate) mod known;
 pub(crate) mod overview;
 pub(crate) mod waits;

@@ -1,12 +1,14 @@
 //! Runs: each leaves a row, so that an operator learns from the database when the last one was and how it ended.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio_postgres::types::{Json, ToSql, Type};
+use tokio_postgres::types::{Json, Type};
 
+use super::figures::{Figures, StoredFigures};
 use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
@@ -68,12 +70,15 @@ pub struct LastRuns {
     pub purge: Option<LastRun>,
 }
 
-/// A report with the relay's interval added.
+/// A report, and what a relay's row adds to it.
 #[derive(Debug, Serialize)]
-struct WithInterval<'a, R> {
+struct StoredReport<'a, R> {
     #[serde(flatten)]
     report: &'a R,
-    interval_seconds: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    interval_seconds: Option<u64>,
+    #[serde(flatten)]
+    figures: StoredFigures<'a>,
 }
 
 impl LastRun {
@@ -109,19 +114,35 @@ impl Store {
     where
         R: Debug + Serialize + Sync,
     {
-        let report: &(dyn ToSql + Sync) = match (run.function, self.run_interval) {
-            (Function::Relay, Some(interval)) => {
-                &Json(WithInterval { report: run.report, interval_seconds: interval.as_secs() })
-            }
-            _ => &Json(run.report),
-        };
+        self.record_run_with(run, &BTreeMap::new()).await
+    }
+
+    /// Like [`Store::record_run`], with figures for each destination.
+    ///
+    /// # Errors
+    /// See [`Store::record_run`].
+    #[doc(hidden)]
+    pub async fn record_run_with<R>(
+        &self,
+        run: &EndedRun<'_, R>,
+        figures: &BTreeMap<String, Figures>,
+    ) -> Result<bool, Error>
+    where
+        R: Debug + Serialize + Sync,
+    {
+        let interval = self.run_interval.filter(|_| run.function == Function::Relay);
+        let report = Json(StoredReport {
+            report: run.report,
+            interval_seconds: interval.map(|interval| interval.as_secs()),
+            figures: StoredFigures::beside(run.report, figures),
+        });
         let duration_ms = connection::milliseconds(run.duration);
         let params = [
             (&run.function.name() as _, Type::TEXT),
             (&run.run_by as _, Type::TEXT),
             (&duration_ms as _, Type::INT8),
             (&run.error_code as _, Type::TEXT),
-            (report, Type::JSONB),
+            (&report as _, Type::JSONB),
         ];
         let recorded = self.query(include_str!("record_run.sql"), &params);
         let in_time = tokio::time::timeout(WRITTEN_WITHIN, recorded).await;

@@ -24,6 +24,8 @@ pub struct Activity {
     pub last_trouble_ms: Option<i64>,
     /// Start of the first relay run in these steps.
     pub recorded_since_ms: Option<i64>,
+    /// Whether a run may have left out the destination that was asked for. Never set for the sums of all.
+    pub is_partial: bool,
 }
 
 /// What all relays did in one step of time.
@@ -60,8 +62,21 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn activity(&self, step_seconds: u32) -> Result<Activity, Error> {
+        self.activity_of(None, step_seconds).await
+    }
+
+    /// Like [`Store::activity`]. With a destination, the steps count only its messages.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn activity_of(
+        &self,
+        destination: Option<&str>,
+        step_seconds: u32,
+    ) -> Result<Activity, Error> {
         let step_seconds = i64::from(step_seconds.max(1));
-        let params = [(&step_seconds as _, Type::INT8), (&N_STEPS as _, Type::INT4)];
+        let params = [(&step_seconds as _, Type::INT8), (&N_STEPS as _, Type::INT4), (&destination as _, Type::TEXT)];
         let statements = [
             (include_str!("activity.sql"), &params[..]),
             (include_str!("recent_runs.sql"), &[][..]),
@@ -71,6 +86,7 @@ impl Store {
             now_ms: steps[0].get("now_ms"),
             last_trouble_ms: steps[0].get("last_trouble_ms"),
             recorded_since_ms: steps[0].get("recorded_since_ms"),
+            is_partial: steps[0].get("is_partial"),
             steps: steps.iter().map(step).collect(),
             runs: runs.iter().map(run).collect(),
         })

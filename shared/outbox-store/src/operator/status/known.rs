@@ -1,0 +1,54 @@
+//! The destinations that relays have in their settings, as `record_targets.sql` noted them.
+
+use serde::{Deserialize, Serialize};
+use tokio_postgres::types::Type;
+
+use crate::error::Error;
+use crate::store::Store;
+
+/// Most destinations in a list. Even with the longest names and targets, it then fits into a Lambda function's response.
+const MAX_LISTED: u16 = 2_000;
+
+/// The destinations that a relay has had in its settings in the last seven days.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[non_exhaustive]
+pub struct KnownDestinations {
+    /// The first 2,000, by name.
+    pub destinations: Vec<KnownDestination>,
+    /// Whether there are more.
+    pub is_partial: bool,
+}
+
+/// A destination in a relay's settings.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[non_exhaustive]
+pub struct KnownDestination {
+    /// Its logical name.
+    pub name: String,
+    /// A queue's URL, or the ARN of a topic or bus. If relays disagree, the latest to record it wins.
+    pub target: String,
+    /// When a relay last recorded it. A running relay does so every hour.
+    pub seen_seconds_ago: f64,
+}
+
+impl Store {
+    /// Lists the destinations that relays have in their settings, with or without messages.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn known_destinations(&self) -> Result<KnownDestinations, Error> {
+        let limit = i64::from(MAX_LISTED) + 1;
+        let params = [(&limit as _, Type::INT8)];
+        let [rows] = self.guarded([(include_str!("known_destinations.sql"), &params)]).await?;
+        let listed = rows.iter().take(MAX_LISTED.into()).map(|row| KnownDestination {
+            name: row.get("name"),
+            target: row.get("target"),
+            seen_seconds_ago: row.get("seen_seconds_ago"),
+        });
+        let is_partial = rows.len() > MAX_LISTED.into();
+        Ok(KnownDestinations { destinations: listed.collect(), is_partial })
+    }
+}

@@ -1,0 +1,32 @@
+-- outbox.record_targets
+-- Note the destinations of a relay's settings, each with its target and the time.
+--   $1 text[] destinations, each once
+--   $2 text[] target of each
+-- Returns n_recorded. It is too low if somebody else has locked a row, or was adding it.
+-- Uses destination_pkey.
+--
+-- It can't deadlock: it first adds the missing rows in order of their names, and then updates those that nobody has locked.
+WITH added AS (
+    INSERT INTO outbox.destination (name, target, target_seen_at)
+    SELECT given.name, given.target, now()
+    FROM unnest($1::text[], $2::text[]) AS given (name, target)
+    WHERE NOT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name = given.name)
+    ORDER BY given.name COLLATE "C"
+    ON CONFLICT (name) DO NOTHING
+    RETURNING name
+),
+locked AS MATERIALIZED (
+    SELECT state.name
+    FROM outbox.destination AS state
+    WHERE state.name = ANY ($1)
+      AND (SELECT count(*) FROM added) < cardinality($1) -- This makes the INSERT run first.
+    FOR UPDATE OF state SKIP LOCKED
+),
+updated AS (
+    UPDATE outbox.destination AS state
+    SET target = (SELECT jsonb_object($1, $2)) ->> state.name,
+        target_seen_at = now()
+    WHERE state.name = ANY (ARRAY(SELECT name FROM locked))
+    RETURNING state.name
+)
+SELECT (SELECT count(*) FROM added) + (SELECT count(*) FROM updated) AS n_recorded
