@@ -23,7 +23,7 @@ pub(crate) struct Warning {
 /// Logs a message that is dead or will be retried. Every dead one is logged, because someone must look at it.
 pub(crate) fn failure(message: &Message, mark: &Mark) {
     if let Mark::Dead { reason, code, .. } = mark {
-        tracing::warn!(
+        tracing::error!(
             outbox.message.id = message.id,
             messaging.message.id = %message.message_id,
             messaging.destination.name = message.destination,

@@ -252,7 +252,7 @@ async fn a_relay_that_is_switched_off_sends_nothing_and_stops_when_told() {
 }
 
 #[tokio::test]
-async fn a_dead_message_is_logged_with_its_type() {
+async fn a_dead_message_is_logged_as_an_error_with_its_type() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(1).await;
@@ -260,6 +260,7 @@ async fn a_dead_message_is_logged_with_its_type() {
     let relay = Process::start(relay(&db.url(), &endpoint, &[]));
     let line = eventually("the log line", || async { relay.logged("message is dead") }).await;
     assert_eq!(line["outbox.message.type"], "order.lost", "{line}");
+    assert_eq!(line["level"], "ERROR");
 }
 
 #[tokio::test]
