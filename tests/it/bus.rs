@@ -72,6 +72,15 @@ async fn messages_to_a_missing_bus_wait_until_it_exists() {
 }
 
 #[tokio::test]
+async fn an_event_has_the_time_when_its_message_was_enqueued() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    db.pending(1).await;
+    db.run("UPDATE outbox.message SET created_at = to_timestamp(1700000000.25)").await;
+    run(&db, &endpoint).await;
+    assert_eq!(endpoint.accepted()[0].time.as_deref(), Some("1700000000.25"));
+}
+
+#[tokio::test]
 async fn an_event_has_the_configured_names_and_the_producers_trace() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";

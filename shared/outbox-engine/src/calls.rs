@@ -33,7 +33,7 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
             lease: self.policy.lease,
             claimed_by: &self.claimed_by,
             max_bytes: self.policy.claim_bytes,
-            for_envelopes: self.destinations.any_enveloped(),
+            for_envelopes: self.destinations.any_needs_time(),
         };
         let claim = within(times.claim_until, self.store.claim(wanted, lost_claims, terms));
         let span = span::claim();

@@ -53,6 +53,7 @@ impl Buses {
                 .source(bus.source(destination))
                 .detail_type(bus.detail_type(&entry.message))
                 .detail(entry.body())
+                .set_time(bus.time(&entry.message).map(Into::into))
                 .set_trace_header(entry.trace_header.clone());
             call = call.entries(event.build());
         }

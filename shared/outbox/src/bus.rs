@@ -4,6 +4,7 @@
 //! [`Target::Topic`] whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it has options. Only this file knows that form.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -16,6 +17,9 @@ use crate::target::{Target, TargetError};
 
 /// AWS reserves sources with this prefix for its own services.
 const RESERVED_PREFIX: &str = "aws.";
+
+/// What AWS counts for an event's time.
+const TIME_BYTES: usize = 14;
 
 /// An event bus and its options, from [`Target::bus`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +53,17 @@ impl<'a> Bus<'a> {
     /// An event's `detail-type`: the option `detail_type`, or else the message's type.
     pub fn detail_type(self, message: &'a Message) -> &'a str {
         self.detail_type.unwrap_or(&message.message_type)
+    }
+
+    /// An event's `time`: when its message was enqueued. Without one, AWS takes the time of the request.
+    pub fn time(self, message: &Message) -> Option<SystemTime> {
+        message.created_at?.system_time()
+    }
+
+    /// The bytes that AWS counts for an event, beside its `detail`.
+    pub(crate) fn bytes_beside_detail(self, destination: &Destination, message: &Message) -> usize {
+        let time = self.time(message).map_or(0, |_| TIME_BYTES);
+        self.source(destination).len() + self.detail_type(message).len() + time
     }
 
     /// The bus with these options, as the target of the destination `name`.

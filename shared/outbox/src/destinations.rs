@@ -70,6 +70,12 @@ impl Destinations {
         self.iter().any(|destination| destination.envelope != Envelope::Raw)
     }
 
+    /// Whether any of them needs a message's time: for an envelope, or for an event on a bus.
+    #[doc(hidden)]
+    pub fn any_needs_time(&self) -> bool {
+        self.iter().any(|it| it.envelope != Envelope::Raw || it.target.bus().is_some())
+    }
+
     /// All destinations in order of their names.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Destination>> {
         self.0.values().map(|it| &it.destination)

@@ -134,8 +134,7 @@ impl Entry {
             let attributes = attributes.into_vec();
             let detail = bus::detail(message, &attributes)?;
             // One byte extra, because a request to a bus must stay below the limit.
-            let bytes =
-                bus.source(destination).len() + bus.detail_type(message).len() + detail.len() + 1;
+            let bytes = bus.bytes_beside_detail(destination, message) + detail.len() + 1;
             check::size(bytes, destination)?;
             Ok(Parts { envelope: Some(detail), pointer: None, attributes, bytes })
         };

@@ -152,7 +152,7 @@ pub struct Message {
     pub traceparent: Option<String>,
     /// The producer's trace state.
     pub tracestate: Option<String>,
-    /// When it was enqueued; only where an envelope may tell it.
+    /// When it was enqueued; set only if an envelope or a bus may need it.
     pub created_at: Option<Timestamp>,
     /// How often the message has been claimed, this claim included: 1 or more.
     pub attempts: i32,

@@ -1,6 +1,6 @@
 //! A moment of the database's clock, as it comes, and as a text only where somebody is told of it.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Microseconds since 1970, as exact as Postgres is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,9 +20,14 @@ impl Timestamp {
     /// comes from; Postgres' `infinity` is such a moment.
     #[must_use]
     pub fn rfc3339(self) -> Option<String> {
+        Some(humantime::format_rfc3339_micros(self.system_time()?).to_string())
+    }
+
+    /// The same moment for other libraries. `None` before 1970 and after 9999.
+    #[must_use]
+    pub fn system_time(self) -> Option<SystemTime> {
         let micros = u64::try_from(self.0).ok().filter(|micros| *micros < END_MICROS)?;
-        let moment = UNIX_EPOCH + Duration::from_micros(micros);
-        Some(humantime::format_rfc3339_micros(moment).to_string())
+        Some(UNIX_EPOCH + Duration::from_micros(micros))
     }
 }
 

@@ -17,6 +17,7 @@ pub(super) fn read(body: &[u8]) -> Option<(String, Vec<Received>)> {
             body: text("Detail").unwrap_or_default(),
             source: text("Source").unwrap_or_default(),
             detail_type: text("DetailType").unwrap_or_default(),
+            time: entry["Time"].as_f64().map(|seconds| seconds.to_string()),
             trace_header: text("TraceHeader"),
             ..Received::default()
         }

@@ -57,6 +57,8 @@ pub struct Received {
     pub source: String,
     /// An event's `DetailType`.
     pub detail_type: String,
+    /// An event's `Time`, in seconds since 1970.
+    pub time: Option<String>,
 }
 
 impl Request {
@@ -92,11 +94,13 @@ impl Received {
         self.attribute("message_id")
     }
 
-    /// Body and attribute names, types and values; for an event also source and detail type.
+    /// Body and attribute names, types and values; for an event also source, detail type and time.
     pub fn bytes(&self) -> usize {
         let attributes = self.attributes.iter();
         let attributes =
             attributes.map(|(name, (kind, value))| name.len() + kind.len() + value.len());
-        self.body.len() + self.source.len() + self.detail_type.len() + attributes.sum::<usize>()
+        let time = if self.time.is_some() { 14 } else { 0 };
+        let of_event = self.source.len() + self.detail_type.len() + time;
+        self.body.len() + of_event + attributes.sum::<usize>()
     }
 }

@@ -127,3 +127,10 @@ fn tracestate_is_left_out_of_an_event_that_it_would_make_too_large() {
     assert!(has_tracestate("acme=1".into()));
     assert!(!has_tracestate("x".repeat(1 << 20)));
 }
+
+#[test]
+fn the_time_counts_as_fourteen_bytes() {
+    let created_at = Some(crate::Timestamp::from_unix_micros(0));
+    let with_time = prepare(Message { created_at, ..message(1) }).unwrap();
+    assert_eq!(with_time.bytes, prepare(message(1)).unwrap().bytes + 14);
+}
