@@ -179,6 +179,7 @@ Groups:
             fair              = optional(bool)
             on_dead           = optional(string)
             batch_groups      = optional(bool)
+            max_age           = optional(string)
             envelope          = optional(string)
             source            = optional(string)
             detail_type       = optional(string)
@@ -197,6 +198,11 @@ Groups:
             Message: on_dead must be continue or hold.
           - Condition: 'alltrue([for value in compact(values(var.destinations)[*].envelope) : contains(["raw", "cloudevents"], value)])'
             Message: envelope must be raw or cloudevents.
+          - Condition: |-
+              alltrue([
+                for value in values(var.destinations)[*].max_age : value == null || can(regex("^([1-9][0-9]*[smhd] ?)+$", value))
+              ])
+            Message: max_age must be a duration in s, m, h or d, such as 10m.
     DestinationsFile:
       Setting: OUTBOX_DESTINATIONS_FILE
       Replace: { "The same JSON in a file, if it is": "The destinations in a JSON file, if they are" }

@@ -1529,6 +1529,7 @@ Resources:
               ["${MetricsNamespace}", "outbox.dead.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "dead"}],
               ["${MetricsNamespace}", "outbox.released.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "handed back unsent"}],
               ["${MetricsNamespace}", "outbox.overtaken.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "overtaken in their group"}],
+              ["${MetricsNamespace}", "outbox.expired.messages", "service", "${RelayFunction}", {"stat": "Sum", "label": "expired"}],
               ["${MetricsNamespace}", "outbox.lease.lost", "service", "${RelayFunction}", {"stat": "Sum", "label": "lease lost"}]
             ]
           } },

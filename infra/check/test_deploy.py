@@ -60,6 +60,13 @@ class Deploy(unittest.TestCase):
         self.config.write_text(filled(destinations))
         self.assertEqual(json.loads(self.deployed()["Destinations"]), destinations)
 
+    def test_max_age_is_passed_on_if_it_is_a_duration(self) -> None:
+        destinations = {"a": {"target": QUEUE, "max_age": "1h 30m"}}
+        self.config.write_text(filled({"a": {"target": QUEUE, "max_age": 600}}))
+        self.assert_refused("max_age")
+        self.config.write_text(filled(destinations))
+        self.assertEqual(json.loads(self.deployed()["Destinations"]), destinations)
+
     def test_each_target_is_granted_once_and_the_json_survives(self) -> None:
         destinations = {"a": QUEUE, "b": f" {QUEUE} ", "c": {"target": TOPIC}, "é": {"target": BUS, "detail_type": 'it\'s "A=b" \\ \\'}}
         self.config.write_text(filled(destinations))

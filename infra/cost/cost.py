@@ -45,7 +45,7 @@ AURORA_ACU = 0.5
 AURORA_AWAKE_SECONDS = 15 + 60 + 300
 
 # These metrics are written, and so billed, only when something fails.
-ONLY_ON_FAILURE = ["`outbox.wake.failed`", "`outbox.overtaken.messages`"]
+ONLY_ON_FAILURE = ["`outbox.wake.failed`", "`outbox.overtaken.messages`", "`outbox.expired.messages`"]
 
 RATES = [1, 100, 1_000, 10_000]
 

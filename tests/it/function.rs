@@ -85,7 +85,7 @@ async fn a_run_publishes_what_is_due_and_returns_and_logs_its_report() {
     let report = relay.invoke(&json!({}), MINUTE).await.unwrap();
     let expected = json!({
         "claimed": 24, "dispatched": 23, "retried": 1, "dead": 0, "fenced": 0, "released": 0,
-        "overtaken": 0, "drained": true, "oldest_due_seconds": report["oldest_due_seconds"],
+        "overtaken": 0, "expired": 0, "drained": true, "oldest_due_seconds": report["oldest_due_seconds"],
         "unknown_destinations": ["nowhere"], "duration_ms": report["duration_ms"],
     });
     assert_eq!(report, expected);

@@ -27,6 +27,7 @@ mod deadly;
 mod discard;
 mod enqueue;
 mod envelope;
+mod expiry;
 mod facades;
 mod failover;
 mod fairness;

@@ -113,6 +113,13 @@ fn guarded() -> Vec<(&'static str, Vec<String>)> {
             )],
         ),
         ("release", vec![format!("{TOKEN}, {ids}")]),
+        (
+            "expire",
+            vec![
+                "ARRAY['orders'], ARRAY[600], 100, NULL, '{}'".to_owned(),
+                format!("ARRAY['orders'], ARRAY[600], 0, {TOKEN}, {ids}"),
+            ],
+        ),
         ("unlocked", vec![ids.to_owned()]),
         ("isolate", vec![format!("{TOKEN}, 1")]),
         ("claimable", vec!["ARRAY['orders'], 100, 50".to_owned()]),

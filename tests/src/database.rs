@@ -250,7 +250,8 @@ impl Database {
         self.run(&format!(
             "UPDATE outbox.message
              SET created_at = created_at - passed, available_at = available_at - passed,
-                 first_failed_at = first_failed_at - passed, locked_until = locked_until - passed
+                 first_failed_at = first_failed_at - passed, first_due_at = first_due_at - passed,
+                 locked_until = locked_until - passed
              FROM make_interval(secs => {seconds}) AS passed
              WHERE dispatched_at IS NULL AND dead_at IS NULL;
              UPDATE outbox.destination

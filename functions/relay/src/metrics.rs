@@ -24,6 +24,7 @@ pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RunMetrics
         lease_lost: report.fenced,
         released: report.released,
         overtaken: full.overtaken,
+        expired: full.expired,
         oldest_due_seconds: report.oldest_due_seconds,
         held_groups: is_known.then(|| due().map(|due| due.held_groups.unsigned_abs()).sum()),
         open_breakers: is_known.then(|| due().filter(|due| due.breaker.is_open()).count() as u64),

@@ -29,6 +29,7 @@ export function destinations(scope: Construct, props: OutboxRelayProps): Destina
     const target = settings ? settings.target : (entry as Target);
     const arn = arnOf(target);
     permit(name, arn, target, { queueArns, topicArns, eventBusArns });
+    checkMaxAge(name, settings?.maxAge);
     const key = keyOf(target);
     if (key) kmsKeyArns.add(key.keyArn);
     return [name, settings ? { target: arn, ...inJson(settings) } : arn] as const;
@@ -41,6 +42,11 @@ export function destinations(scope: Construct, props: OutboxRelayProps): Destina
     kmsKeyArns: [...kmsKeyArns],
     claimCheckLocation: claimCheckLocation(props),
   };
+}
+
+function checkMaxAge(name: string, maxAge: string | undefined): void {
+  if (maxAge === undefined || Token.isUnresolved(maxAge) || /^([1-9][0-9]*[smhd] ?)+$/.test(maxAge)) return;
+  throw refusal(`destinations.${name}.maxAge`, maxAge, 'a duration in s, m, h or d', "'10m'");
 }
 
 function hasSettings(entry: Target | DestinationSettings): entry is DestinationSettings {
@@ -107,9 +113,9 @@ function claimCheckLocation({ destinations = {}, claimCheckLocation: given }: Ou
 
 /** The settings under the names that the relay knows. */
 function inJson(settings: DestinationSettings): Record<string, unknown> {
-  const { maxBytes, fair, envelope, source, detailType, claimCheck, claimCheckAbove, onDead, batchGroups } = settings;
+  const { maxBytes, fair, envelope, source, detailType, claimCheck, claimCheckAbove, onDead, batchGroups, maxAge } = settings;
   const claim = { claim_check: claimCheck, claim_check_above: claimCheckAbove };
   const groups = { on_dead: onDead, batch_groups: batchGroups };
-  const named = { max_bytes: maxBytes, fair, envelope, source, detail_type: detailType, ...claim, ...groups };
+  const named = { max_bytes: maxBytes, fair, envelope, source, detail_type: detailType, ...claim, ...groups, max_age: maxAge };
   return Object.fromEntries(Object.entries(named).filter(([, value]) => value !== undefined));
 }

@@ -27,6 +27,8 @@ export interface DestinationSettings {
   readonly onDead?: 'continue' | 'hold';
   /** For a FIFO target, whether a request may carry several messages of one group. Later ones can then overtake one that fails. */
   readonly batchGroups?: boolean;
+  /** A message that has waited this long is not sent, and becomes dead. A duration in s, m, h or d, such as `10m`. */
+  readonly maxAge?: string;
 }
 
 /** The zip of each function. */

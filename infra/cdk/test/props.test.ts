@@ -105,6 +105,14 @@ test('queues and topics of the app are destinations, with their keys, and their 
   assert.deepEqual(JSON.parse(json), { orders: settings, events: 'ARN' });
 });
 
+test('maxAge is passed on if it is a duration', () => {
+  const target = 'arn:aws:sqs:eu-west-1:123456789012:orders';
+  const withMaxAge = (maxAge: string) => synthesized({ ...LEAST, destinations: { orders: { target, maxAge } } });
+  const json = variablesOf(withMaxAge('10m'), 'Relay').OUTBOX_DESTINATIONS as string;
+  assert.deepEqual(JSON.parse(json), { orders: { target, max_age: '10m' } });
+  assert.throws(() => withMaxAge('600'), /destinations\.orders\.maxAge/);
+});
+
 test('a destination given by its ARN may be sent to', () => {
   const queue = 'arn:aws:sqs:eu-west-1:123456789012:orders.fifo';
   const topic = 'arn:aws:sns:eu-west-1:123456789012:events';

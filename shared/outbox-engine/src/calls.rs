@@ -8,6 +8,7 @@ use outbox_store::{Claim, Terms, Wanted};
 use tokio::time::Instant;
 
 use crate::cutoff::{Times, within};
+use crate::destination::Deadlines;
 use crate::error::Error;
 use crate::store::RelayStore;
 use crate::{mark, span};
@@ -21,6 +22,12 @@ pub(crate) struct Calls<P, S> {
     pub(crate) claimed_by: String,
 }
 
+/// A claim, and when its messages expire.
+pub(crate) struct Leased {
+    pub(crate) claim: Claim,
+    pub(crate) deadlines: Deadlines,
+}
+
 impl<P: Publish, S: RelayStore> Calls<P, S> {
     /// Leases messages. A breaker probe that got no message is released at once.
     pub(crate) async fn claim(
@@ -28,7 +35,8 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         times: Times,
-    ) -> Result<Claim, Error> {
+    ) -> Result<Leased, Error> {
+        let started = Instant::now();
         let terms = Terms {
             lease: self.policy.lease,
             claimed_by: &self.claimed_by,
@@ -37,13 +45,14 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         };
         let claim = within(times.claim_until, self.store.claim(wanted, lost_claims, terms));
         let span = span::claim();
-        let claim = span::traced(span.clone(), claim).await.map_err(Error::Claim)?;
+        let (claim, ages) = span::traced(span.clone(), claim).await.map_err(Error::Claim)?;
         span::record_claim(&span, &claim);
         drop(span);
         let mut unused = claim.probes.clone();
         unused.retain(|name| !claim.has_any_of(name));
         mark::release_probes(&self.store, claim.token, &unused, times.claim_until).await;
-        Ok(claim)
+        let deadlines = Deadlines::of(&claim.messages, &ages, &self.destinations, started);
+        Ok(Leased { claim, deadlines })
     }
 
     /// Sends one request and returns one outcome per entry.

@@ -3,6 +3,7 @@
 mod batch;
 mod breaker;
 mod bucket;
+mod expiry;
 mod groups;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::logs;
 pub(crate) use batch::Batch;
 pub(crate) use breaker::LocalBreaker;
 pub(crate) use bucket::{Bucket, UploadPermit};
+pub(crate) use expiry::{Deadlines, Expiry};
 pub(crate) use groups::{Groups, Level, NOT_SUSPECT};
 
 pub(crate) struct DestinationState {
@@ -30,6 +32,7 @@ pub(crate) struct DestinationState {
     pub(crate) queue: Vec<Batch>,
     pub(crate) breaker: LocalBreaker,
     pub(crate) bucket: Bucket,
+    pub(crate) expiry: Expiry,
 }
 
 /// The entries of one request, and when it is given up.
@@ -58,6 +61,7 @@ impl DestinationState {
             queue: Vec::new(),
             breaker: LocalBreaker::default(),
             bucket,
+            expiry: Expiry::default(),
         }
     }
 
@@ -85,7 +89,8 @@ impl DestinationState {
     }
 
     fn claimable(&self) -> Option<&DueDestination> {
-        self.due.as_ref().filter(|due| self.breaker.allows(due.breaker == Breaker::ProbeDue))
+        let due = self.due.as_ref().filter(|_| self.expiry.sweep.is_none());
+        due.filter(|due| self.breaker.allows(due.breaker == Breaker::ProbeDue))
     }
 
     /// The queue holds the batch that is being sent and the next. It takes none while the destination may be hanging.
@@ -140,7 +145,7 @@ impl DestinationState {
         }
         let mut open = self.queue.iter_mut().filter(|batch| batch.may_send(&self.breaker, now));
         let (entries, batch) =
-            open.find_map(|batch| Some((batch.packer.next_request()?, batch)))?;
+            open.find_map(|batch| Some((batch.packer_at(now).next_request()?, batch)))?;
         batch.n_calls += 1;
         self.breaker.request_started();
         Some(Request { token: batch.token, until: batch.cutoff.answer, entries })
@@ -167,7 +172,9 @@ impl DestinationState {
                 (Some(group), Outcome::Failed(_)) => batch.packer.stopped(group),
                 (None, _) => {}
             }
-            let mark = outbox::decide(outcome, message.attempts, policy, on_dead, fastrand::f64());
+            let mut mark =
+                outbox::decide(outcome, message.attempts, policy, on_dead, fastrand::f64());
+            batch.deadlines.shorten_retry(message.id, &mut mark, now);
             logs::failure(&message, &mark);
             (message.id, mark)
         };
@@ -179,7 +186,8 @@ impl DestinationState {
             return None;
         }
         let mut open = self.queue.iter_mut().filter(|batch| batch.may_send(&self.breaker, now));
-        let (entry, batch) = open.find_map(|batch| Some((batch.packer.next_to_store()?, batch)))?;
+        let (entry, batch) =
+            open.find_map(|batch| Some((batch.packer_at(now).next_to_store()?, batch)))?;
         batch.n_calls += 1;
         let permit = self.bucket.start(SystemTime::now());
         Some(Upload { token: batch.token, until: batch.cutoff.send, entry, permit })
@@ -194,7 +202,7 @@ impl DestinationState {
     ) -> Option<(i64, Mark)> {
         let batch = end_call(&mut self.queue, token);
         self.bucket.finish(&self.settings.name, &permit, result.as_ref(), SystemTime::now());
-        let mark = match result {
+        let mut mark = match result {
             Some(Ok(())) => {
                 batch.packer.stored(entry);
                 return None;
@@ -210,6 +218,7 @@ impl DestinationState {
             None => Mark::Released,
         };
         batch.packer.not_stored(entry.message.message_group.as_deref());
+        batch.deadlines.shorten_retry(entry.message.id, &mut mark, Instant::now());
         logs::failure(&entry.message, &mark);
         Some((entry.message.id, mark))
     }

@@ -73,6 +73,7 @@ impl DestinationStates {
                 self.all.len() - 1
             });
             self.all[index].scanned(due, at);
+            self.all[index].expiry.scanned(due, known.max_age(&due.destination), at);
         }
     }
 

@@ -36,7 +36,12 @@ pub(crate) struct Engine<P, S> {
 
 impl<P: Publish, S: RelayStore> Engine<P, S> {
     pub(crate) fn new(calls: Calls<P, S>) -> Self {
-        Self { calls, version_checked: OnceCell::new(), memory: Mutex::default(), targets: TargetRecorder::default() }
+        Self {
+            calls,
+            version_checked: OnceCell::new(),
+            memory: Mutex::default(),
+            targets: TargetRecorder::default(),
+        }
     }
 
     pub(crate) async fn run(
@@ -128,7 +133,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         let error = error.map(Error::store);
         let is_database_away = error.is_some_and(outbox_store::Error::leaves_nothing_to_write_to);
         // If the run has counts, it is worth one more try: the database may be back.
-        if is_database_away && report.counts.claimed == 0 {
+        if is_database_away && report.counts.claimed + report.expired == 0 {
             return;
         }
         let own_fault = report.own_fault.as_ref().map(|fault| fault.code.as_str());

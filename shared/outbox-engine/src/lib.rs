@@ -8,6 +8,7 @@
 //!   engine.rs          starts a run and reports it (targets.rs: records the destinations of the settings)
 //!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
 //!     run/bookmark.rs  when to move the bookmark, which keeps queries fast during a long transaction
+//!     run/expire.rs    marks messages dead that are older than their destination's max_age
 //!     run/suspects.rs  the phase for messages whose relays died
 //!   sender.rs          starts requests, uploads and marks, and handles their results
 //!     overtaken.rs     logs and counts messages that lost their place in a FIFO group

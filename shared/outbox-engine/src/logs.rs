@@ -20,7 +20,8 @@ pub(crate) struct Warning {
     at: Instant,
 }
 
-/// Logs a message that is dead or will be retried. Every dead one is logged, because someone must look at it.
+/// Logs a message that is dead or will be retried. Every dead one is logged, because someone must look at it. Expired
+/// messages can be millions, so `destination/expiry.rs` only logs their count.
 pub(crate) fn failure(message: &Message, mark: &Mark) {
     if let Mark::Dead { reason, code, .. } = mark {
         tracing::error!(

@@ -28,6 +28,8 @@ pub(crate) struct Pace {
     pub(crate) scan_took: Duration,
     /// After a query for groups, claims go first for as long as it took. So neither starves the other.
     pub(crate) claims_first_until: Instant,
+    /// After a sweep for expired messages, other work goes first for as long as it took.
+    pub(crate) sweep_at: Instant,
     /// Polls are timed from the last step that queried, except for suspects.
     pub(crate) queried_at: Instant,
     /// The error that is being retried. The run fails with it if time runs out first.
@@ -45,6 +47,7 @@ impl Pace {
             rescan_at: now,
             scan_took: Duration::ZERO,
             claims_first_until: now,
+            sweep_at: now,
             queried_at: now,
             last_error: None,
             poll,

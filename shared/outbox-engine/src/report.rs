@@ -48,6 +48,8 @@ pub struct FullReport {
     /// Messages that failed, or may have, while a later one of their group in the same request was accepted. Only FIFO
     /// targets with the option `batch_groups` have any.
     pub overtaken: u64,
+    /// Messages that were older than their destination's `max_age`. They are counted as dead, too.
+    pub expired: u64,
     /// The first ten destinations, by name, that have due messages but are not in this relay's settings.
     pub unknown_destinations: Vec<String>,
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
@@ -95,6 +97,12 @@ impl FullReport {
         }
     }
 
+    pub(crate) fn add_expired(&mut self, destination: &str, n_messages: u64) {
+        self.expired += n_messages;
+        self.counts.dead += n_messages;
+        self.figures(destination).failed += n_messages;
+    }
+
     fn figures(&mut self, destination: &str) -> &mut Figures {
         self.by_destination.entry(destination.to_owned()).or_default()
     }
@@ -119,6 +127,7 @@ impl FullReport {
             fenced = self.counts.fenced,
             released = self.counts.released,
             overtaken = self.overtaken,
+            expired = self.expired,
             drained = self.counts.drained,
             oldest_due_seconds = self.counts.oldest_due_seconds,
             unknown_destinations = unknown,

@@ -3,14 +3,15 @@
 //! The loop makes one query at a time. It always waits through the [`Sender`], so sending and marking never pause.
 
 mod bookmark;
+mod expire;
 pub(crate) mod suspects;
 
 use futures_util::FutureExt;
 use outbox_publish::Publish;
-use outbox_store::{Claim, Wanted};
+use outbox_store::Wanted;
 use tokio::time::Instant;
 
-use crate::calls::Calls;
+use crate::calls::{Calls, Leased};
 use crate::cutoff::{Times, within};
 use crate::destination::{DestinationState, Level, NOT_SUSPECT};
 use crate::error::Error;
@@ -39,6 +40,8 @@ enum Step {
     FindGroups,
     /// Lease messages and queue them (`claim.sql`, `claim_groups.sql`).
     Claim,
+    /// Mark expired messages dead (`expire.sql`).
+    Sweep,
     /// Send messages whose relays died, apart from all others.
     Suspects,
     /// Wait for the sender's next result, or until that time.
@@ -67,6 +70,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
                 Step::Scan => self.scan().await,
                 Step::FindGroups => self.find_groups().await,
                 Step::Claim => self.claim().await,
+                Step::Sweep => self.sweep().await,
                 Step::Suspects => self.send_suspects().await,
                 Step::Wait(until) => {
                     let until = until.into_iter().chain(self.times.start_until).min();
@@ -80,6 +84,9 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
             }
         }
         self.sender.work_until(Sender::is_idle, None).await;
+        for destination in &mut self.sender.destinations.all {
+            destination.expiry.log(&destination.settings.name);
+        }
         self.sender.failure.or(self.pace.last_error).map_or(Ok(()), Err)
     }
 
@@ -97,14 +104,17 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         }
         let can_claim = self.sender.destinations.any(DestinationState::wants_claim);
         let can_find = self.sender.destinations.any(DestinationState::wants_groups);
+        let can_sweep = self.sender.destinations.any(|it| it.expiry.sweep.is_some());
         if now >= self.suspects.check_at {
             Step::Suspects
-        } else if !can_claim && !can_find {
+        } else if !can_claim && !can_find && !can_sweep {
             self.next_step_without_work(now)
         } else if can_claim && now < self.pace.claims_first_until {
             Step::Claim
         } else if now >= self.pace.rescan_at {
             Step::Scan
+        } else if can_sweep && (now >= self.pace.sweep_at || !(can_claim || can_find)) {
+            Step::Sweep
         } else if can_find {
             Step::FindGroups
         } else {
@@ -164,28 +174,31 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
     async fn claim(&mut self) -> Result<(), Error> {
         let n_messages = self.sender.batch_size.next(self.times.start_until);
         let wanted = self.sender.destinations.divide(n_messages);
-        let claim = self.lease(&wanted, NOT_SUSPECT).await.inspect_err(|_| {
+        let leased = self.lease(&wanted, NOT_SUSPECT).await.inspect_err(|_| {
             // The groups that it asked for must be found again.
             for destination in &mut self.sender.destinations.all {
                 destination.groups.freed(Vec::new());
             }
         })?;
         self.pace.queried_at = Instant::now();
+        let claim = &leased.claim;
         self.sender.batch_size.claimed(claim.messages.len(), claim.is_cut);
-        self.sender.destinations.claimed(&wanted, &claim);
-        self.sender.enqueue(claim);
+        self.sender.destinations.claimed(&wanted, claim);
+        let leased = self.without_expired(leased).await?;
+        self.sender.enqueue(leased);
         Ok(())
     }
 
-    async fn lease(&mut self, wanted: &Wanted, lost: Level) -> Result<Claim, Error> {
-        let claim = self.while_sending(self.calls.claim(wanted, lost, self.times).boxed()).await?;
-        self.sender.destinations.probed(wanted, &claim);
+    async fn lease(&mut self, wanted: &Wanted, lost: Level) -> Result<Leased, Error> {
+        let leased = self.while_sending(self.calls.claim(wanted, lost, self.times).boxed()).await?;
+        let claim = &leased.claim;
+        self.sender.destinations.probed(wanted, claim);
         if !claim.messages.is_empty() {
             self.pace.found_messages();
             self.sender.report.counts.claimed += claim.messages.len() as u64;
             self.sender.report.counts.drained = false;
         }
-        Ok(claim)
+        Ok(leased)
     }
 
     async fn query<T>(&mut self, query: impl Future<Output = Answer<T>>) -> Result<T, Error> {

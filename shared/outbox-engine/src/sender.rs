@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::batch_size::BatchSize;
-use crate::calls::Calls;
+use crate::calls::{Calls, Leased};
 use crate::cutoff::Times;
 use crate::destination::{Batch, Request, Upload};
 use crate::destinations::DestinationStates;
@@ -136,7 +136,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     }
 
     /// Puts claimed messages into their destinations' queues.
-    pub(crate) fn enqueue(&mut self, claim: Claim) {
+    pub(crate) fn enqueue(&mut self, Leased { claim, deadlines }: Leased) {
         if claim.messages.is_empty() {
             return;
         }
@@ -147,8 +147,14 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         }
         for (to, messages) in sorted {
             let state = &mut self.destinations.all[to];
-            let (mut batch, marks) =
-                Batch::new(messages, &state.settings, &self.calls.policy, claim.token, open.cutoff);
+            let (mut batch, marks) = Batch::new(
+                messages,
+                &state.settings,
+                &self.calls.policy,
+                claim.token,
+                open.cutoff,
+                &deadlines,
+            );
             batch.is_probe = claim.probes.contains(&state.settings.name);
             if self.calls.destinations.batches_groups(&state.settings.name) {
                 batch.packer.batch_groups();

@@ -2,11 +2,12 @@
 
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
-    Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Store, Tally, Terms,
-    Visited, Wanted,
+    Ages, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom, Marks,
+    Store, Tally, Terms, Visited, Wanted,
 };
 
 use crate::report::FullReport;
@@ -34,7 +35,13 @@ pub(crate) trait RelayStore: Send + Sync {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> impl Future<Output = Answer<Claim>> + Send;
+    ) -> impl Future<Output = Answer<(Claim, Ages)>> + Send;
+
+    fn expire(
+        &self,
+        max_ages: &[(String, Duration)],
+        candidates: Candidates<'_>,
+    ) -> impl Future<Output = Answer<Vec<(i64, String)>>> + Send;
 
     fn isolate(&self, token: ClaimToken, id: i64) -> impl Future<Output = Answer<()>> + Send;
 
@@ -95,8 +102,16 @@ impl RelayStore for Store {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> Answer<Claim> {
-        Store::claim(self, wanted, lost_claims, terms).await
+    ) -> Answer<(Claim, Ages)> {
+        Store::claim_with_ages(self, wanted, lost_claims, terms).await
+    }
+
+    async fn expire(
+        &self,
+        max_ages: &[(String, Duration)],
+        candidates: Candidates<'_>,
+    ) -> Answer<Vec<(i64, String)>> {
+        Store::expire(self, max_ages, candidates).await
     }
 
     async fn isolate(&self, token: ClaimToken, id: i64) -> Answer<()> {

@@ -4,6 +4,7 @@ mod bookmark;
 mod breaker;
 mod bucket;
 mod claims;
+mod expiry;
 mod logs;
 mod marks;
 mod memory_store;

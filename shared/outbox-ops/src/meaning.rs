@@ -246,6 +246,16 @@ pub const CLASSES: &[Class] = &[
         }],
     },
     Class {
+        name: "Expired",
+        handling: "The relay does not send the message. It is dead, with `dead_reason` `expired`, and never holds its group.",
+        rows: &[Row {
+            codes: "expired",
+            meaning: "the message waited for longer than its destination's max_age",
+            advice: "find what delayed it: a pause, an outage, a blocked group or a stopped relay. Then discard it. A \
+                     redrive restarts its age, and sends it late",
+        }],
+    },
+    Class {
         name: "Unknown destination",
         handling: "The message waits, and `outbox status` names the destination. Only relays of schema version 8 and \
                    older marked it dead with this code.",

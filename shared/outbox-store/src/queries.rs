@@ -54,12 +54,12 @@ queries! {
         claim(UUID, TEXT, INT8, INT4, INT4, TEXT_ARRAY, INT4_ARRAY, INT8_ARRAY, INT8, BOOL) -> [
             id, message_id, destination, message_type, message_group, payload, content_type, headers,
             correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed, created_at, tracestate,
-            is_fresh, is_cut
+            is_fresh, is_cut, age_seconds
         ];
         claim_groups(UUID, TEXT, INT8, INT4, INT4, TEXT_ARRAY, TEXT_ARRAY, INT4_ARRAY, INT8, BOOL) -> [
             id, message_id, destination, message_type, message_group, payload, content_type, headers,
             correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed, created_at, tracestate,
-            is_cut
+            is_cut, age_seconds
         ];
         groups(TEXT_ARRAY, TEXT_ARRAY, INT4) -> [destination, message_group, lost_claims];
         probe(UUID, TEXT_ARRAY, INT8) -> [name];
@@ -69,6 +69,7 @@ queries! {
         mark_dispatched(UUID, INT8_ARRAY, TEXT_ARRAY) -> [id];
         mark_retry(UUID, INT8_ARRAY, INT8_ARRAY, BOOL_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [id];
         mark_dead(UUID, INT8_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, BOOL_ARRAY) -> [id];
+        expire(TEXT_ARRAY, INT8_ARRAY, INT4, UUID, INT8_ARRAY) -> [id, destination];
         release(UUID, INT8_ARRAY) -> [id];
         isolate(UUID, INT8) -> [id];
         unlocked(INT8_ARRAY) -> [id];

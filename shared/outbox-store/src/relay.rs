@@ -4,6 +4,7 @@ mod bookmark;
 pub(crate) mod breaker;
 pub(crate) mod claim;
 pub(crate) mod due;
+pub(crate) mod expire;
 pub(crate) mod figures;
 pub(crate) mod groups;
 pub(crate) mod mark;

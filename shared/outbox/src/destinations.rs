@@ -6,6 +6,7 @@ mod given;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -65,15 +66,21 @@ impl Destinations {
         self.0.get(name).is_some_and(|it| it.batches_groups)
     }
 
+    /// How long a message to that destination may be due before it expires. Only [`from_json`](Self::from_json) sets it.
+    pub fn max_age(&self, name: &str) -> Option<Duration> {
+        self.0.get(name)?.max_age
+    }
+
     /// Whether messages of any of them are sent in an envelope.
     pub fn any_enveloped(&self) -> bool {
         self.iter().any(|destination| destination.envelope != Envelope::Raw)
     }
 
-    /// Whether any of them needs a message's time: for an envelope, or for an event on a bus.
+    /// Whether any of them needs a message's time: for an envelope, for an event on a bus, or for its `max_age`.
     #[doc(hidden)]
     pub fn any_needs_time(&self) -> bool {
         self.iter().any(|it| it.envelope != Envelope::Raw || it.target.bus().is_some())
+            || self.0.values().any(|it| it.max_age.is_some())
     }
 
     /// All destinations in order of their names.

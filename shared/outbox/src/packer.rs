@@ -226,12 +226,35 @@ impl Packer {
         }
     }
 
+    /// Keeps these messages out of all later requests, and with each the rest of its group. They stay unsent.
+    #[doc(hidden)]
+    pub fn hold_back(&mut self, is_held: impl Fn(&Message) -> bool) {
+        for group in self.groups.values_mut() {
+            if let Some(first) = group.behind.iter().position(|entry| is_held(&entry.message)) {
+                self.stopped.extend(group.behind.drain(first..));
+            }
+        }
+        for queue in [&mut self.ready, &mut self.to_store] {
+            while let Some(entry) = take_first(queue, &is_held) {
+                let name = entry.message.message_group.as_ref();
+                if let Some(group) = name.and_then(|name| self.groups.get_mut(name)) {
+                    self.stopped.extend(group.behind.drain(..));
+                }
+                self.stopped.push(entry);
+            }
+        }
+    }
+
     /// Everything that was never handed out.
     pub fn into_unsent(self) -> impl Iterator<Item = Entry> {
         let ready = self.ready.into_iter().chain(self.to_store);
         let behind = self.groups.into_values().flat_map(|group| group.behind);
         ready.chain(behind).chain(self.stopped)
     }
+}
+
+fn take_first(queue: &mut VecDeque<Entry>, test: impl Fn(&Message) -> bool) -> Option<Entry> {
+    queue.remove(queue.iter().position(|entry| test(&entry.message))?)
 }
 
 fn prepare(

@@ -78,8 +78,10 @@ async fn relays_with_different_settings_add_up_and_old_destinations_drop_out() {
     assert_eq!(column(&all["destinations"], "name").len(), 2_000);
     assert_eq!(all["is_partial"], true);
 
-    db.run("UPDATE outbox.destination SET target = 'old', target_seen_at = now() - interval '8 days'")
-        .await;
+    db.run(
+        "UPDATE outbox.destination SET target = 'old', target_seen_at = now() - interval '8 days'",
+    )
+    .await;
     assert!(relay.record_targets(&topics(7..8)).await.unwrap());
     let targets = column(&known(&store).await["destinations"], "target");
     assert_eq!(targets, ["arn:aws:sns:eu-west-1:1:t7"]);
@@ -88,8 +90,10 @@ async fn relays_with_different_settings_add_up_and_old_destinations_drop_out() {
 #[tokio::test]
 async fn recording_skips_a_locked_destination_and_keeps_a_pause() {
     let (db, store) = set_up().await;
-    db.run("INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('d0000', now(), 'me')")
-        .await;
+    db.run(
+        "INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('d0000', now(), 'me')",
+    )
+    .await;
     db.run("BEGIN; SELECT FROM outbox.destination FOR UPDATE").await;
     assert!(!db.store().record_targets(&topics(0..2)).await.unwrap());
     assert_eq!(column(&known(&store).await["destinations"], "name"), ["d0001"]);
@@ -123,8 +127,10 @@ async fn a_run_with_too_many_destinations_keeps_the_failing_and_the_busiest() {
 async fn a_busy_run_of_an_older_relay_makes_the_figures_partial() {
     let (db, store) = set_up().await;
     for (n, is_partial) in [(0, false), (7, true)] {
-        db.run(&format!("SELECT outbox.record_run('relay', 'old', 0, NULL, '{{\"dispatched\": {n}}}')"))
-            .await;
+        db.run(&format!(
+            "SELECT outbox.record_run('relay', 'old', 0, NULL, '{{\"dispatched\": {n}}}')"
+        ))
+        .await;
         assert_eq!(activity(&store, "orders").await["is_partial"], is_partial);
     }
     assert_eq!(query(&store, json!({"command": "activity"})).await["is_partial"], false);

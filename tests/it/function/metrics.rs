@@ -131,6 +131,31 @@ async fn an_overtaken_message_is_logged_and_counted_and_a_run_without_one_writes
     assert!(!relay.process.output().contains("s3cret"));
 }
 
+#[tokio::test]
+async fn a_backlog_of_expired_messages_is_counted_as_dead_and_logged_in_few_lines() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let destinations = json!({"orders": {"target": endpoint.queue_url("orders"), "max_age": "1h"}});
+    let destinations = destinations.to_string();
+    let relay = relay(&db.url(), &endpoint, &[("OUTBOX_DESTINATIONS", &destinations)]).await;
+    db.fill(4_500, "destination, created_at", "'orders', now() - interval '2 hours'").await;
+    db.pending(1).await;
+    let report = relay.invoke(&json!({}), MINUTE).await.unwrap();
+    assert_eq!(values(&report, ["expired", "dead", "claimed", "dispatched"]), [4_500, 4_500, 1, 1]);
+
+    let lines = metric_lines(&relay).await;
+    let line = lines.iter().find(|line| line["destination"].is_null()).unwrap();
+    assert_eq!(values(line, ["outbox.expired.messages", "outbox.dead.messages"]), [4_500; 2]);
+    let output = relay.process.output();
+    let logged = output.lines().filter_map(|line| line.parse::<Value>().ok());
+    let errors: Vec<_> = logged.filter(|line| line["level"] == "ERROR").collect();
+    assert!(errors.len() <= 3, "{errors:?}");
+    assert_eq!(
+        errors.iter().filter_map(|line| line["outbox.expired"].as_u64()).sum::<u64>(),
+        4_500
+    );
+}
+
 /// The ages of the overall lines, or of those of a destination: whether each run found something to be delivered.
 fn is_something_due(lines: &[Value]) -> Vec<bool> {
     lines.iter().map(|line| line["outbox.backlog.age"].as_f64().unwrap() > 0.0).collect()

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use outbox_ops::{
-    ActivityReport, AuditPage, DeadLetters, Discarded, KnownDestinations, Page, Paused, Preview, Redriven, Resumed,
-    Shown, Status,
+    ActivityReport, AuditPage, DeadLetters, Discarded, KnownDestinations, Page, Paused, Preview,
+    Redriven, Resumed, Shown, Status,
 };
 use ts_rs::{Config, TS, TypeVisitor};
 

@@ -32,6 +32,7 @@ const cases = Object.entries({
         fair: true,
         on_dead: 'hold',
         batch_groups: false,
+        max_age: '10m',
         envelope: 'cloudevents',
         source: '/shop',
         detail_type: 'order',

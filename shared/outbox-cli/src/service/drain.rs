@@ -174,6 +174,7 @@ fn add(sum: &mut FullReport, report: &FullReport) {
     sum.counts.fenced += report.counts.fenced;
     sum.counts.released += report.counts.released;
     sum.overtaken += report.overtaken;
+    sum.expired += report.expired;
     sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
@@ -200,6 +201,9 @@ fn text(Drained { sum, left, rows_hidden, .. }: &Drained) -> String {
     }
     if sum.counts.dead > 0 {
         lines.push(format!("dead: {}; see outbox list --status dead", messages(sum.counts.dead)));
+    }
+    if sum.expired > 0 {
+        lines.push(format!("expired: {} of the dead, older than max_age", sum.expired));
     }
     for of in left {
         lines.push(hanging("left: ", &left::sentence(of), width()));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use outbox::{ClaimToken, Destination, Mark, Message, Packer, RunPolicy};
 use tokio::time::Instant;
 
-use super::LocalBreaker;
+use super::{Deadlines, LocalBreaker};
 use crate::cutoff::Cutoff;
 use crate::logs;
 
@@ -18,6 +18,7 @@ pub(crate) struct Batch {
     pub(crate) cutoff: Cutoff,
     /// Hands out requests, and keeps each group in order.
     pub(crate) packer: Packer,
+    pub(crate) deadlines: Deadlines,
     /// Requests and uploads in flight.
     pub(crate) n_calls: usize,
     pub(crate) n_bytes: u64,
@@ -35,7 +36,9 @@ impl Batch {
         policy: &RunPolicy,
         token: ClaimToken,
         cutoff: Cutoff,
+        deadlines: &Deadlines,
     ) -> (Self, Vec<(i64, Mark)>) {
+        let deadlines = deadlines.only(&messages);
         let n_bytes = messages.iter().map(|it| (it.payload.len() + it.headers.len()) as u64).sum();
         let busy_groups = busy_groups(&messages, policy.batch_size / BUSY_GROUP_FRACTION);
         let mut marks = Vec::new();
@@ -43,7 +46,17 @@ impl Batch {
             logs::failure(it, &mark);
             marks.push((it.id, mark));
         });
-        (Self { token, cutoff, packer, n_calls: 0, n_bytes, is_probe: false, busy_groups }, marks)
+        let is_probe = false;
+        (
+            Self { token, cutoff, packer, deadlines, n_calls: 0, n_bytes, is_probe, busy_groups },
+            marks,
+        )
+    }
+
+    /// The packer, without the messages that have expired by now.
+    pub(crate) fn packer_at(&mut self, now: Instant) -> &mut Packer {
+        self.deadlines.enforce(&mut self.packer, now);
+        &mut self.packer
     }
 
     pub(crate) fn may_send(&self, breaker: &LocalBreaker, now: Instant) -> bool {

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::Run;
 use crate::batch_size::even_parts;
+use crate::calls::Leased;
 use crate::cutoff::within;
 use crate::destination::Level;
 use crate::error::Error;
@@ -87,22 +88,25 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         let claim = self.claim_suspects().await;
         self.suspects.check_at = Instant::now() + CHECK_EVERY;
         self.suspects.may_exist |= !matches!(claim, Ok(None));
-        if let Some(claim) = claim? {
-            self.send_or_release(claim).await;
+        let Some(leased) = claim? else { return Ok(()) };
+        let leased = self.without_expired(leased).await?;
+        if !leased.claim.messages.is_empty() {
+            self.send_or_release(leased).await;
         }
         Ok(())
     }
 
     /// This returns no `Result`, so that no `?` can drop the claim.
-    async fn send_or_release(&mut self, claim: Claim) {
+    async fn send_or_release(&mut self, leased: Leased) {
         let started = Instant::now();
+        let claim = &leased.claim;
         let attempt = Attempt::of(&claim.messages, self.calls.policy.max_attempts);
-        if !self.make_way(&claim, attempt).await {
-            self.sender.release(claim);
+        if !self.make_way(claim, attempt).await {
+            self.sender.release(leased.claim);
             return;
         }
         let token = claim.token;
-        self.sender.enqueue(claim);
+        self.sender.enqueue(leased);
         let limit = (attempt != Attempt::Last).then(|| Instant::now() + WAIT_FOR_SUSPECTS);
         if !self.sender.work_until(|sender| !sender.holds(token), limit).await {
             self.suspects.overdue.push(token);
@@ -143,7 +147,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
     }
 
     /// Claims suspects of the worst level that has any: first those with a group, then those without.
-    async fn claim_suspects(&mut self) -> Result<Option<Claim>, Error> {
+    async fn claim_suspects(&mut self) -> Result<Option<Leased>, Error> {
         let indexes = self.destinations_with_suspects();
         for (level, most) in LEVELS {
             let most = self.calls.policy.batch_size.clamp(1, most);
@@ -153,9 +157,9 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
                     if wanted.is_empty() || self.is_over() {
                         continue;
                     }
-                    let claim = self.lease(&wanted, level.clone()).await?;
-                    if !claim.messages.is_empty() {
-                        return Ok(Some(claim));
+                    let leased = self.lease(&wanted, level.clone()).await?;
+                    if !leased.claim.messages.is_empty() {
+                        return Ok(Some(leased));
                     }
                 }
             }

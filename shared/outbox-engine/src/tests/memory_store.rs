@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Tally, Terms, Visited, Wanted,
+    Ages, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Tally, Terms,
+    Visited, Wanted,
 };
 
 use super::*;
@@ -24,6 +25,7 @@ pub(super) enum Query {
     MoveBookmark,
     Scan,
     Claim,
+    Expire,
     Isolate,
     /// A mark with at least one result.
     Mark,
@@ -61,6 +63,7 @@ pub(super) struct Row {
     pub(super) status: Status,
     /// Whether somebody else holds the row's lock.
     pub(super) is_locked: bool,
+    enqueued_at: Instant,
     token: Option<ClaimToken>,
     /// The end of a lease, or of the wait for a retry.
     claimable_at: Instant,
@@ -92,6 +95,7 @@ impl MemoryStore {
             message,
             status: Status::Pending,
             is_locked: false,
+            enqueued_at: Instant::now(),
             token: None,
             claimable_at: Instant::now(),
         };
@@ -283,8 +287,36 @@ impl RelayStore for MemoryStore {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> Answer<Claim> {
-        self.answer(Query::Claim, |tables| tables.claim(wanted, &lost_claims, terms.lease)).await
+    ) -> Answer<(Claim, Ages)> {
+        self.answer(Query::Claim, |tables| {
+            let claim = tables.claim(wanted, &lost_claims, terms.lease);
+            let age = |it: &Message| (it.id, tables.rows[&it.id].enqueued_at.elapsed());
+            let ages = claim.messages.iter().map(age).collect();
+            (claim, ages)
+        })
+        .await
+    }
+
+    /// Only for claimed messages, because this store's scans never report an old one.
+    async fn expire(
+        &self,
+        max_ages: &[(String, Duration)],
+        candidates: Candidates<'_>,
+    ) -> Answer<Vec<(i64, String)>> {
+        let Candidates::Claimed(_, ids) = candidates else { unreachable!("no sweep is due") };
+        let max_ages: BTreeMap<_, _> = max_ages.iter().cloned().collect();
+        self.answer(Query::Expire, |tables| {
+            let rows = tables.rows.values_mut().filter(|row| {
+                ids.contains(&row.message.id)
+                    && row.enqueued_at.elapsed() >= max_ages[&row.message.destination]
+            });
+            let expire = |row: &mut Row| {
+                row.status = Status::Dead;
+                (row.message.id, row.message.destination.clone())
+            };
+            rows.map(expire).collect()
+        })
+        .await
     }
 
     async fn isolate(&self, _: ClaimToken, id: i64) -> Answer<()> {

@@ -4,6 +4,7 @@ use outbox::{DeadReason, Mark, OnDead, RunPolicy};
 
 use super::*;
 use crate::cutoff::Times;
+use crate::destination::Deadlines;
 use crate::destination::{Batch, DestinationState, Request};
 
 fn state() -> DestinationState {
@@ -17,8 +18,14 @@ fn push(
     let policy = RunPolicy::default();
     let now = Instant::now();
     let cutoff = Times::new(now, None, &policy).cutoff(now + policy.lease);
-    let (batch, marks) =
-        Batch::new(Vec::from_iter(messages), &state.settings, &policy, token(), cutoff);
+    let (batch, marks) = Batch::new(
+        Vec::from_iter(messages),
+        &state.settings,
+        &policy,
+        token(),
+        cutoff,
+        &Deadlines::default(),
+    );
     state.queue.push(batch);
     marks
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use outbox::{ClaimCheck, Entry, RunPolicy, StoredBody};
+use outbox::{ClaimCheck, Destinations, Entry, RunPolicy, StoredBody};
 use outbox_publish::Publish;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +33,8 @@ pub(super) struct Rig {
     pub(super) store: MemoryStore,
     pub(super) policy: RunPolicy,
     pub(super) stop: CancellationToken,
+    /// Replaces the destinations `a` and `b`.
+    pub(super) destinations: Option<Destinations>,
     sent: Arc<Mutex<Vec<(i64, Instant)>>>,
 }
 
@@ -83,7 +85,10 @@ impl Rig {
         let engine = Engine::new(Calls {
             store: self.store.clone(),
             publisher: Broker { sent: Arc::clone(&self.sent), crash: crash.clone() },
-            destinations: [destination("a"), destination("b")].into_iter().collect(),
+            destinations: self
+                .destinations
+                .clone()
+                .unwrap_or_else(|| ["a", "b"].map(destination).into_iter().collect()),
             policy: self.policy.clone(),
             claimed_by: "test".into(),
         });

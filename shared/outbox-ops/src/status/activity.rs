@@ -80,7 +80,8 @@ impl ActivityOptions {
     /// # Errors
     /// [`VerbError::Usage`] says what is allowed.
     pub fn check(&self) -> Result<(), VerbError> {
-        let is_name = |name: &str| (1..=128).contains(&name.chars().count()) && !name.contains('\0');
+        let is_name =
+            |name: &str| (1..=128).contains(&name.chars().count()) && !name.contains('\0');
         if !self.destination.as_deref().is_none_or(is_name) {
             let allowed = "allowed: 1 to 128 characters, for example \"orders\"";
             return Err(VerbError::Usage(format!("the destination's name is invalid; {allowed}")));

@@ -63,6 +63,8 @@ pub struct RunMetrics {
     pub released: u64,
     /// Messages that a later one of their FIFO group overtook.
     pub overtaken: u64,
+    /// Dead messages that were older than their destination's `max_age`.
+    pub expired: u64,
     /// Age of the oldest due message of all, in seconds; 0 if none is due, `None` if unknown.
     pub oldest_due_seconds: Option<f64>,
     /// Message groups that a dead message holds back; `None` if unknown.
@@ -156,8 +158,9 @@ impl Run<'_> {
             (&table::LOST_LEASES, Count(run.lease_lost)),
             (&table::RELEASED, Count(run.released)),
         ];
-        // A count of 0 would make every relay pay for a metric that only `batch_groups` needs.
+        // A count of 0 would make every relay pay for metrics that only `batch_groups` and `max_age` need.
         values.extend((run.overtaken > 0).then_some((&table::OVERTAKEN, Count(run.overtaken))));
+        values.extend((run.expired > 0).then_some((&table::EXPIRED, Count(run.expired))));
         values.extend(run.oldest_due_seconds.map(|age| (&table::BACKLOG_AGE, Seconds(age))));
         values.extend(run.held_groups.map(|n| (&table::HELD_GROUPS, Count(n))));
         values.extend(run.open_breakers.map(|n| (&table::OPEN_BREAKERS, Count(n))));

@@ -74,7 +74,7 @@ pub struct Terms<'a> {
     /// Most bytes of payloads and headers, so that they fit into memory. One message comes whatever its size, or one without
     /// and one with a group.
     pub max_bytes: u64,
-    /// Whether each message comes with the time when it was enqueued, which only an envelope needs.
+    /// Whether each message comes with the time when it was enqueued, which an envelope or a bus needs.
     pub for_envelopes: bool,
 }
 
@@ -103,6 +103,10 @@ impl Claim {
     }
 }
 
+/// How long each claimed message had been due at its claim, by id. Empty unless [`Terms::for_envelopes`] is set.
+#[doc(hidden)]
+pub type Ages = BTreeMap<i64, Duration>;
+
 /// How long a relay may take to probe a destination: a call with all its attempts, and one more for each entry.
 const PROBE: Duration = Duration::from_mins(1);
 
@@ -125,6 +129,20 @@ impl Store {
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
     ) -> Result<Claim, Error> {
+        Ok(self.claim_with_ages(wanted, lost_claims, terms).await?.0)
+    }
+
+    /// Like [`Store::claim`], and also returns the messages' ages.
+    ///
+    /// # Errors
+    /// See [`Store::claim`].
+    #[doc(hidden)]
+    pub async fn claim_with_ages(
+        &self,
+        wanted: &Wanted,
+        lost_claims: RangeInclusive<i32>,
+        terms: Terms<'_>,
+    ) -> Result<(Claim, Ages), Error> {
         let token = ClaimToken::new(Uuid::new_v4());
         let uuid = token.as_uuid();
         let lease_ms = connection::milliseconds(terms.lease);
@@ -185,7 +203,8 @@ impl Store {
         let is_cut = claimed.iter().any(|rows| rows.first().is_some_and(|row| row.get("is_cut")));
         let mut messages: Vec<Message> = claimed.iter().flatten().map(message).collect();
         messages.sort_unstable_by_key(|message| message.id);
-        Ok(Claim { token, messages, probes, ends, is_cut, leased_until })
+        let ages = claimed.iter().flatten().filter(|_| terms.for_envelopes).map(age).collect();
+        Ok((Claim { token, messages, probes, ends, is_cut, leased_until }, ages))
     }
 }
 
@@ -253,6 +272,12 @@ fn message(row: &Row) -> Message {
         created_at: cell::<Option<Moment>>(row, 14).map(|Moment(moment)| moment),
         tracestate: cell(row, 15),
     }
+}
+
+/// The message's id and age. The age is the last column of both statements.
+fn age(row: &Row) -> (i64, Duration) {
+    let seconds: f64 = cell(row, row.len() - 1);
+    (cell(row, 0), Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))
 }
 
 /// A column's value; what is no such value is a bug here or a change there, and told by its name.

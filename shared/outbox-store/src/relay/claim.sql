@@ -10,7 +10,7 @@
 --   $8 bigint[]  of each the id to go on after, for fresh messages. Whatever lies before it waits for a claim that begins
 --                there: a lower id can commit later. It skips the messages that this run has claimed already.
 --   $9 bigint    most bytes of payloads and headers; the first message comes in any case
---   $10 boolean  whether to return created_at, which only an envelope needs; else it is NULL
+--   $10 boolean  whether to return created_at and age_seconds (see expire.sql); else they are NULL
 -- Returns the leased messages in order of id, with their attempt number; lost_claims counts the claims in a row before
 -- this one that ended without an outcome (a lease that stands in the row is that of one), was_alone tells whether
 -- isolate.sql announced it, has_failed whether an attempt failed since it was enqueued or redriven, is_fresh whether it was never
@@ -99,12 +99,17 @@ leased AS (
               m.first_failed_at IS NOT NULL AS has_failed,
               CASE WHEN $10::boolean THEN m.created_at END AS created_at,
               m.tracestate,
-              m.available_at IS NULL AS is_fresh
+              m.available_at IS NULL AS is_fresh,
+              CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
+                  CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
+                       ELSE coalesce(m.first_due_at, m.first_failed_at) END)
+              END AS age_seconds
 )
 SELECT id, message_id, destination, message_type, message_group,
        coalesce(payload, '') AS payload,
        content_type, headers, correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed,
        created_at, tracestate, is_fresh,
-       EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut
+       EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut,
+       age_seconds
 FROM leased
 ORDER BY id

@@ -9,7 +9,7 @@
 --   $7 text[]    groups, each once
 --   $8 integer[] quota of each: most messages to lease
 --   $9 bigint    most bytes of payloads and headers; the first message comes in any case
---   $10 boolean  whether to return created_at, which only an envelope needs; else it is NULL
+--   $10 boolean  whether to return created_at and age_seconds (see expire.sql); else they are NULL
 -- Returns what claim.sql returns, but for is_fresh.
 -- Uses message_group_idx, message_pkey.
 -- Never leases more than the quotas, nor a message while an earlier one of its group is unfinished and not in this
@@ -100,12 +100,17 @@ leased AS (
               m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
               m.first_failed_at IS NOT NULL AS has_failed,
               CASE WHEN $10::boolean THEN m.created_at END AS created_at,
-              m.tracestate
+              m.tracestate,
+              CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
+                  CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
+                       ELSE coalesce(m.first_due_at, m.first_failed_at) END)
+              END AS age_seconds
 )
 SELECT id, message_id, destination, message_type, message_group,
        coalesce(payload, '') AS payload,
        content_type, headers, correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed,
        created_at, tracestate,
-       EXISTS (SELECT FROM unbroken WHERE NOT fits) AS is_cut
+       EXISTS (SELECT FROM unbroken WHERE NOT fits) AS is_cut,
+       age_seconds
 FROM leased
 ORDER BY id

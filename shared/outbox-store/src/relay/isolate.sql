@@ -7,6 +7,7 @@
 -- Uses message_pkey.
 UPDATE outbox.message AS m
 SET first_failed_at = coalesce(m.first_failed_at, now()),
+    first_due_at = CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at) ELSE m.first_due_at END,
     last_error_code = 'no_outcome',
     last_error = m.lost_claims || ' claims in a row ended without an outcome; sent alone since'
 WHERE m.id = $2::bigint

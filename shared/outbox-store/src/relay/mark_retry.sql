@@ -23,6 +23,8 @@ marked AS (
             FROM jsonb_to_record((SELECT by_id FROM outcomes) -> m.id::text)
                 AS outcome (delay_ms bigint, gives_attempt_back boolean, error_code text, error text)
         ),
+        -- The age for expire.sql must outlive available_at.
+        first_due_at = CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at) ELSE m.first_due_at END,
         lost_claims = 0,
         locked_until = NULL,
         first_failed_at = coalesce(m.first_failed_at, now())

@@ -1,6 +1,8 @@
 //! One entry of the map as it was given: a target alone, or an object with limits and more.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::Error as _;
@@ -13,18 +15,22 @@ use crate::envelope::{Envelope, Source};
 use crate::json::problem_in;
 use crate::target::{Target, TargetError};
 
+const MAX_AGE_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_hours(24 * 3_650);
+
 /// A destination, and the options that have no field in the released [`Destination`].
 #[derive(Clone, Debug)]
 pub(super) struct Configured {
     pub(super) destination: Arc<Destination>,
     pub(super) batches_groups: bool,
+    pub(super) max_age: Option<Duration>,
 }
 
 impl From<Destination> for Configured {
     /// By default, groups are batched wherever nothing depends on their order.
     fn from(destination: Destination) -> Self {
         let keeps_order = destination.target.is_fifo() || destination.on_dead == OnDead::Hold;
-        Self { destination: Arc::new(destination), batches_groups: !keeps_order }
+        Self { destination: Arc::new(destination), batches_groups: !keeps_order, max_age: None }
     }
 }
 
@@ -43,6 +49,8 @@ struct Given {
     claim_check: Option<String>,
     claim_check_above: Option<u64>,
     batch_groups: Option<bool>,
+    /// Any JSON, so that a number gets the same advice as a wrong text.
+    max_age: Option<serde_json::Value>,
     #[serde(default)]
     on_dead: OnDead,
 }
@@ -67,6 +75,7 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     let of_target = |source| DestinationError::Target { name: name.clone(), source };
     let target = given.target(&name).map_err(of_target)?;
     given.check_batch_groups(&target).map_err(of_target)?;
+    let max_age = given.max_age().map_err(of_target)?;
     let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
     let destination = Destination::new(name, target);
     let max_bytes = given.max_bytes(&destination)?;
@@ -74,7 +83,7 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     let Given { fair, on_dead, .. } = given;
     let destination =
         Destination { max_bytes, fair, envelope, claim_check, on_dead, ..destination };
-    let mut configured = Configured::from(destination);
+    let mut configured = Configured { max_age, ..Configured::from(destination) };
     configured.batches_groups |= given.batch_groups == Some(true);
     Ok(configured)
 }
@@ -100,6 +109,7 @@ impl Given {
             claim_check: None,
             claim_check_above: None,
             batch_groups: None,
+            max_age: None,
             on_dead: OnDead::Continue,
         }
     }
@@ -122,7 +132,7 @@ impl Given {
                 return bus.with_options(name, self.source.as_deref(), self.detail_type.as_deref());
             }
         };
-        let allowed = "an event bus with source, detail_type, max_bytes and on_dead, for example \
+        let allowed = "an event bus with source, detail_type, max_bytes, max_age and on_dead, for example \
                        {\"target\": \"arn:aws:events:eu-west-1:123456789012:event-bus/shop\", \
                        \"source\": \"shop.orders\"}";
         Err(TargetError::new(given, problem, allowed))
@@ -142,6 +152,20 @@ impl Given {
             _ => return Ok(()),
         };
         Err(TargetError::new(self.target.trim(), problem, allowed))
+    }
+
+    fn max_age(&self) -> Result<Option<Duration>, TargetError> {
+        let Some(given) = &self.max_age else { return Ok(None) };
+        match given.as_str().map(humantime::parse_duration) {
+            Some(Ok(age)) if MAX_AGE_RANGE.contains(&age) && age.subsec_nanos() == 0 => {
+                Ok(Some(age))
+            }
+            _ => Err(TargetError::new(
+                self.target.trim(),
+                "set to an invalid max_age",
+                "whole seconds from \"1s\" to \"3650d\", for example \"max_age\": \"10m\"",
+            )),
+        }
     }
 
     fn max_bytes(&self, destination: &Destination) -> Result<usize, DestinationError> {

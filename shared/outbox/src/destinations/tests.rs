@@ -196,3 +196,19 @@ fn a_target_is_trimmed_and_a_name_is_served_with_and_without_its_spaces() {
     let regions: Vec<_> = read.iter().map(|d| (&*d.name, d.target.region().unwrap())).collect();
     assert_eq!(regions, [(" a ", "r-1"), ("a", "r-1"), ("b", "r-3"), ("b ", "r-2")]);
 }
+
+#[test]
+fn max_age_is_a_duration_of_whole_seconds() {
+    let read = |max_age: &str| {
+        let text = format!(r#"{{"a": {{"target": "arn:aws:sqs:r:1:q", "max_age": {max_age}}}}}"#);
+        Destinations::from_json(&text).map(|all| all.max_age("a").map(|age| age.as_secs()))
+    };
+    for (given, seconds) in [(r#""10m""#, Some(600)), (r#""1h 30m""#, Some(5_400)), ("null", None)]
+    {
+        assert_eq!(read(given).unwrap(), seconds);
+    }
+    for wrong in ["600", r#""600""#, r#""0s""#, r#""-1m""#, r#""1500ms""#, r#""3651d""#, r#""""#] {
+        let error = read(wrong).unwrap_err().to_string();
+        assert!(error.contains("invalid max_age"), "{wrong}: {error}");
+    }
+}

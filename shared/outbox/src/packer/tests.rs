@@ -267,3 +267,17 @@ proptest! {
         prop_assert_eq!(seen.into_iter().collect::<HashSet<_>>(), all);
     }
 }
+
+#[test]
+fn a_message_that_is_held_back_stays_unsent_with_the_rest_of_its_group() {
+    let groups = [None, None, Some("g"), Some("g"), Some("h"), Some("h"), Some("h")];
+    let small = (1..).zip(groups).map(|(id, group)| entry(id, group, 10));
+    let mut packer = Packer::new(1_048_576, small.chain([entry(8, None, WHOLE)]));
+    packer.batch_groups();
+    packer.hold_back(|message| [1, 3, 6, 8].contains(&message.id));
+    assert_eq!(ids(&packer.next_request().unwrap()), [2, 5]);
+    packer.accepted("h");
+    assert!(!packer.has_next());
+    let unsent: HashSet<_> = packer.into_unsent().map(|entry| entry.message.id).collect();
+    assert_eq!(unsent, [1, 3, 4, 6, 7, 8].into());
+}

@@ -96,6 +96,12 @@ pub(super) const OVERTAKEN: Metric = count(
     "Messages that a later one of their group overtook, on a FIFO target with `batch_groups`. Absent if there were none.",
 );
 
+pub(super) const EXPIRED: Metric = count(
+    "outbox.expired.messages",
+    RELAY,
+    "Messages that were older than their destination's `max_age`. They also count as dead. Absent if there were none.",
+);
+
 pub(super) const BACKLOG_AGE: Metric = Metric {
     name: "outbox.backlog.age",
     unit: Unit::Seconds,
@@ -133,6 +139,7 @@ pub const ALL: &[&Metric] = &[
     &LOST_LEASES,
     &RELEASED,
     &OVERTAKEN,
+    &EXPIRED,
     &BACKLOG_AGE,
     &HELD_GROUPS,
     &OPEN_BREAKERS,

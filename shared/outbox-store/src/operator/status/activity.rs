@@ -76,7 +76,11 @@ impl Store {
         step_seconds: u32,
     ) -> Result<Activity, Error> {
         let step_seconds = i64::from(step_seconds.max(1));
-        let params = [(&step_seconds as _, Type::INT8), (&N_STEPS as _, Type::INT4), (&destination as _, Type::TEXT)];
+        let params = [
+            (&step_seconds as _, Type::INT8),
+            (&N_STEPS as _, Type::INT4),
+            (&destination as _, Type::TEXT),
+        ];
         let statements = [
             (include_str!("activity.sql"), &params[..]),
             (include_str!("recent_runs.sql"), &[][..]),

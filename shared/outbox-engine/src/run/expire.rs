@@ -1,0 +1,112 @@
+//! Messages that are older than their destination's `max_age` become dead without being sent.
+//!
+//! Only the database decides that, by its own clock (`expire.sql`). The run has it check in two places:
+//!
+//! - A *sweep* checks a destination's oldest messages, if a scan shows that they are too old. It reads no payload, and also
+//!   reaches what no claim would: behind a pause, an open breaker, or another message of the group.
+//! - After a claim, the messages past their deadline are checked before the rest is queued.
+//!
+//! A message that expires in the queue is released with the rest of its group, and then found in one of these places.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+
+use outbox::Message;
+use outbox_publish::Publish;
+use outbox_store::Candidates;
+use tokio::time::Instant;
+
+use super::Run;
+use crate::calls::Leased;
+use crate::error::Error;
+use crate::mark;
+use crate::store::RelayStore;
+
+/// Messages that one sweep looks at, over all destinations. That takes about a tenth of a second.
+const PER_SWEEP: usize = 2_000;
+
+/// Messages that a sweep looks at for each destination, however many destinations there are.
+const SMALLEST_SHARE: u16 = 10;
+
+impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+    pub(super) async fn sweep(&mut self) -> Result<(), Error> {
+        let all = self.sender.destinations.all.iter();
+        let max_ages: Vec<_> =
+            all.filter_map(|it| Some((it.settings.name.clone(), it.expiry.sweep?))).collect();
+        let share = u16::try_from(PER_SWEEP / max_ages.len()).unwrap_or(0).max(SMALLEST_SHARE);
+        let started = Instant::now();
+        let expired = self.expire(&max_ages, Candidates::Oldest(share)).await?;
+        let counts = count_by_destination(&expired);
+        let now = Instant::now();
+        for (name, _) in &max_ages {
+            if counts.get(name.as_str()).is_none_or(|&n| n < share.into()) {
+                let index = self.sender.destinations.index(name);
+                self.sender.destinations.all[index].expiry.swept(now);
+            }
+        }
+        self.pace.queried_at = now;
+        self.pace.sweep_at = now + (now - started);
+        Ok(())
+    }
+
+    /// Takes the expired messages out of a claim. After an error, the whole claim is released.
+    pub(super) async fn without_expired(&mut self, mut leased: Leased) -> Result<Leased, Error> {
+        let Leased { claim, deadlines } = &mut leased;
+        let now = Instant::now();
+        let late: Vec<_> =
+            claim.messages.iter().filter(|it| deadlines.has_passed(it, now)).collect();
+        if late.is_empty() {
+            return Ok(leased);
+        }
+        let ids: Vec<_> = late.iter().map(|message| message.id).collect();
+        let max_age = |Message { destination, .. }: &Message| {
+            Some((destination.clone(), self.calls.destinations.max_age(destination)?))
+        };
+        let max_ages: BTreeMap<_, _> = late.into_iter().filter_map(max_age).collect();
+        let max_ages = Vec::from_iter(max_ages);
+        let expired = match self.expire(&max_ages, Candidates::Claimed(claim.token, &ids)).await {
+            Ok(expired) => expired,
+            Err(error) => {
+                self.sender.release(leased.claim);
+                return Err(error);
+            }
+        };
+        let dead: HashSet<i64> = expired.iter().map(|(id, _)| *id).collect();
+        claim.messages.retain(|message| !dead.contains(&message.id));
+
+        // A probe whose message has expired shows nothing. The next message may probe at once.
+        let mut unused = claim.probes.clone();
+        unused.retain(|name| !claim.has_any_of(name));
+        let until = self.times.claim_until;
+        let release = mark::release_probes(&self.calls.store, claim.token, &unused, until);
+        self.while_sending(release).await;
+        Ok(leased)
+    }
+
+    /// Has the database check the candidates, and counts those that expired.
+    async fn expire(
+        &mut self,
+        max_ages: &[(String, Duration)],
+        candidates: Candidates<'_>,
+    ) -> Result<Vec<(i64, String)>, Error> {
+        let expired = self.query(self.calls.store.expire(max_ages, candidates)).await?;
+        for (name, n_expired) in count_by_destination(&expired) {
+            let index = self.sender.destinations.index(name);
+            let state = &mut self.sender.destinations.all[index];
+            state.expiry.count(name, n_expired, Instant::now());
+            state.groups.freed(Vec::new());
+            self.sender.report.add_expired(name, n_expired);
+            self.sender.is_scan_stale = true;
+            self.pace.succeeded();
+        }
+        Ok(expired)
+    }
+}
+
+fn count_by_destination(expired: &[(i64, String)]) -> BTreeMap<&str, u64> {
+    let mut counts = BTreeMap::new();
+    for (_, destination) in expired {
+        *counts.entry(destination.as_str()).or_default() += 1;
+    }
+    counts
+}

@@ -1,0 +1,49 @@
+//! Expire: mark messages dead that are older than their destination's `max_age`.
+
+use std::time::Duration;
+
+use outbox::ClaimToken;
+use tokio_postgres::types::Type;
+
+use crate::error::Error;
+use crate::store::Store;
+
+/// The messages whose age to check.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum Candidates<'a> {
+    /// The oldest that no relay holds. If a destination has this many expired ones, it may have more.
+    Oldest(u16),
+    /// These unsent messages of a claim.
+    Claimed(ClaimToken, &'a [i64]),
+}
+
+impl Store {
+    /// Marks the candidates dead that are too old by the database's clock. Returns the id and destination of each.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn expire(
+        &self,
+        max_ages: &[(String, Duration)],
+        candidates: Candidates<'_>,
+    ) -> Result<Vec<(i64, String)>, Error> {
+        let seconds = |age: &Duration| i64::try_from(age.as_secs()).unwrap_or(i64::MAX);
+        let (names, max_ages): (Vec<_>, Vec<_>) =
+            max_ages.iter().map(|(name, age)| (name, seconds(age))).unzip();
+        let (limit, token, ids) = match candidates {
+            Candidates::Oldest(limit) => (i32::from(limit), None, &[][..]),
+            Candidates::Claimed(token, ids) => (0, Some(token.as_uuid()), ids),
+        };
+        let params = [
+            (&names as _, Type::TEXT_ARRAY),
+            (&max_ages as _, Type::INT8_ARRAY),
+            (&limit as _, Type::INT4),
+            (&token as _, Type::UUID),
+            (&ids as _, Type::INT8_ARRAY),
+        ];
+        let [rows] = self.guarded([(include_str!("expire.sql"), &params)]).await?;
+        Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
+    }
+}
