@@ -87,7 +87,7 @@ queries! {
         next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];
         wake_sent(INT8) -> [];
         record_run(TEXT, TEXT, INT8, TEXT, JSONB) -> [recorded];
-        record_targets(TEXT_ARRAY, TEXT_ARRAY) -> [n_recorded];
+        record_targets(TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [n_recorded];
         last_runs() -> [function, run_by, ended_at, ended_seconds_ago, duration_seconds, error_code, report];
     }
     "operator" {

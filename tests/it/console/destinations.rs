@@ -88,6 +88,23 @@ async fn relays_with_different_settings_add_up_and_old_destinations_drop_out() {
 }
 
 #[tokio::test]
+async fn the_place_of_large_bodies_stays_recorded_when_its_option_is_removed() {
+    let (db, _) = set_up().await;
+    for (given, kept) in [
+        (Some("s3://bodies/a"), "s3://bodies/a"),
+        (Some("s3://bodies/b"), "s3://bodies/b"),
+        (None, "s3://bodies/b"),
+    ] {
+        let all = json!({"orders": {"target": "arn:aws:sqs:eu-west-1:1:q", "claim_check": given}});
+        db.store()
+            .record_targets(&Destinations::from_json(&all.to_string()).unwrap())
+            .await
+            .unwrap();
+        assert_eq!(db.value::<String>("SELECT claim_check FROM outbox.destination").await, kept);
+    }
+}
+
+#[tokio::test]
 async fn recording_skips_a_locked_destination_and_keeps_a_pause() {
     let (db, store) = set_up().await;
     db.run(
@@ -140,6 +157,6 @@ async fn a_busy_run_of_an_older_relay_makes_the_figures_partial() {
 fn activity_refuses_a_name_that_no_destination_can_have() {
     for name in ["", "a\0", &"x".repeat(129)] {
         let request = json!({"command": "activity", "destination": name});
-        assert!(Query::from_json(&request).unwrap().is_err(), "{name:?}");
+        assert!(Query::from_json(&request).is_err(), "{name:?}");
     }
 }

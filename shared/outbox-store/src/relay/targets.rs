@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::store::Store;
 
 impl Store {
-    /// Records each destination's target, and that a relay has it now. Returns `false` if it skipped a locked row.
+    /// Records each destination's target and `claim_check`, and the time. Returns `false` if it skipped a locked row.
     ///
     /// # Errors
     /// See [`Error`].
@@ -15,7 +15,14 @@ impl Store {
     pub async fn record_targets(&self, destinations: &Destinations) -> Result<bool, Error> {
         let (names, targets): (Vec<&str>, Vec<&str>) =
             destinations.iter().map(|it| (it.name.as_str(), address(&it.target))).unzip();
-        let params = [(&names as _, Type::TEXT_ARRAY), (&targets as _, Type::TEXT_ARRAY)];
+        let places =
+            destinations.iter().map(|it| Some(it.claim_check.as_ref()?.location.to_string()));
+        let places: Vec<_> = places.collect();
+        let params = [
+            (&names as _, Type::TEXT_ARRAY),
+            (&targets as _, Type::TEXT_ARRAY),
+            (&places as _, Type::TEXT_ARRAY),
+        ];
         let [rows] = self.guarded([(include_str!("record_targets.sql"), &params)]).await?;
         Ok(usize::try_from(rows[0].get::<_, i64>("n_recorded")) == Ok(names.len()))
     }
