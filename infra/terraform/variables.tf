@@ -297,6 +297,7 @@ variable "destinations" {
     fair              = optional(bool)
     on_dead           = optional(string)
     batch_groups      = optional(bool)
+    max_age           = optional(string)
     envelope          = optional(string)
     source            = optional(string)
     detail_type       = optional(string)
@@ -322,6 +323,13 @@ variable "destinations" {
   validation {
     condition     = alltrue([for value in compact(values(var.destinations)[*].envelope) : contains(["raw", "cloudevents"], value)])
     error_message = "envelope must be raw or cloudevents."
+  }
+
+  validation {
+    condition = alltrue([
+      for value in values(var.destinations)[*].max_age : value == null || can(regex("^([1-9][0-9]*[smhd] ?)+$", value))
+    ])
+    error_message = "max_age must be a duration in s, m, h or d, such as 10m."
   }
 }
 

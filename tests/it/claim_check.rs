@@ -177,7 +177,7 @@ async fn only_the_large_message_waits(status: u16, code: &str) {
     let sent = async || {
         tokio::time::sleep(Duration::from_millis(250)).await; // Each try is a whole run.
         scene.db.everything_is_due().await;
-        scene.db.run("UPDATE outbox.destination SET probe_at = now()").await;
+        scene.db.run("UPDATE outbox.destination SET probe_at = now() WHERE probe_at > now()").await;
         (scene.run().await.dispatched == 1).then_some(())
     };
     eventually("the large one to be sent", sent).await;
@@ -227,7 +227,7 @@ async fn a_group_waits_for_its_large_message_and_stays_in_order() {
     assert_eq!((report.dispatched, report.retried, report.released), (0, 1, 1));
     let sent = async || {
         scene.db.everything_is_due().await;
-        scene.db.run("UPDATE outbox.destination SET probe_at = now()").await;
+        scene.db.run("UPDATE outbox.destination SET probe_at = now() WHERE probe_at > now()").await;
         scene.run().await;
         (scene.db.count("dispatched").await == 2).then_some(())
     };

@@ -22,6 +22,7 @@ type ActivityReport = {
   runs: Array<ActivityRun>;
   last_trouble_at: string | null;
   recorded_since: string | null;
+  is_partial: boolean;
 };
 
 type ActivityRun = {
@@ -111,6 +112,17 @@ type Item = {
   dead_reason: string | null;
   last_error_code: string | null;
   correlation_id: string | null;
+};
+
+type KnownDestination = {
+  name: string;
+  target: string;
+  seen_seconds_ago: number;
+};
+
+type KnownDestinations = {
+  destinations: Array<KnownDestination>;
+  is_partial: boolean;
 };
 
 type LastError = {

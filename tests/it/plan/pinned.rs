@@ -9,7 +9,7 @@ use crate::statement;
 
 const N_SENT: u64 = 20_000;
 
-fn statements() -> [(&'static str, String); 9] {
+fn statements() -> [(&'static str, String); 10] {
     let lease = "gen_random_uuid(), 'test', 60000, 0, 1";
     [
         ("due", String::new()),

@@ -33,7 +33,7 @@ async fn a_retry_waits_no_longer_than_the_message_lives() {
     rig.policy.linger = 35 * SECOND;
     let id = rig.enqueue("a", HANGS);
     let deadline = Instant::now() + 30 * SECOND;
-    rig.run().await;
+    assert_eq!(rig.run().await.report.expired, 1);
     assert!(rig.sent_at(id).iter().all(|&at| at < deadline));
     assert_eq!(rig.store.status(id), Status::Dead);
 }

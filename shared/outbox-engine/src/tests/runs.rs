@@ -94,11 +94,11 @@ async fn a_run_that_starts_within_the_margin_claims_nothing() {
     assert_eq!(run.report.counts.claimed, 0);
 }
 
-/// Makes `n_queries` queries fail after the first mark.
+/// Makes `n_queries` queries of the run itself fail after the first mark.
 fn fail_after_first_mark(rig: &Rig, mut n_queries: u32) {
     let mut has_marked = false;
     rig.store.script(move |query| {
-        if has_marked && n_queries > 0 {
+        if has_marked && n_queries > 0 && query != Query::RecordTargets {
             n_queries -= 1;
             return Some(Fault::Unreachable);
         }
