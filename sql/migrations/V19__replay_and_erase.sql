@@ -618,10 +618,11 @@ BEGIN
         FROM outbox.message AS m
         WHERE m.id = ANY (ids) AND m.dispatched_at IS NOT NULL AND m.erased_at IS NULL
         UNION ALL
-        SELECT *
+        SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id,
+               traceparent, tracestate, headers::jsonb, payload
         FROM jsonb_to_recordset(lines) AS line (
             id bigint, message_id uuid, created_at timestamptz, destination text, message_group text, message_type text, content_type text,
-            correlation_id text, traceparent text, tracestate text, headers jsonb, payload text
+            correlation_id text, traceparent text, tracestate text, headers text, payload text
         )
     ),
     -- A copy keeps created_at, which is the event's time. Its age counts from available_at.

@@ -12,11 +12,13 @@ use crate::object::Object;
 /// Time for all attempts of one call; a purge near its deadline allows less.
 const CALL_TIMEOUT: Duration = Duration::from_secs(40);
 
+pub(crate) const CONTENT_TYPE: &str = "application/gzip";
+
 /// A bucket and a prefix to write under. Cheap to clone; build it once, for its connections are kept.
 #[derive(Clone, Debug)]
 pub struct Archive {
-    objects: Objects,
-    location: S3Location,
+    pub(crate) objects: Objects,
+    pub(crate) location: S3Location,
 }
 
 impl Archive {
@@ -38,8 +40,7 @@ impl Archive {
         let bucket = self.location.bucket();
         let key = self.location.key(&object.name);
         let body = object.body.into();
-        let content_type = "application/gzip";
-        let object = outbox_s3::Object { bucket, key: &key, content_type, body };
+        let object = outbox_s3::Object { bucket, key: &key, content_type: CONTENT_TYPE, body };
         let put = self.objects.put(object, time.min(CALL_TIMEOUT)).await;
         put.map_err(|error| Error::new(bucket, &key, &error))
     }

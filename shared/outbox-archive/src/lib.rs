@@ -9,7 +9,10 @@
 mod archive;
 mod error;
 mod object;
+mod stored;
 
 pub use archive::Archive;
 pub use error::Error;
 pub use object::{Object, ObjectBuilder};
+#[doc(hidden)]
+pub use stored::{Contents, StoredObject};

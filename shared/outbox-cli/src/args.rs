@@ -6,6 +6,7 @@ mod bench;
 mod doctor;
 mod messages;
 mod migrate;
+mod replay;
 mod ui;
 
 use std::path::PathBuf;
@@ -17,6 +18,7 @@ pub(crate) use bench::Bench;
 pub(crate) use doctor::Doctor;
 pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
 pub(crate) use migrate::{Layout, Migrate};
+pub(crate) use replay::{Erase, Replay};
 pub(crate) use ui::Ui;
 
 /// Run, inspect and repair a transactional outbox in Postgres
@@ -136,6 +138,23 @@ pub(crate) enum Verb {
     /// Selects messages and exits like redrive. Asks for confirmation unless you pass --yes. The
     /// message ids are recorded in outbox.audit. A group that a deleted message blocked continues.
     Discard(Discard),
+    /// Send dispatched messages again, from the table or the archive
+    ///
+    /// Inserts a copy of each selected message at the given rate, so keep it running until it has
+    /// finished. Groups keep their order, and events their original time. If it is interrupted, the
+    /// same command goes on without sending any message twice.
+    ///
+    /// Counts and asks for confirmation unless you pass --yes. Exits 1 if nothing matched or the
+    /// replay was cancelled.
+    Replay(Replay),
+    /// Remove the payloads and headers of one group or correlation id
+    ///
+    /// Empties its dispatched and dead messages. With your AWS credentials, it also removes them
+    /// from the archive and deletes their large bodies in S3. It is safe to repeat.
+    ///
+    /// Counts and asks for confirmation unless you pass --yes. Exits 1 if messages still wait to be
+    /// sent, or if S3 may still have a copy that it could not erase.
+    Erase(Erase),
     /// Stop publishing to one destination, or to all
     ///
     /// Takes effect at the next claim. Producers can still enqueue. Exits 1 if it was already

@@ -1,7 +1,9 @@
 //! Where a request runs: in the database, or in the admin function. The verbs and the console get the same reply from both.
 
+mod erase;
 mod errors;
 mod function;
+mod replay;
 
 use indicatif::ProgressBar;
 use outbox_ops::{Effect, Failure, Reply, Request, VerbError};
@@ -77,6 +79,9 @@ impl Backend {
         bar: &ProgressBar,
     ) -> Result<(Reply, Option<String>), Failure> {
         let actor = actor(who);
+        if let Some(reply) = Box::pin(self.replay_or_erase(&request, &actor)).await? {
+            return Ok((reply, None));
+        }
         let mut progress = Progress::default();
         let mut needs_wake = false;
         let ended = loop {
@@ -107,6 +112,45 @@ impl Backend {
         };
         warn(warning.as_deref());
         Ok((ended?, warning))
+    }
+
+    /// Runs a replay or an erasure to its end, without showing progress. Returns `None` for any other request.
+    async fn replay_or_erase(
+        &self,
+        request: &Request,
+        actor: &str,
+    ) -> Result<Option<Reply>, Failure> {
+        Ok(Some(match request {
+            Request::Replay(replay) if replay.dry_run => {
+                Reply::new(&self.preview_replay(replay, actor, |_| {}).await?)
+            }
+            Request::Replay(replay) => {
+                let id = self.start_replay(replay, actor).await?.id;
+                Reply::new(&self.finish_replay(id, replay.rate, actor, |_| {}).await?)
+            }
+            Request::ContinueReplay(step) => {
+                Reply::new(&self.finish_replay(step.id, step.rate, actor, |_| {}).await?)
+            }
+            Request::Erase(erase) => Reply::new(&self.erase(erase, actor, |_| {}).await?),
+            _ => return Ok(None),
+        }))
+    }
+
+    /// Sends one request as it is, and reads the reply as its type `T`. Also returns whether the caller has to wake the relay.
+    pub(crate) async fn step<T: DeserializeOwned>(
+        &self,
+        request: Request,
+        actor: &str,
+    ) -> Result<(T, bool), Failure> {
+        let reply = match self {
+            Self::Database { context, store } => {
+                let run = Box::pin(request.run(store, actor, TimeLimits::default())).await;
+                run.map_err(|error| context.failure(error))?
+            }
+            Self::Function(function) => Box::pin(function.send(&request, actor)).await?,
+        };
+        let read = reply.read().map_err(|_| self.unreadable_reply(request.effect()))?;
+        Ok((read, reply.needs_wake))
     }
 
     /// The parser's error is left out, because it may quote a payload.

@@ -7,6 +7,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod archive;
 mod args;
 mod aws;
 mod backend;
@@ -32,8 +33,8 @@ use crate::exit::Exit;
 use crate::output::Output;
 use crate::service::{health, relay};
 use crate::verbs::{
-    bench, commit_order, doctor, enqueue, list, manual, migrate, operation, pause, purge, settings,
-    show, status, tail,
+    bench, commit_order, doctor, enqueue, erase, list, manual, migrate, operation, pause, purge,
+    replay, settings, show, status, tail,
 };
 
 /// The verbs, their options and their help.
@@ -76,6 +77,8 @@ async fn carry_out(verb: Verb, via: Option<String>, output: Output) -> Result<Ex
         Verb::Tail(args) => tail::run(&args, via, output).await,
         Verb::Redrive(args) => operation::redrive(args, via, output).await,
         Verb::Discard(args) => operation::discard(args, via, output).await,
+        Verb::Replay(args) => replay::run(args, via, output).await,
+        Verb::Erase(args) => erase::run(args, via, output).await,
         Verb::Pause(args) => pause::pause(args, via, output).await,
         Verb::Resume(args) => pause::resume(args, via, output).await,
         Verb::CommitOrder(args) => commit_order::run(args, via, output).await,

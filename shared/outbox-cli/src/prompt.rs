@@ -1,7 +1,9 @@
-//! Asking for confirmation on the terminal.
+//! The terminal's part of a command: asking for confirmation, and showing progress.
 
 use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
 
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use outbox_ops::Failure;
 
 /// Whether there is a terminal to ask at.
@@ -16,4 +18,13 @@ pub(crate) fn ask(question: &str) -> Result<bool, Failure> {
     write!(io::stderr(), "{question} [y/N] ").map_err(cannot_ask)?;
     io::stdin().read_line(&mut answer).map_err(cannot_ask)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+}
+
+/// A spinner with a message, for work whose size is unknown. It shows on a terminal only, and disappears when it is dropped.
+pub(crate) fn progress_line() -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {wide_msg}").expect("it is well formed");
+    let progress =
+        ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear);
+    progress.enable_steady_tick(Duration::from_millis(200));
+    progress
 }

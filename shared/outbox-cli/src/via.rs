@@ -43,6 +43,8 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>
         | Verb::Tail(_)
         | Verb::Redrive(_)
         | Verb::Discard(_)
+        | Verb::Replay(_)
+        | Verb::Erase(_)
         | Verb::Pause(_)
         | Verb::Resume(_)
         | Verb::CommitOrder(_)

@@ -8,13 +8,17 @@ use outbox_runtime::aws_config;
 use outbox_runtime::settings::wake_queue;
 use outbox_store::Store;
 use outbox_wake::WakeQueue;
+use tokio::sync::OnceCell;
 
 /// Does nothing without a wake queue. Returns a warning if the wake fails.
 pub(crate) async fn wake_relay() -> Option<String> {
+    static QUEUE: OnceCell<WakeQueue> = OnceCell::const_new(); // A replay wakes after every step.
     let url = wake_queue()?;
     // A `Waker` waits only a second, which is too short to fetch a person's credentials as well.
-    let send =
-        async { WakeQueue::new(&aws_config().await, url).send("wake", Duration::ZERO).await };
+    let send = async {
+        let queue = QUEUE.get_or_init(async || WakeQueue::new(&aws_config().await, url)).await;
+        queue.send("wake", Duration::ZERO).await
+    };
     let error = Box::pin(send).await.err()?;
     Some(format!("{error}; the messages wait for the relay's next run"))
 }
@@ -28,6 +32,25 @@ pub(crate) async fn wake_or_check_timer(store: &Store) -> Option<String> {
     let wait = age_in_words(interval.filter(|&seconds| seconds > 60.0)?);
     let advice = "with wake-ups, set OUTBOX_WAKE_QUEUE_URL here too";
     Some(format!("the relay may not run for up to {wait}; {advice}"))
+}
+
+/// Wakes the relay after each step of a long command, and warns only once.
+#[derive(Default)]
+pub(crate) struct StepWaker {
+    has_run: bool,
+    has_warned: bool,
+}
+
+impl StepWaker {
+    pub(crate) async fn wake(&mut self, store: &Store) {
+        let warning =
+            if self.has_run { wake_relay().await } else { wake_or_check_timer(store).await };
+        self.has_run = true;
+        if warning.is_some() && !self.has_warned {
+            warn(warning.as_deref());
+            self.has_warned = true;
+        }
+    }
 }
 
 pub(crate) fn warn(warning: Option<&str>) {

@@ -15,6 +15,7 @@ mod age;
 mod audit;
 mod commit_order;
 mod doctor;
+mod erase;
 mod event;
 #[cfg(feature = "explain")]
 mod explain;
@@ -28,8 +29,10 @@ mod protocol;
 #[cfg(feature = "purge")]
 mod purge;
 mod repairs;
+mod replay;
 mod status;
 pub mod via;
+mod walk;
 mod words;
 
 pub use advice::{EXPIRED, advice_for_any};
@@ -39,6 +42,7 @@ pub use commit_order::{CommitOrder, CommitOrderSet};
 #[cfg(feature = "destinations")]
 pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
+pub use erase::{Erase, Erased, ErasedInS3, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{Failure, FailureKind, VerbError, how_to_grant};
 pub use messages::action::Action;
@@ -55,6 +59,10 @@ pub use protocol::{Effect, Reply, Request};
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
 pub use repairs::{lost_ids, lost_rights};
+pub use replay::{
+    ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
+    ReplaySelection, ReplayState, Replayed, Replays,
+};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::verdict::{

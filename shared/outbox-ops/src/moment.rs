@@ -22,6 +22,14 @@ pub enum Moment {
 }
 
 impl Moment {
+    /// In milliseconds since 1970, if the database's time is `now_ms`.
+    pub(crate) fn in_ms(self, now_ms: i64) -> i64 {
+        match self {
+            Self::Ago(age) => now_ms - i64::try_from(age.duration().as_millis()).unwrap_or(now_ms),
+            Self::At(ms) => ms,
+        }
+    }
+
     pub(crate) fn when(self) -> When {
         match self {
             Self::Ago(age) => When::Ago(age.duration()),

@@ -10,6 +10,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use crate::audit;
 use crate::commit_order::CommitOrder;
 use crate::doctor::Doctor;
+use crate::erase::Erase;
 use crate::failure::VerbError;
 use crate::messages::action::Action;
 use crate::messages::list::List;
@@ -18,6 +19,7 @@ use crate::messages::show::Show;
 use crate::messages::{dead, tail};
 use crate::migrate::Migrate;
 use crate::pause::{Pause, Resume};
+use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
 use crate::status::activity::ActivityOptions;
 use crate::status::{StatusOptions, status};
 
@@ -37,6 +39,16 @@ pub enum Request {
     Redrive(Box<Operation>),
     /// Replies with [`Discarded`](crate::Discarded), or to a dry run with a [`Preview`](crate::Preview).
     Discard(Box<Operation>),
+    /// Replies with [`Replayed`](crate::Replayed), or to a dry run with a [`ReplayPreview`](crate::ReplayPreview).
+    Replay(Box<Replay>),
+    /// Replies with [`Replayed`](crate::Replayed).
+    ContinueReplay(ContinueReplay),
+    /// Replies with [`Replayed`](crate::Replayed).
+    CancelReplay(CancelReplay),
+    /// Replies with [`Replays`].
+    Replays,
+    /// Replies with [`Erased`](crate::Erased).
+    Erase(Box<Erase>),
     /// Replies with [`Paused`](crate::Paused).
     Pause(Pause),
     /// Replies with [`Resumed`](crate::Resumed).
@@ -130,6 +142,15 @@ impl Request {
                 // A discarded message may have blocked its group.
                 Reply::new(&reply).wake_if(reply.discarded > 0)
             }
+            Self::Replay(replay) if replay.dry_run => Reply::new(&replay.preview(store).await?),
+            Self::Replay(replay) => Reply::new(&replay.start(store, actor).await?),
+            Self::ContinueReplay(step) => {
+                let (reply, has_copied) = step.run(store).await?;
+                Reply::new(&reply).wake_if(has_copied)
+            }
+            Self::CancelReplay(cancel) => Reply::new(&cancel.run(store, actor).await?),
+            Self::Replays => Reply::new(&Replays::list(store).await?),
+            Self::Erase(erase) => Reply::new(&erase.step(store, actor).await?),
             Self::Pause(pause) => Reply::new(&pause.run(store, actor).await?),
             Self::Resume(resume) => {
                 let reply = resume.run(store, actor).await?;
@@ -173,12 +194,15 @@ impl Request {
             | Self::Audit { .. }
             | Self::Search(_)
             | Self::Dead { .. }
+            | Self::Replays
             | Self::TailStart
             | Self::TailPoll { .. }
             | Self::KnowsDestination { .. } => Effect::Reads,
             Self::Redrive(operation) | Self::Discard(operation) if operation.dry_run => {
                 Effect::Reads
             }
+            Self::Replay(replay) if replay.dry_run => Effect::Reads,
+            Self::Erase(erase) if erase.dry_run => Effect::Reads,
             Self::Migrate(migrate) if migrate.check => Effect::Reads,
             Self::Migrate(_) => Effect::Migrates,
             _ => Effect::Changes,

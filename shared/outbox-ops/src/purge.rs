@@ -49,6 +49,15 @@ pub struct PurgePreview {
     pub archive: Option<String>,
 }
 
+/// A run's report in `outbox.run`. It names the archive, so that an erasure finds it.
+#[derive(Debug, Serialize)]
+struct StoredReport<'a> {
+    #[serde(flatten)]
+    report: &'a PurgeReport,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archive: Option<String>,
+}
+
 /// A preview counts no further than the rows in which this is passed: a person learns no more from it. It takes a few seconds on
 /// a busy machine.
 const PREVIEWED: i64 = 1_000_000;
@@ -131,12 +140,13 @@ impl Purge<'_> {
             Some(PurgeFailure::Archive(error)) => Some(error.code()),
             None => None,
         };
+        let archive = self.archive.map(|archive| archive.location().to_string());
         let run = EndedRun {
             function: Function::Purge,
             run_by: self.run_by,
             duration: Duration::from_millis(report.duration_ms),
             error_code,
-            report,
+            report: &StoredReport { report, archive },
         };
         if let Err(error) = limits.in_time(self.store.record_run(&run)).await {
             tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");

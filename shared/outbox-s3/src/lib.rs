@@ -3,6 +3,8 @@
 //! The archive writes purged messages with it, and the publisher the bodies that its messages only point to. What an error
 //! means to either is their own business.
 
+mod existing;
+
 use std::time::Duration;
 
 use aws_config::SdkConfig;
@@ -21,6 +23,8 @@ use aws_types::service_config::ServiceConfigKey;
 
 pub use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 pub use bytes::Bytes;
+#[doc(hidden)]
+pub use existing::{Fetched, Former};
 
 /// Why an object was not put, or nobody knows whether it was.
 pub type PutError = SdkError<PutObjectError, HttpResponse>;

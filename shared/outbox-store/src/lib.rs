@@ -44,6 +44,8 @@ pub use operator::bench::{Bench, BenchServer, LeftOver, Written};
 pub use operator::doctor::checkup::Fact;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
+#[doc(hidden)]
+pub use operator::erase::PlacesInS3;
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
 pub use operator::messages::dead::{DeadCount, Selection};
 pub use operator::messages::discard::Discard;
@@ -57,6 +59,8 @@ pub use operator::messages::tail::{Followed, Seen};
 pub use operator::pause::ALL_DESTINATIONS;
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
+#[doc(hidden)]
+pub use operator::replay::{ReplayRange, ReplayStep, StoredReplay, UnsentCopy};
 pub use operator::status::activity::{Activity, ActivityStep, RecentRun};
 pub use operator::status::backlog::Backlog;
 pub use operator::status::known::{KnownDestination, KnownDestinations};
@@ -65,6 +69,8 @@ pub use operator::status::overview::{
     FirstDead, OpenBreaker, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
 };
 pub use operator::status::waits::Wait;
+#[doc(hidden)]
+pub use operator::walk::{Found, Sought, Walked};
 #[cfg(feature = "wake")]
 pub use outbox_wake::{WakeError, Waker};
 pub use producer::{Producer, enqueue, receive};

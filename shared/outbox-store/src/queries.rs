@@ -95,6 +95,23 @@ queries! {
         pause(TEXT, TEXT, TEXT) -> [changed];
         resume(TEXT, TEXT, TEXT) -> [changed];
         resume_group(TEXT, TEXT, TEXT, TEXT) -> [changed];
+        walk(INT8, INT8, INT8, INT8, TEXT, TEXT, TEXT, TEXT, INT8, INT8, INT8) -> [
+            to_id, is_last, id, message_id, destination, message_group, n_bytes, is_pending, is_erased
+        ];
+    }
+    "operator/replay" {
+        replay_range(INT8) -> [after_id, last_id, first_created_ms];
+        replays(INT8, JSONB, INT8) -> [
+            id, plan, rate, position, n_messages, is_cancelled, ended_ms, idle_seconds, saved_seconds, actor, reason
+        ];
+        unsent_copies(INT8) -> [id, destination, message_group, is_recent];
+        start_replay(JSONB, JSONB, INT4, INT8, TEXT, TEXT) -> [id];
+        step_replay(INT8, INT8, INT8, BOOL, INT4, INT8_ARRAY, JSONB, INT8_ARRAY) -> [is_done];
+        cancel_replay(INT8, TEXT, TEXT) -> [is_done];
+    }
+    "operator/erase" {
+        erase(INT8_ARRAY, TEXT, TEXT, UUID, TEXT, TEXT, TEXT) -> [id];
+        places_in_s3() -> [archives, bodies];
     }
     "operator/commit_order" {
         set_commit_order(TEXT, BOOL, TEXT, TEXT) -> [changed];
@@ -188,8 +205,8 @@ queries! {
         purge_preview(INT8, INT8, INT8) -> [destination, n_messages, oldest_at];
         purgeable(INT8, INT8, INT8, INT8, INT8) -> [
             id, message_id, destination, message_group, message_type, content_type, correlation_id, traceparent,
-            tracestate, headers, payload, created_at, dispatched_at, broker_message_id, attempts, dispatched_on,
-            row_version
+            tracestate, headers, payload, created_at, dispatched_at, broker_message_id, attempts, replay_id,
+            is_erased, dispatched_on, row_version
         ];
         purge_archived(INT8, INT8_ARRAY, TEXT_ARRAY) -> [id];
     }

@@ -6,6 +6,7 @@ use tokio::process::Command;
 mod errors;
 mod parity;
 mod read_only;
+mod replay;
 mod steps;
 
 const DIE: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use outbox_ops::{
-    ActivityReport, AuditPage, DeadLetters, Discarded, KnownDestinations, Page, Paused, Preview,
-    Redriven, Resumed, Shown, Status,
+    ActivityReport, AuditPage, DeadLetters, Discarded, Erased, KnownDestinations, Page, Paused,
+    Preview, Redriven, ReplayPreview, Replays, Resumed, Shown, Status,
 };
 use ts_rs::{Config, TS, TypeVisitor};
 
@@ -17,11 +17,14 @@ pub(crate) fn declarations() -> String {
     types.visit::<AuditPage>();
     types.visit::<DeadLetters>();
     types.visit::<Discarded>();
+    types.visit::<Erased>();
     types.visit::<KnownDestinations>();
     types.visit::<Page>();
     types.visit::<Paused>();
     types.visit::<Preview>();
     types.visit::<Redriven>();
+    types.visit::<ReplayPreview>();
+    types.visit::<Replays>();
     types.visit::<Resumed>();
     types.visit::<Shown>();
     types.visit::<Status>();

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
 use outbox_archive::Archive;
 use outbox_ops::{Failure, Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
 use outbox_runtime::{Program, aws_config};
@@ -13,6 +12,7 @@ use crate::aws::sign_in;
 use crate::context::{Context, process_name};
 use crate::exit::Exit;
 use crate::output::{Output, messages, table};
+use crate::prompt::progress_line;
 
 pub(crate) async fn run(args: &args::Purge, output: Output) -> Result<Exit, Failure> {
     let context = Context::quiet(Program::CommandLine)?;
@@ -56,14 +56,6 @@ pub(crate) async fn run(args: &args::Purge, output: Output) -> Result<Exit, Fail
         Some(PurgeFailure::Archive(error)) => Err(Failure::problem(error.to_string())),
         None => Ok(Exit::Ok),
     }
-}
-
-/// Shows on a terminal only. How many there are to purge nobody counts: it would take as long as to purge them.
-fn progress_line() -> ProgressBar {
-    let style = ProgressStyle::with_template("{spinner} {msg}").expect("it is well formed");
-    let progress = ProgressBar::new_spinner().with_style(style);
-    progress.enable_steady_tick(Duration::from_millis(200));
-    progress
 }
 
 /// `purged 20000 messages, 8000 a second`.

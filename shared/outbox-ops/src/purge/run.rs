@@ -198,10 +198,13 @@ impl<'a> Run<'a> {
         messages: Vec<PurgeableMessage>,
     ) -> Result<(), PurgeFailure> {
         self.object_end = messages.last().map_or(self.after, |message| message.id);
+        let n_lines = messages.iter().filter(|message| !message.is_erased).count();
         let (object, rows) = object_of(messages);
-        archive.put(object, self.limits.time_left()).await?;
-        self.report.objects += 1;
-        self.report.archived += rows.len() as u64;
+        if let Some(object) = object {
+            archive.put(object, self.limits.time_left()).await?;
+            self.report.objects += 1;
+            self.report.archived += n_lines as u64;
+        }
         self.archived = rows;
         self.got_further = false;
         Ok(())
@@ -222,13 +225,15 @@ impl<'a> Run<'a> {
 }
 
 /// The messages as an object, and what is to be deleted once it is written. Each message is let go as it is packed.
-fn object_of(messages: Vec<PurgeableMessage>) -> (Object, Vec<ArchivedRow>) {
+/// Erased messages are left out, so there may be no object.
+fn object_of(messages: Vec<PurgeableMessage>) -> (Option<Object>, Vec<ArchivedRow>) {
     let mut object = ObjectBuilder::new(&messages[0].dispatched_on);
     let mut rows = Vec::with_capacity(messages.len());
     for message in messages {
-        object.push(message.id, &message).expect("a message is plain data, written to memory");
+        if !message.is_erased {
+            object.push(message.id, &message).expect("a message is plain data, written to memory");
+        }
         rows.push(message.row());
     }
-    let object = object.finish().expect("it is compressed in memory");
-    (object.expect("there is a message"), rows)
+    (object.finish().expect("it is compressed in memory"), rows)
 }

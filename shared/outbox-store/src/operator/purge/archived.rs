@@ -45,6 +45,12 @@ pub struct PurgeableMessage {
     pub broker_message_id: Option<String>,
     /// Claims that counted.
     pub attempts: i32,
+    /// Set if it is a copy that a replay sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay_id: Option<i64>,
+    /// Whether its payload was erased. Such a message is purged without being archived.
+    #[serde(skip)]
+    pub is_erased: bool,
     /// The day of `dispatched_at`, in UTC: `2026-11-30`.
     #[serde(skip)]
     pub dispatched_on: String,
@@ -139,6 +145,8 @@ fn purgeable(row: &Row) -> PurgeableMessage {
         dispatched_at: row.get("dispatched_at"),
         broker_message_id: row.get("broker_message_id"),
         attempts: row.get("attempts"),
+        replay_id: row.get("replay_id"),
+        is_erased: row.get("is_erased"),
         dispatched_on: row.get("dispatched_on"),
         row_version: row.get("row_version"),
     }

@@ -9,7 +9,7 @@
 -- Uses message_pkey. Walks it on purpose, from $2 on and no further than $3 says. Locks no row. Called again while nothing has changed, it returns the same rows.
 SELECT
     id,
-    message_id,
+    coalesce(sent_as, message_id) AS message_id,
     destination,
     message_group,
     message_type,
@@ -23,6 +23,8 @@ SELECT
     (to_json(dispatched_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' AS dispatched_at,
     broker_message_id,
     attempts,
+    replay_id,
+    erased_at IS NOT NULL AS is_erased,
     to_json(day) #>> '{}' AS dispatched_on,
     row_version
 FROM (

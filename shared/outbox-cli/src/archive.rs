@@ -1,0 +1,69 @@
+//! The archive, as a replay and an erasure read it. They run here, because only this program has the operator's access to S3.
+
+mod merge;
+
+use outbox::S3Location;
+use outbox_archive::{Archive, Contents, StoredObject};
+use outbox_ops::Failure;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use crate::aws::sign_in;
+pub(crate) use merge::{Merge, size};
+
+/// A line of the archive. A field that later releases added is optional.
+#[derive(Deserialize)]
+pub(crate) struct Line<'a> {
+    pub(crate) id: i64,
+    pub(crate) message_id: Uuid,
+    pub(crate) destination: String,
+    pub(crate) message_group: Option<String>,
+    pub(crate) correlation_id: Option<String>,
+    created_at: String,
+    message_type: String,
+    content_type: String,
+    traceparent: Option<String>,
+    tracestate: Option<String>,
+    #[serde(borrow)]
+    headers: &'a RawValue,
+    /// Still JSON, because most lines are not selected.
+    #[serde(borrow)]
+    payload: &'a RawValue,
+    replay_id: Option<i64>,
+}
+
+/// Reads an `s3://` address.
+pub(crate) fn location(address: &str) -> Result<S3Location, Failure> {
+    S3Location::parse(address).map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Signs in to AWS, and lists an archive that has to exist.
+pub(crate) async fn open(address: &str) -> Result<(Archive, Vec<StoredObject>), Failure> {
+    let location = location(address)?;
+    let archive = Archive::new(&sign_in(Some("the archive")).await?, location);
+    let objects = archive.list().await.map_err(Failure::problem)?;
+    if objects.is_empty() {
+        return Err(Failure::problem(format!("there is no archive at {}", archive.location())));
+    }
+    Ok((archive, objects))
+}
+
+/// Whether a line's field has the wanted value, if any is wanted.
+pub(crate) fn fits(wanted: Option<&str>, value: Option<&str>) -> bool {
+    wanted.is_none() || wanted == value
+}
+
+/// Each line of an object, as text and as a message. The parser's error is left out, because it may quote a payload.
+pub(crate) fn lines<'a>(
+    archive: &Archive,
+    object: &StoredObject,
+    contents: &'a Contents,
+) -> Result<Vec<(&'a str, Line<'a>)>, String> {
+    let numbered = contents.text.lines().zip(1..).filter(|(text, _)| !text.trim().is_empty());
+    let read = |(text, number): (&'a str, u64)| match serde_json::from_str(text) {
+        Ok(line) => Ok((text, line)),
+        Err(_) => Err(format!("line {number} of {} is not a message", archive.address(object))),
+    };
+    numbered.map(read).collect()
+}

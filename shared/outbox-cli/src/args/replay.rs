@@ -1,0 +1,120 @@
+//! What can be typed for a replay and an erasure.
+
+use clap::{ArgGroup, ValueEnum};
+use outbox_ops::{Moment, ReplayIds};
+
+use super::{Terms, Who};
+
+/// The options that describe a new replay.
+const OF_A_NEW_ONE: [&str; 11] = [
+    "destination",
+    "message_type",
+    "group",
+    "correlation_id",
+    "since",
+    "until",
+    "archive",
+    "to",
+    "ids",
+    "again",
+    "dry_run",
+];
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Replay {
+    /// Only messages that were sent to this destination
+    #[arg(long, value_name = "NAME")]
+    pub(crate) destination: Option<String>,
+    /// Only this message type
+    #[arg(long = "type", value_name = "TYPE")]
+    pub(crate) message_type: Option<String>,
+    /// Only this message group
+    #[arg(long)]
+    pub(crate) group: Option<String>,
+    /// Only this correlation id
+    #[arg(long, value_name = "ID")]
+    pub(crate) correlation_id: Option<String>,
+    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<Moment>,
+    /// Only messages enqueued up to this age or time
+    #[arg(long, value_name = "TIME")]
+    pub(crate) until: Option<Moment>,
+    /// Read purged messages from this archive, instead of the table
+    #[arg(long, value_name = "s3://BUCKET/PREFIX")]
+    pub(crate) archive: Option<String>,
+    /// Send them to this destination instead of their own
+    #[arg(long, value_name = "NAME")]
+    pub(crate) to: Option<String>,
+    /// The message ids to send; required except for --dry-run
+    #[arg(long, value_enum)]
+    pub(crate) ids: Option<Ids>,
+    /// Most messages a second, up to 10000 [default: 100]
+    #[arg(long, value_name = "N")]
+    pub(crate) rate: Option<u32>,
+    /// Send them although the same replay ended within the last day
+    #[arg(long)]
+    pub(crate) again: bool,
+    /// Only count the matches; needs no --reason
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Reason to record in outbox.audit
+    #[arg(long, value_name = "TEXT", required_unless_present_any = ["dry_run", "list", "resume"])]
+    pub(crate) reason: Option<String>,
+    /// Don't count first or ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
+    /// List the latest replays
+    #[arg(long, conflicts_with_all = OF_A_NEW_ONE, conflicts_with_all = ["resume", "cancel", "rate"])]
+    pub(crate) list: bool,
+    /// Go on with an interrupted replay, or change the rate of one
+    #[arg(long = "continue", value_name = "ID", conflicts_with_all = OF_A_NEW_ONE, conflicts_with = "cancel")]
+    pub(crate) resume: Option<i64>,
+    /// End a replay early; the copies that it has made are still sent
+    #[arg(long, value_name = "ID", conflicts_with_all = OF_A_NEW_ONE, conflicts_with = "rate")]
+    pub(crate) cancel: Option<i64>,
+    #[command(flatten)]
+    pub(crate) who: Who,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Ids {
+    /// A consumer skips the messages that its inbox has, and a FIFO target those of the last five minutes
+    Same,
+    /// Every consumer handles every message again
+    New,
+}
+
+impl From<Ids> for ReplayIds {
+    fn from(ids: Ids) -> Self {
+        match ids {
+            Ids::Same => Self::Same,
+            Ids::New => Self::New,
+        }
+    }
+}
+
+#[derive(Debug, clap::Args)]
+#[command(group(ArgGroup::new("whose").required(true).args(["group", "correlation_id"])))]
+pub(crate) struct Erase {
+    /// Erase this message group
+    #[arg(long)]
+    pub(crate) group: Option<String>,
+    /// Erase this correlation id
+    #[arg(long, value_name = "ID")]
+    pub(crate) correlation_id: Option<String>,
+    /// Only in this destination
+    #[arg(long, value_name = "NAME")]
+    pub(crate) destination: Option<String>,
+    /// Also search this archive; may be repeated
+    #[arg(long, value_name = "s3://BUCKET/PREFIX")]
+    pub(crate) archive: Vec<String>,
+    /// Also search this place of large bodies; may be repeated
+    #[arg(long, value_name = "s3://BUCKET/PREFIX")]
+    pub(crate) bodies: Vec<String>,
+    /// Only name the places in S3, and leave them as they are
+    #[arg(long)]
+    pub(crate) skip_s3: bool,
+    #[command(flatten)]
+    pub(crate) terms: Terms,
+}

@@ -1,0 +1,204 @@
+//! Runs an erasure to its end: the table step by step, then the archives. Each message's large body goes with it.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use outbox::S3Location;
+use outbox_archive::{Archive, StoredObject};
+use outbox_ops::{Erase, Erased, ErasedInS3, Failure, Request, body_name};
+use outbox_runtime::SdkConfig;
+use outbox_s3::{Former, Objects};
+use tokio::time::sleep;
+
+use super::Backend;
+use crate::archive::{Line, fits, lines, location};
+use crate::aws::sign_in;
+use crate::output::messages;
+
+const REQUESTS_AT_ONCE: usize = 16;
+
+const MOST_LISTED: usize = 20;
+
+impl Backend {
+    /// Erases, or counts in a dry run. `show` gets a line of progress.
+    pub(crate) async fn erase(
+        &self,
+        erase: &Erase,
+        actor: &str,
+        show: impl Fn(String),
+    ) -> Result<Erased, Failure> {
+        let mut erase = erase.clone();
+        if let Self::Database { context, .. } = self {
+            erase.archives.extend(context.settings.purge.archive.iter().map(S3Location::to_string));
+        }
+        for address in erase.archives.iter_mut().chain(&mut erase.bodies) {
+            *address = location(address)?.to_string();
+        }
+
+        let mut eraser = None;
+        let mut erased = loop {
+            let step = self.step::<Erased>(Request::Erase(erase.clone().into()), actor).await;
+            let (mut erased, _) = step.map_err(|failure| with_how_to_go_on(failure, &erase))?;
+            show(format!("searching the table: {} so far", messages(erased.erased)));
+            let has_places = !erased.archives.is_empty() || !erased.bodies.is_empty();
+            if eraser.is_none() && has_places && !erase.dry_run && !erase.skip_s3 {
+                eraser = Some(S3Eraser::sign_in(&erased).await);
+            }
+            let body_names = std::mem::take(&mut erased.body_names);
+            if let Some(eraser) = &mut eraser {
+                eraser.delete_bodies(&body_names).await;
+            }
+            let Some(wait_ms) = erased.wait_ms() else { break erased };
+            sleep(Duration::from_millis(wait_ms)).await;
+            erase.so_far = Some(erased);
+        };
+        if let Some(mut eraser) = eraser {
+            for address in &erased.archives {
+                eraser.erase_archive(address, &erase, &show).await;
+            }
+            erased.in_s3 = Some(eraser.done);
+        }
+        Ok(erased)
+    }
+}
+
+fn with_how_to_go_on(failure: Failure, erase: &Erase) -> Failure {
+    match &erase.so_far {
+        Some(so_far) if !erase.dry_run => failure.and(&format!(
+            "erased at least {} before that; run the same command again to finish",
+            messages(so_far.erased)
+        )),
+        _ => failure,
+    }
+}
+
+/// Erases what it can in S3, and names the rest.
+struct S3Eraser {
+    /// None without credentials.
+    s3: Option<(SdkConfig, Objects)>,
+    /// The places of large bodies that have not failed.
+    bodies: Vec<S3Location>,
+    done: ErasedInS3,
+}
+
+impl S3Eraser {
+    async fn sign_in(erased: &Erased) -> Self {
+        let mut eraser = Self { s3: None, bodies: Vec::new(), done: ErasedInS3::default() };
+        match sign_in(Some("S3")).await {
+            Ok(aws) => eraser.s3 = Some((aws.clone(), Objects::new(&aws))),
+            Err(Failure { message, .. }) => {
+                let places = [&erased.archives[..], &erased.bodies].concat().join(", ");
+                eraser.leave(format!("cannot search {places}: {message}"));
+            }
+        }
+        for address in &erased.bodies {
+            match location(address) {
+                Ok(place) => eraser.bodies.push(place),
+                Err(failure) => eraser.leave(failure.message),
+            }
+        }
+        eraser
+    }
+
+    /// A place that fails is named once, and left out from then on.
+    async fn delete_bodies(&mut self, names: &[String]) {
+        let Some((_, objects)) = self.s3.clone() else { return };
+        for place in self.bodies.clone() {
+            let deletions = stream::iter(names).map(|name| delete_body(&objects, &place, name));
+            let mut deletions = deletions.buffer_unordered(REQUESTS_AT_ONCE);
+            while let Some(deleted) = deletions.next().await {
+                match deleted {
+                    Ok(deleted) => {
+                        self.done.bodies += deleted.len() as u64;
+                        for (address, former) in deleted {
+                            self.note_former(&address, former);
+                        }
+                    }
+                    Err(problem) => {
+                        self.leave(format!("{problem}; other bodies at {place} were not searched"));
+                        self.bodies.retain(|other| *other != place);
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn erase_archive(&mut self, address: &str, erase: &Erase, show: &impl Fn(String)) {
+        let Some((aws, _)) = &self.s3 else { return };
+        let archive = match location(address) {
+            Ok(place) => Archive::new(aws, place),
+            Err(failure) => return self.leave(failure.message),
+        };
+        let objects = match archive.list().await {
+            Ok(objects) => objects,
+            Err(problem) => return self.leave(problem),
+        };
+        for (n_done, object) in objects.iter().enumerate() {
+            show(format!("searching {address}: {n_done} of {} objects", objects.len()));
+            if let Err(problem) = self.erase_object(&archive, object, erase).await {
+                self.leave(problem);
+            }
+        }
+    }
+
+    async fn erase_object(
+        &mut self,
+        archive: &Archive,
+        object: &StoredObject,
+        erase: &Erase,
+    ) -> Result<(), String> {
+        let contents = archive.read(object).await?;
+        let lines = lines(archive, object, &contents)?;
+        let (gone, kept): (Vec<_>, Vec<_>) = lines.iter().partition(|(_, it)| is_of(it, erase));
+        if gone.is_empty() {
+            return Ok(());
+        }
+        // The bodies go first, because only these lines lead to them.
+        let names: Vec<_> = gone.iter().map(|(_, it)| body_name(it.message_id, it.id)).collect();
+        self.delete_bodies(&names).await;
+        let kept: Vec<_> = kept.iter().map(|(text, _)| *text).collect();
+        let former = archive.keep_only(object, &contents, &kept).await?;
+        self.done.archived_messages += gone.len() as u64;
+        self.note_former(&archive.address(object), former);
+        Ok(())
+    }
+
+    fn note_former(&mut self, address: &str, former: Former) {
+        if former == Former::Kept {
+            self.leave(format!("the bucket keeps old versions of {address}: delete those"));
+        }
+    }
+
+    fn leave(&mut self, problem: String) {
+        self.done.n_left += 1;
+        if self.done.left.len() < MOST_LISTED {
+            self.done.left.push(problem);
+        }
+    }
+}
+
+fn is_of(line: &Line<'_>, erase: &Erase) -> bool {
+    fits(erase.destination.as_deref(), Some(&line.destination))
+        && fits(erase.message_group.as_deref(), line.message_group.as_deref())
+        && fits(erase.correlation_id.as_deref(), line.correlation_id.as_deref())
+}
+
+/// Deletes the objects whose names begin so, and returns their addresses. Most messages have none.
+async fn delete_body(
+    objects: &Objects,
+    place: &S3Location,
+    name: &str,
+) -> Result<Vec<(String, Former)>, String> {
+    let bucket = place.bucket();
+    let prefix = place.key(name);
+    let keys = objects.list(bucket, &prefix).await;
+    let mut deleted = Vec::new();
+    for key in keys.map_err(|cause| format!("cannot list s3://{bucket}/{prefix}*: {cause}"))? {
+        let address = format!("s3://{bucket}/{key}");
+        let former = objects.delete(bucket, &key).await;
+        let former = former.map_err(|cause| format!("cannot delete {address}: {cause}"))?;
+        deleted.push((address, former));
+    }
+    Ok(deleted)
+}

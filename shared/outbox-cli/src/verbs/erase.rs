@@ -1,0 +1,102 @@
+//! `outbox erase`: count, ask, erase, and say what is left.
+
+use outbox_ops::{Erase, Erased, ErasedInS3, Failure};
+
+use crate::args;
+use crate::backend::Backend;
+use crate::context::actor;
+use crate::exit::Exit;
+use crate::output::{Output, messages, plain};
+use crate::prompt::{ask, can_ask, progress_line};
+
+pub(crate) async fn run(
+    args: args::Erase,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let terms = args.terms;
+    let erase = Erase {
+        message_group: args.group,
+        correlation_id: args.correlation_id,
+        destination: args.destination,
+        dry_run: terms.dry_run,
+        reason: terms.reason.unwrap_or_default(),
+        archives: args.archive,
+        bodies: args.bodies,
+        skip_s3: args.skip_s3,
+        so_far: None,
+    };
+    erase.check().map_err(|error| Failure::usage(error.to_string()))?;
+    let must_ask = !terms.yes && !erase.dry_run;
+    if must_ask && !can_ask() {
+        return Err(Failure::usage("not a terminal: pass --yes to confirm the erasure"));
+    }
+    let backend = Backend::open(via).await?;
+    let carry_out = async |erase: &Erase| {
+        let progress = progress_line();
+        let show = |line| progress.set_message(line);
+        Box::pin(backend.erase(erase, &actor(&terms.who), show)).await
+    };
+    if must_ask {
+        let dry_run = Erase { dry_run: true, ..erase.clone() };
+        let preview = text(&carry_out(&dry_run).await?, &dry_run);
+        if !ask(&format!("{preview}\nErase permanently?"))? {
+            return Err(Failure::problem("nothing was erased"));
+        }
+    }
+    let erased = carry_out(&erase).await?;
+    output.show(&erased, || text(&erased, &erase))?;
+    let is_left = erased.waiting > 0 || erased.in_s3.is_some_and(|in_s3| in_s3.n_left > 0);
+    Ok(if is_left && !erase.dry_run { Exit::Problem } else { Exit::Ok })
+}
+
+fn text(erased: &Erased, erase: &Erase) -> String {
+    let verb = if erase.dry_run { "would erase" } else { "erased" };
+    let mut lines = vec![format!(
+        "{verb} the payloads and headers of {} in the table",
+        messages(erased.erased)
+    )];
+    if erased.erased_before > 0 {
+        lines.push(format!("{} had been erased before", messages(erased.erased_before)));
+    }
+    if let Some(in_s3) = &erased.in_s3 {
+        lines.extend(done_in_s3(erased, in_s3));
+    } else {
+        let fate = if erase.skip_s3 { "not searched" } else { "would search" };
+        lines.extend(erased.archives.iter().map(|it| format!("{fate}: the archive {it}")));
+        lines.extend(erased.bodies.iter().map(|it| format!("{fate}: the large bodies at {it}")));
+    }
+    if erased.archives.is_empty() && erased.bodies.is_empty() {
+        let unknown =
+            "no archive or place of large bodies is known; name any with --archive or --bodies";
+        lines.push(unknown.to_owned());
+    }
+    if erased.waiting > 0 {
+        let ids: Vec<_> = erased.waiting_ids.iter().map(i64::to_string).collect();
+        let first = if erased.waiting > ids.len() as u64 { "the first of them" } else { "them" };
+        lines.push(format!("not erased: {} still waiting to be sent", messages(erased.waiting)));
+        lines.push(format!("Erase again once they are sent, or delete {first} now:"));
+        lines
+            .push(format!("  outbox discard --pending --tried {} --reason \"...\"", ids.join(" ")));
+    }
+    lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")
+}
+
+fn done_in_s3(erased: &Erased, in_s3: &ErasedInS3) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !erased.archives.is_empty() {
+        let (removed, places) = (messages(in_s3.archived_messages), erased.archives.join(", "));
+        lines.push(format!("removed {removed} from the archive {places}"));
+    }
+    if !erased.bodies.is_empty() {
+        let bodies = if in_s3.bodies == 1 { "body" } else { "bodies" };
+        let places = erased.bodies.join(", ");
+        lines.push(format!("deleted {} large {bodies} at {places}", in_s3.bodies));
+    }
+    lines.extend(in_s3.left.iter().map(|problem| format!("not erased: {problem}")));
+    let n_more = in_s3.n_left - in_s3.left.len() as u64;
+    if n_more > 0 {
+        lines.push(format!("not erased: {n_more} more objects"));
+    }
+    lines
+}

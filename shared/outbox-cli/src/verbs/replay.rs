@@ -1,0 +1,216 @@
+//! `outbox replay`: count, ask, send, and report.
+
+use outbox_ops::{
+    CancelReplay, Failure, Replay, ReplayPreview, ReplaySelection, ReplayState, Replayed, Replays,
+    Request, age_in_words,
+};
+
+use crate::args;
+use crate::backend::Backend;
+use crate::context::actor;
+use crate::exit::Exit;
+use crate::output::{Output, messages, plain, table, text_table};
+use crate::prompt::{ask, can_ask, progress_line};
+use crate::wake::warn;
+
+pub(crate) async fn run(
+    args: args::Replay,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let actor = actor(&args.who);
+    let reason = args.reason.unwrap_or_default();
+    if args.list {
+        return list(&Backend::open(via).await?, output).await;
+    }
+    if let Some(id) = args.cancel {
+        let request = Request::CancelReplay(CancelReplay { id, reason });
+        let (replay, _): (Replayed, _) = Backend::open(via).await?.step(request, &actor).await?;
+        output.show(&replay, || outcome(&replay))?;
+        return Ok(if replay.is_earlier { Exit::Problem } else { Exit::Ok });
+    }
+    if let Some(id) = args.resume {
+        return finish(&Backend::open(via).await?, id, args.rate, &actor, output).await;
+    }
+    let replay = Replay {
+        destination: args.destination,
+        message_type: args.message_type,
+        message_group: args.group,
+        correlation_id: args.correlation_id,
+        since: args.since,
+        until: args.until,
+        archive: args.archive,
+        to: args.to,
+        ids: args.ids.map(Into::into),
+        rate: args.rate,
+        again: args.again,
+        dry_run: args.dry_run,
+        reason,
+        counted: None,
+    };
+    start(&replay, args.yes, &actor, via, output).await
+}
+
+async fn start(
+    replay: &Replay,
+    is_agreed: bool,
+    actor: &str,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    replay.check().map_err(|error| Failure::usage(error.to_string()))?;
+    if !is_agreed && !replay.dry_run && !can_ask() {
+        return Err(Failure::usage("not a terminal: pass --yes to confirm the replay"));
+    }
+    let backend = Backend::open(via).await?;
+    if replay.dry_run {
+        let preview = count(&backend, replay, actor).await?;
+        output.show(&preview, || preview_text(&preview))?;
+        return Ok(Exit::Ok);
+    }
+    if is_agreed {
+        // A dry run's first step has the notes, and counts nothing yet.
+        let first_step = Request::Replay(Replay { dry_run: true, ..replay.clone() }.into());
+        let (preview, _): (ReplayPreview, _) = backend.step(first_step, actor).await?;
+        for note in preview.notes {
+            warn(Some(&plain(&note)));
+        }
+    } else {
+        let preview = count(&backend, replay, actor).await?;
+        let is_repeat = preview.earlier.as_ref().is_some_and(Replayed::has_ended);
+        if !is_repeat && !ask(&format!("{}\nSend them?", preview_text(&preview)))? {
+            return Err(Failure::problem("nothing was replayed"));
+        }
+    }
+
+    let started = backend.start_replay(replay, actor).await?;
+    let id = started.id;
+    if !started.has_ended() {
+        let begins = if started.is_earlier {
+            format!("replay {id} goes on after {}", messages(started.replayed))
+        } else {
+            format!("replay {id} has started")
+        };
+        warn(Some(&format!("{begins}. If it is interrupted, run the same command again")));
+    }
+    finish(&backend, id, replay.rate, actor, output).await
+}
+
+async fn count(backend: &Backend, replay: &Replay, actor: &str) -> Result<ReplayPreview, Failure> {
+    let progress = progress_line();
+    let show = |so_far: &ReplayPreview| {
+        progress.set_message(format!("counting: {} so far", messages(so_far.matched)));
+    };
+    Box::pin(backend.preview_replay(replay, actor, show)).await
+}
+
+async fn finish(
+    backend: &Backend,
+    id: i64,
+    rate: Option<u32>,
+    actor: &str,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let progress = progress_line();
+    let has_warned = std::cell::Cell::new(false);
+    let show = |replay: &Replayed| {
+        let waits = replay.waits_for.map(|n_unsent| {
+            format!("waiting for the relay to send {n_unsent} copies; see outbox status")
+        });
+        // A log shows no progress line, so it gets this once.
+        if progress.is_hidden() && waits.is_some() && !has_warned.replace(true) {
+            warn(waits.as_deref());
+        }
+        let waits = waits.map(|waits| format!(", {waits}")).unwrap_or_default();
+        progress.set_message(format!("replayed {}{waits}", messages(replay.replayed)));
+    };
+    let replay = Box::pin(backend.finish_replay(id, rate, actor, show)).await;
+    progress.finish_and_clear();
+    let replay = replay?;
+    output.show(&replay, || outcome(&replay))?;
+    let is_done = replay.state == ReplayState::Finished && replay.replayed > 0;
+    Ok(if is_done { Exit::Ok } else { Exit::Problem })
+}
+
+fn outcome(replay: &Replayed) -> String {
+    let Replayed { id, replayed, ended_at, .. } = replay;
+    let (count, ended_at) = (messages(*replayed), ended_at.as_deref().unwrap_or_default());
+    let again = "Nothing was done now. To start it anew, add --again to its command.";
+    match (replay.state, replay.is_earlier) {
+        (ReplayState::Cancelled, true) => {
+            format!("replay {id} was cancelled at {ended_at}, after {count}. {again}")
+        }
+        (ReplayState::Cancelled, false) => format!("replay {id} was cancelled after {count}"),
+        (_, true) => format!("replay {id} finished at {ended_at}, with {count}. {again}"),
+        _ if *replayed == 0 => format!("replay {id} found no dispatched message that matches"),
+        _ => format!("replay {id} is finished: it handed {count} to the relay"),
+    }
+}
+
+fn preview_text(preview: &ReplayPreview) -> String {
+    let mut parts = Vec::new();
+    if preview.matched > 0 {
+        let rows = preview.destinations.iter().map(|(name, n)| vec![name.clone(), n.to_string()]);
+        parts.push(table(&["destination", "messages"], rows) + "\n");
+    }
+    let seconds = u32::try_from(preview.matched.div_ceil(preview.rate.into())).unwrap_or(u32::MAX);
+    parts.push(format!("selected: {}", selected(&preview.selection)));
+    parts.push(match preview.matched {
+        0 => "no dispatched message matches".to_owned(),
+        matched => format!(
+            "would replay {}, which takes at least {} at {} a second",
+            messages(matched),
+            age_in_words(seconds.into()),
+            preview.rate
+        ),
+    });
+    parts.extend(preview.earlier.as_ref().map(|earlier| {
+        let Replayed { id, replayed, started_at, .. } = earlier;
+        let does =
+            if earlier.has_ended() { "It runs again only with --again" } else { "It would go on" };
+        format!(
+            "The same replay, {id}, was started at {started_at} and has sent {replayed}. {does}."
+        )
+    }));
+    parts.extend(preview.notes.iter().map(|note| plain(note)));
+    parts.join("\n")
+}
+
+/// `destination orders, since 2026-11-30T18:00:00.000Z, until ..., new ids`
+fn selected(selection: &ReplaySelection) -> String {
+    let parts = [
+        ("destination", selection.destination.clone()),
+        ("type", selection.message_type.clone()),
+        ("group", selection.message_group.clone()),
+        ("correlation id", selection.correlation_id.clone()),
+        ("since", selection.since.map(String::from)),
+        ("until", selection.until.map(String::from)),
+        ("from", selection.archive.clone()),
+        ("to", selection.to.clone()),
+    ];
+    let given = parts.into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?)));
+    plain(&given.collect::<Vec<_>>().join(", "))
+}
+
+async fn list(backend: &Backend, output: Output) -> Result<Exit, Failure> {
+    let list: Replays = backend.send(Request::Replays).await?;
+    output.show_list(&list, &list.replays, || {
+        if list.replays.is_empty() {
+            return "no replay has been started".to_owned();
+        }
+        let row = |replay: &Replayed| {
+            vec![
+                replay.id.to_string(),
+                format!("{:?}", replay.state).to_lowercase(),
+                replay.replayed.to_string(),
+                replay.started_at.clone(),
+                replay.reason.clone(),
+                selected(&replay.selection),
+            ]
+        };
+        let header = ["id", "state", "messages", "started at", "reason", "selection"];
+        text_table(&header, list.replays.iter().map(row))
+    })?;
+    warn(list.is_cut.then_some("older replays are left out; outbox.audit has all of them"));
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,212 @@
+//! Erasure: removes the payloads and headers of one group or correlation id from dispatched and dead messages.
+//!
+//! The request `erase` has the fields of [`Erase`], and the reply is [`Erased`], also to a dry run. The admin function does one short step
+//! for each request. The program `outbox` sends the steps, and then erases the copies in S3 with the operator's own credentials. So the
+//! console gets one reply, when all of that is done.
+
+use std::time::Instant;
+
+use outbox_store::{BEFORE_FIRST_ID, Found, Sought, Store};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::failure::VerbError;
+use crate::walk::{STEP_TIME, rest_ms};
+
+const MOST_IN_A_STEP: usize = 500;
+
+const MOST_WAITING_IDS: usize = 20;
+
+/// Whose messages to erase, and why.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Erase {
+    /// Their group. Give this or the correlation id.
+    #[serde(alias = "group")]
+    pub message_group: Option<String>,
+    /// Their correlation id.
+    pub correlation_id: Option<String>,
+    /// Only this destination.
+    pub destination: Option<String>,
+    /// Only counts.
+    pub dry_run: bool,
+    /// Why; it is kept in `outbox.audit`.
+    pub reason: String,
+    /// Archives to search, besides those of the latest purges.
+    pub archives: Vec<String>,
+    /// Places of large bodies, besides those that relays have recorded.
+    pub bodies: Vec<String>,
+    /// Only names the places in S3, and leaves them as they are.
+    pub skip_s3: bool,
+    /// The reply to the previous step.
+    pub so_far: Option<Erased>,
+}
+
+/// What an erasure did, or would do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Erased {
+    /// False after a step that is not the last. Send this reply back as `so_far`.
+    pub is_finished: bool,
+    /// Dispatched and dead messages that lost their payload and headers.
+    pub erased: u64,
+    /// Those that an earlier erasure had emptied.
+    pub erased_before: u64,
+    /// Pending messages. They keep their payload, and will be sent.
+    pub waiting: u64,
+    /// The ids of the first of them.
+    pub waiting_ids: Vec<i64>,
+    /// The archives, which may hold purged messages.
+    pub archives: Vec<String>,
+    /// The places of large bodies.
+    pub bodies: Vec<String>,
+    /// What the program did in those places. It is absent if they were not searched.
+    pub in_s3: Option<ErasedInS3>,
+    /// For the messages of this step: how the names of their bodies begin, if they have any.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub body_names: Vec<String>,
+    /// Where the next step starts.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    next: Option<Next>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Next {
+    operation: Uuid,
+    after_id: i64,
+    wait_ms: u64,
+    has_reached_end: bool,
+}
+
+/// What an erasure did in S3.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct ErasedInS3 {
+    /// Lines that were removed from the archives.
+    pub archived_messages: u64,
+    /// Large bodies that were deleted.
+    pub bodies: u64,
+    /// What may still hold a copy, each with the cause. At most twenty are listed.
+    pub left: Vec<String>,
+    /// How many there are in all.
+    pub n_left: u64,
+}
+
+impl Erased {
+    /// How long to wait before the next step, unless this was the last.
+    pub fn wait_ms(&self) -> Option<u64> {
+        self.next.map(|next| next.wait_ms)
+    }
+}
+
+/// How the name of a message's large body begins. Its size follows.
+pub fn body_name(message_id: Uuid, id: i64) -> String {
+    format!("{message_id}-{id}-")
+}
+
+impl Erase {
+    /// Checks everything that needs no database.
+    ///
+    /// # Errors
+    /// [`VerbError::Usage`] says what is wrong, and never quotes the group or correlation id.
+    pub fn check(&self) -> Result<(), VerbError> {
+        let problem = match (&self.message_group, &self.correlation_id) {
+            (None, None) | (Some(_), Some(_)) => "name either one group or one correlation id",
+            (Some(key), _) | (_, Some(key)) if key.is_empty() => {
+                "the group or correlation id is empty"
+            }
+            _ if !self.dry_run && self.reason.trim().is_empty() => {
+                "an erasure needs a reason for the audit log, for example \"request 2031\""
+            }
+            _ => return Ok(()),
+        };
+        Err(VerbError::Usage(problem.to_owned()))
+    }
+
+    pub(crate) async fn step(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
+        self.check()?;
+        let mut erased = match &self.so_far {
+            Some(so_far) => so_far.clone(),
+            None => self.begin(store).await?,
+        };
+        let Some(Next { operation, after_id, has_reached_end, .. }) = erased.next else {
+            return Ok(erased);
+        };
+        let sought = Sought {
+            destination: self.destination.as_deref(),
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            ..Sought::default()
+        };
+        let started = Instant::now();
+        let walked =
+            store.walk_table(sought, (after_id, i64::MAX), MOST_IN_A_STEP, STEP_TIME).await?;
+
+        let is_erasable = |message: &&Found| !message.is_pending && !message.is_erased;
+        let mut ids: Vec<_> = walked.found.iter().filter(is_erasable).map(|it| it.id).collect();
+        // An erasure that finds nothing still gets an audit row, which is the proof that it was done.
+        let needs_row = walked.is_last && erased.erased == 0;
+        if !self.dry_run && (needs_row || !ids.is_empty()) {
+            ids = store.erase(&ids, sought, operation, actor, &self.reason).await?;
+        }
+        erased.count(&walked.found, &ids);
+
+        // A replay may have copied a message just before it was erased, so the end is searched once more.
+        erased.is_finished = walked.is_last && (has_reached_end || ids.is_empty() || self.dry_run);
+        let next = Next {
+            operation,
+            after_id: walked.to_id,
+            wait_ms: rest_ms(started),
+            has_reached_end: has_reached_end || walked.is_last,
+        };
+        erased.next = (!erased.is_finished).then_some(next);
+        Ok(erased)
+    }
+
+    async fn begin(&self, store: &Store) -> Result<Erased, VerbError> {
+        store.check_version().await?;
+        let recorded = store.places_in_s3().await?;
+        let together = |given: &[String], recorded: Vec<String>| {
+            let mut places = [given.to_vec(), recorded].concat();
+            places.sort();
+            places.dedup();
+            places
+        };
+        Ok(Erased {
+            archives: together(&self.archives, recorded.archives),
+            bodies: together(&self.bodies, recorded.bodies),
+            next: Some(Next {
+                operation: Uuid::new_v4(),
+                after_id: BEFORE_FIRST_ID,
+                wait_ms: 0,
+                has_reached_end: false,
+            }),
+            ..Erased::default()
+        })
+    }
+}
+
+impl Erased {
+    /// A message that was redriven just before its erasure counts as waiting.
+    fn count(&mut self, found: &[Found], erased_ids: &[i64]) {
+        self.body_names.clear();
+        for message in found {
+            if erased_ids.contains(&message.id) {
+                self.erased += 1;
+            } else if message.is_erased {
+                self.erased_before += 1;
+            } else {
+                self.waiting += 1;
+                if self.waiting_ids.len() < MOST_WAITING_IDS {
+                    self.waiting_ids.push(message.id);
+                }
+                continue;
+            }
+            if !self.bodies.is_empty() {
+                self.body_names.push(body_name(message.message_id, message.id));
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! A replay's dry run. It counts in steps, like the replay itself.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use outbox_store::Store;
+use serde::{Deserialize, Serialize};
+
+use super::selection::Plan;
+use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed};
+use crate::failure::VerbError;
+use crate::moment::time;
+use crate::walk::{STEP_TIME, rest_ms};
+use crate::words::for_a_shell;
+
+const MOST_IN_A_STEP: usize = 50_000;
+
+/// What a replay would do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct ReplayPreview {
+    /// What it selects, with fixed times.
+    pub selection: ReplaySelection,
+    /// How many messages it would send.
+    pub matched: u64,
+    /// The same for each destination that they were sent to.
+    pub destinations: BTreeMap<String, u64>,
+    /// Most messages a second.
+    pub rate: u32,
+    /// What to know before starting it, in whole sentences.
+    pub notes: Vec<String>,
+    /// The replay of the same request. If it is unfinished, the request continues it, and the counts are of what is left. If it has
+    /// ended, the request does nothing without `again`.
+    pub earlier: Option<Replayed>,
+    /// Set while the counts are incomplete. Send this reply back as `counted`.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rest: Option<Rest>,
+}
+
+/// What is left to count.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Rest {
+    plan: Plan,
+    wait_ms: u64,
+}
+
+impl ReplayPreview {
+    /// How long to wait before the next step, unless the counts are complete.
+    pub fn wait_ms(&self) -> Option<u64> {
+        self.rest.as_ref().map(|rest| rest.wait_ms)
+    }
+
+    /// Counts one message.
+    pub fn add(&mut self, destination: String) {
+        self.matched += 1;
+        *self.destinations.entry(destination).or_default() += 1;
+    }
+}
+
+impl Replay {
+    /// The first step only makes the plan. With an archive it is the last, because the program counts there.
+    pub(crate) async fn preview(&self, store: &Store) -> Result<ReplayPreview, VerbError> {
+        self.check()?;
+        let Some(mut preview) = self.counted.clone() else { return self.begin(store).await };
+        let Some(Rest { plan, .. }) = preview.rest.take() else { return Ok(preview) };
+        let started = Instant::now();
+        let range = (plan.after_id, plan.last_id);
+        let walked = store.walk_table(plan.sought(), range, MOST_IN_A_STEP, STEP_TIME).await?;
+        for message in walked.found {
+            preview.add(message.destination);
+        }
+        let plan = Plan { after_id: walked.to_id, ..plan };
+        preview.rest = (!walked.is_last).then(|| Rest { plan, wait_ms: rest_ms(started) });
+        Ok(preview)
+    }
+
+    async fn begin(&self, store: &Store) -> Result<ReplayPreview, VerbError> {
+        store.check_version().await?;
+        let earlier = self.earlier(store).await?;
+        let unfinished = earlier.as_ref().filter(|earlier| earlier.ended_ms.is_none());
+        let (plan, first_created_ms) = match unfinished {
+            Some(replay) => {
+                (Plan { after_id: replay.position, ..super::state::plan_of(replay)? }, None)
+            }
+            None => Plan::of(self.selection(), store).await?,
+        };
+        let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
+        Ok(ReplayPreview {
+            selection: plan.selection.clone(),
+            matched: 0,
+            destinations: BTreeMap::new(),
+            rate: rate.unwrap_or(DEFAULT_REPLAY_RATE),
+            notes: notes(&plan.selection, first_created_ms, store).await?,
+            earlier: earlier.map(Replayed::of).transpose()?,
+            rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),
+        })
+    }
+}
+
+async fn notes(
+    selection: &ReplaySelection,
+    first_created_ms: Option<i64>,
+    store: &Store,
+) -> Result<Vec<String>, VerbError> {
+    let choices = selection.ids.map_or(vec![ReplayIds::Same, ReplayIds::New], |ids| vec![ids]);
+    let mut notes: Vec<_> = choices.into_iter().map(|ids| ids.consequences().to_owned()).collect();
+    if let Some(to) = &selection.to
+        && !store.knows_destination(to).await?
+    {
+        notes.push(format!("No message has used the destination {} yet.", for_a_shell(to)));
+    }
+    let (since_ms, _) = selection.times_ms();
+    if selection.archive.is_none() && first_created_ms.is_none_or(|first| since_ms < Some(first)) {
+        let archives = store.places_in_s3().await?.archives;
+        if let Some(archive) = archives.first() {
+            let start = first_created_ms.map(|ms| format!("The table starts at {}. ", time(ms)));
+            notes.push(format!(
+                "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",
+                start.unwrap_or_default()
+            ));
+        } else if let (Some(first), Some(_)) = (first_created_ms, since_ms) {
+            notes.push(format!("The table starts at {}.", time(first)));
+        }
+    }
+    Ok(notes)
+}

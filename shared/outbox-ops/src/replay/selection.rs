@@ -1,0 +1,138 @@
+//! What a replay selects, and its plan: the same with fixed times, so that it means the same messages when it continues.
+
+use outbox_store::{ALL_DESTINATIONS, BEFORE_FIRST_ID, Sought, Store};
+use serde::{Deserialize, Serialize};
+
+use super::usage;
+use crate::failure::VerbError;
+use crate::moment::Moment;
+
+/// Which message ids a replay's copies get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ReplayIds {
+    /// Those of the originals.
+    Same,
+    /// A new one each.
+    New,
+}
+
+impl ReplayIds {
+    /// What FIFO deduplication and inboxes do with such a copy.
+    pub fn consequences(self) -> &'static str {
+        match self {
+            Self::Same => {
+                "With the same ids, a consumer skips every message that its inbox still has, and a FIFO target drops those that \
+                 it accepted in the last five minutes."
+            }
+            Self::New => {
+                "With new ids, no inbox or FIFO target recognises a message, so every consumer handles each one again."
+            }
+        }
+    }
+}
+
+/// The fields of a [`Replay`](super::Replay) that make it the same request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(optional_fields))]
+#[expect(missing_docs, reason = "Replay describes them")]
+pub struct ReplaySelection {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_group: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub correlation_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub since: Option<Moment>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub until: Option<Moment>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ids: Option<ReplayIds>,
+}
+
+impl ReplaySelection {
+    pub(super) fn check(&self) -> Result<(), VerbError> {
+        let texts =
+            [&self.destination, &self.message_type, &self.message_group, &self.correlation_id];
+        if texts.iter().all(|text| text.is_none()) && self.since.is_none() {
+            return usage(
+                "select the messages by destination, type, group, correlation id or a start time",
+            );
+        }
+        for name in [&self.destination, &self.to].into_iter().flatten() {
+            if name.trim().is_empty() || name == ALL_DESTINATIONS || name.chars().count() > 128 {
+                return usage("a destination is one name of 1 to 128 characters, such as orders");
+            }
+        }
+        Ok(())
+    }
+
+    /// The times in milliseconds since 1970, once they are fixed.
+    pub fn times_ms(&self) -> (Option<i64>, Option<i64>) {
+        let fixed = |moment| match moment {
+            Some(Moment::At(ms)) => Some(ms),
+            _ => None,
+        };
+        (fixed(self.since), fixed(self.until))
+    }
+}
+
+/// The column `plan` of `outbox.replay`. The SQL functions read `selection`, and its fields `to` and `ids`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Plan {
+    pub(super) selection: ReplaySelection,
+    pub(super) started_ms: i64,
+    pub(super) after_id: i64,
+    pub(super) last_id: i64,
+}
+
+impl Plan {
+    /// Also returns when the table's first row was enqueued.
+    pub(super) async fn of(
+        mut selection: ReplaySelection,
+        store: &Store,
+    ) -> Result<(Self, Option<i64>), VerbError> {
+        let started_ms = store.now_ms().await?;
+        let since_ms = selection.since.map(|since| since.in_ms(started_ms));
+        let until_ms = selection.until.map_or(started_ms, |until| until.in_ms(started_ms));
+        if since_ms.is_some_and(|since_ms| since_ms > until_ms) {
+            return usage(
+                "the start time is after the end time, or in the future. Times are in UTC, and an age counts back from now: \
+                 for example since 3h until 1h",
+            );
+        }
+        selection.since = since_ms.map(Moment::At);
+        selection.until = Some(Moment::At(until_ms));
+        if selection.archive.is_some() {
+            let plan = Self { selection, started_ms, after_id: BEFORE_FIRST_ID, last_id: i64::MAX };
+            return Ok((plan, None));
+        }
+        let range = store.replay_range(since_ms).await?;
+        let plan = Self { selection, started_ms, after_id: range.after_id, last_id: range.last_id };
+        Ok((plan, range.first_created_ms))
+    }
+
+    /// A message that was still pending at the start is left out, because its first copy is only just going out.
+    pub(super) fn sought(&self) -> Sought<'_> {
+        let (since_ms, until_ms) = self.selection.times_ms();
+        Sought {
+            destination: self.selection.destination.as_deref(),
+            message_type: self.selection.message_type.as_deref(),
+            message_group: self.selection.message_group.as_deref(),
+            correlation_id: self.selection.correlation_id.as_deref(),
+            since_ms,
+            until_ms,
+            sent_by_ms: Some(self.started_ms),
+        }
+    }
+}

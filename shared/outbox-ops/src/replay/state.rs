@@ -1,0 +1,122 @@
+//! A replay as operators see it.
+
+use outbox_store::{Store, StoredReplay};
+use serde::{Deserialize, Serialize};
+
+use super::selection::{Plan, ReplaySelection};
+use crate::failure::VerbError;
+use crate::moment::time;
+
+/// Steps come at least once a second, but reading the archive can take a while.
+const INTERRUPTED_AFTER_SECONDS: f64 = 15.0;
+
+const MOST_LISTED: usize = 50;
+
+/// Where a replay stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ReplayState {
+    /// A program is sending its steps.
+    Running,
+    /// It is unfinished, and had no step for a while.
+    Interrupted,
+    /// It has inserted all its copies. The relay may still be sending the last ones.
+    Finished,
+    /// An operator ended it early.
+    Cancelled,
+}
+
+/// A replay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Replayed {
+    /// The id of its audit row.
+    pub id: i64,
+    /// Where it stands.
+    pub state: ReplayState,
+    /// What it selects, with fixed times.
+    pub selection: ReplaySelection,
+    /// Most messages a second.
+    pub rate: u32,
+    /// How many copies it has inserted so far.
+    pub replayed: u64,
+    /// Every selected message up to this id is copied.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    pub position: i64,
+    /// Who started it.
+    pub actor: String,
+    /// Why.
+    pub reason: String,
+    /// When it was started.
+    pub started_at: String,
+    /// When it finished or was cancelled.
+    pub ended_at: Option<String>,
+    /// Whether the request changed nothing about it: an earlier request had started it, or had ended it.
+    pub is_earlier: bool,
+    /// Set while it waits for the relay: how many of its copies are unsent.
+    pub waits_for: Option<u64>,
+    /// How long to wait before the next step.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    pub wait_ms: u64,
+}
+
+/// The reply to `replays`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Replays {
+    /// The unfinished ones first, then the newest.
+    pub replays: Vec<Replayed>,
+    /// Whether older ones are left out.
+    pub is_cut: bool,
+}
+
+impl Replayed {
+    pub(super) fn of(stored: StoredReplay) -> Result<Self, VerbError> {
+        let plan = plan_of(&stored)?;
+        let state = match stored.ended_ms {
+            Some(_) if stored.is_cancelled => ReplayState::Cancelled,
+            Some(_) => ReplayState::Finished,
+            None if stored.idle_seconds > INTERRUPTED_AFTER_SECONDS => ReplayState::Interrupted,
+            None => ReplayState::Running,
+        };
+        Ok(Self {
+            id: stored.id,
+            state,
+            selection: plan.selection,
+            rate: stored.rate.unsigned_abs(),
+            replayed: stored.n_messages.unsigned_abs(),
+            position: stored.position,
+            actor: stored.actor,
+            reason: stored.reason,
+            started_at: time(plan.started_ms),
+            ended_at: stored.ended_ms.map(time),
+            is_earlier: false,
+            waits_for: None,
+            wait_ms: 0,
+        })
+    }
+
+    /// Whether it has finished or was cancelled.
+    pub fn has_ended(&self) -> bool {
+        self.ended_at.is_some()
+    }
+}
+
+impl Replays {
+    pub(crate) async fn list(store: &Store) -> Result<Self, VerbError> {
+        store.check_version().await?;
+        let one_more = i64::try_from(MOST_LISTED + 1).expect("it is small");
+        let stored = store.replays(None, None, one_more).await?;
+        let is_cut = stored.len() > MOST_LISTED;
+        let replays = stored.into_iter().take(MOST_LISTED).map(Replayed::of);
+        Ok(Self { replays: replays.collect::<Result<_, _>>()?, is_cut })
+    }
+}
+
+pub(super) fn plan_of(stored: &StoredReplay) -> Result<Plan, VerbError> {
+    Plan::deserialize(&stored.plan).map_err(|_| {
+        let id = stored.id;
+        VerbError::Usage(format!("replay {id} has a plan that this release can't read"))
+    })
+}

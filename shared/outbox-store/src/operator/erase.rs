@@ -1,0 +1,49 @@
+//! Erasure: the call of `sql/schema/erase.sql`, and where S3 has copies.
+
+use tokio_postgres::types::Type;
+use uuid::Uuid;
+
+use crate::error::Error;
+use crate::operator::walk::Sought;
+use crate::store::Store;
+
+/// Places in S3, each as `s3://BUCKET/PREFIX`.
+#[derive(Clone, Debug)]
+pub struct PlacesInS3 {
+    /// Where the latest purges archived.
+    pub archives: Vec<String>,
+    /// Where relays store large bodies.
+    pub bodies: Vec<String>,
+}
+
+#[doc(hidden)]
+#[expect(clippy::missing_errors_doc, reason = "each fails as its statement does")]
+impl Store {
+    /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed.
+    pub async fn erase(
+        &self,
+        ids: &[i64],
+        sought: Sought<'_>,
+        operation: Uuid,
+        actor: &str,
+        reason: &str,
+    ) -> Result<Vec<i64>, Error> {
+        let params = [
+            (&ids as _, Type::INT8_ARRAY),
+            (&actor as _, Type::TEXT),
+            (&reason as _, Type::TEXT),
+            (&operation as _, Type::UUID),
+            (&sought.destination as _, Type::TEXT),
+            (&sought.message_group as _, Type::TEXT),
+            (&sought.correlation_id as _, Type::TEXT),
+        ];
+        let [rows] = self.guarded([(include_str!("erase/erase.sql"), &params)]).await?;
+        Ok(rows.iter().map(|row| row.get("id")).collect())
+    }
+
+    /// Where copies of messages are kept, as far as relays and purges have recorded it.
+    pub async fn places_in_s3(&self) -> Result<PlacesInS3, Error> {
+        let [rows] = self.guarded([(include_str!("erase/places_in_s3.sql"), &[])]).await?;
+        Ok(PlacesInS3 { archives: rows[0].get("archives"), bodies: rows[0].get("bodies") })
+    }
+}

@@ -1,0 +1,17 @@
+-- outbox.erase
+-- Remove the payloads and headers of dispatched and dead messages, with an audit row.
+--   $1 bigint[]  ids
+--   $2 text      actor
+--   $3 text      reason
+--   $4 uuid      the operation, which joins its audit rows
+--   $5 text      the destination that was asked for, or NULL; the same goes for $6 and $7
+--   $6 text      the message group
+--   $7 text      the correlation id
+-- Returns the ids of the messages that it changed.
+-- The audit outlives the messages, so it gets only a digest of the group or correlation id, which may name a person.
+SELECT unnest(outbox.erase($1::bigint[], $2::text, jsonb_strip_nulls(jsonb_build_object(
+    'operation', $4::uuid,
+    'destination', $5::text,
+    'message_group_sha256', encode(sha256(convert_to($6::text, 'UTF8')), 'hex'),
+    'correlation_id_sha256', encode(sha256(convert_to($7::text, 'UTF8')), 'hex')
+)), $3::text)) AS id

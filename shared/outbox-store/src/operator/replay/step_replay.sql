@@ -1,0 +1,12 @@
+-- outbox.step_replay
+-- Insert the next copies of a replay, and move its position.
+--   $1 bigint    the replay
+--   $2 bigint    the position that it must have
+--   $3 bigint    its new position
+--   $4 boolean   whether these are its last copies
+--   $5 integer   most copies a second
+--   $6 bigint[]  ids of the originals in the table
+--   $7 jsonb     the originals from the archive
+--   $8 bigint[]  ids of its earlier copies that are still pending
+-- Returns is_done, which is false if the replay has ended or another program has moved it.
+SELECT outbox.step_replay($1::bigint, $2::bigint, $3::bigint, $4::boolean, $5::integer, $6::bigint[], $7::jsonb, $8::bigint[]) AS is_done

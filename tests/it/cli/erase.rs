@@ -1,0 +1,157 @@
+//! `outbox erase`, with an operator's login.
+
+use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
+use outbox_tests::{Bucket, Database, Process, Queue};
+use serde_json::json;
+
+use super::command;
+use super::replay::archive::purge;
+use super::replay::{reply, run};
+
+const SECRET: &str = "ada@example.com";
+
+/// A sent, a dead and a pending message of the group `ada`, and a sent one of another group.
+async fn customers(db: &Database) {
+    db.run(&format!(
+        "INSERT INTO outbox.message (destination, message_type, message_group, correlation_id, payload, headers)
+         SELECT 'orders', 't', name, 'of-' || name, repeat(text, 200), jsonb_build_object('to', text)
+         FROM (VALUES ('ada', '{SECRET}'), ('ada', '{SECRET}'), ('ada', '{SECRET}'), ('bob', 'bob')) AS given (name, text);
+         UPDATE outbox.message SET dispatched_at = now() WHERE id IN (1, 4);
+         UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', last_error = 'bad value {SECRET}' WHERE id = 2"
+    ))
+    .await;
+}
+
+/// The tables of the outbox that have this text in any row.
+async fn tables_with(db: &Database, text: &str) -> Vec<String> {
+    db.value(&format!(
+        "SELECT ARRAY(SELECT tablename::text FROM pg_tables WHERE schemaname = 'outbox'
+                      AND query_to_xml(format('SELECT t::text FROM outbox.%I AS t', tablename), true, true, '')::text LIKE '%{text}%')"
+    ))
+    .await
+}
+
+#[tokio::test]
+async fn the_erased_text_is_in_no_table_and_no_output_and_what_waits_is_named() {
+    for whose in ["--group ada", "--correlation-id of-ada"] {
+        let db = Database::fresh().await;
+        customers(&db).await;
+        let preview = reply(&db, &format!("erase --dry-run {whose}"), 0).await;
+        assert_eq!((&preview["erased"], &preview["waiting_ids"]), (&json!(2), &json!([3])));
+        assert_eq!(db.value::<i64>("SELECT count(erased_at) FROM outbox.message").await, 0);
+
+        let args = format!("erase --yes --reason request {whose}");
+        let ended = run(&db, &args).await;
+        assert_eq!(ended.code, Some(1), "{}", ended.output);
+        assert!(!ended.output.contains(SECRET), "{}", ended.output);
+        let suggested = ended.stdout.lines().find_map(|line| line.strip_prefix("  outbox "));
+        reply(&db, &format!("{} --yes", suggested.unwrap()), 0).await;
+
+        assert_eq!(tables_with(&db, SECRET).await, [""; 0]);
+        assert_eq!(tables_with(&db, "bobbob").await, ["message"]);
+        let again = reply(&db, &args, 0).await;
+        assert_eq!((&again["erased"], &again["erased_before"]), (&json!(0), &json!(2)));
+        let audit = "SELECT array_agg(n_messages ORDER BY id) FROM outbox.audit
+                     WHERE action = 'erase' AND selection::text NOT LIKE '%ada\"%' AND selection::text LIKE '%_sha256%'";
+        assert_eq!(db.value::<Vec<i64>>(audit).await, [2, 0]);
+    }
+}
+
+#[tokio::test]
+async fn an_erased_dead_message_can_only_be_discarded() {
+    let db = Database::fresh().await;
+    customers(&db).await;
+    reply(&db, "erase --yes --reason request --group ada", 1).await;
+    assert_eq!(reply(&db, "redrive 2 --reason r", 1).await["redriven"], 0);
+    let by_hand = "UPDATE outbox.message SET dead_at = NULL, dead_reason = NULL WHERE id = 2";
+    let refusal = db.client.batch_execute(by_hand).await.unwrap_err();
+    assert!(refusal.as_db_error().unwrap().message().contains("was erased"), "{refusal:?}");
+    assert_eq!(reply(&db, "discard --code erased --reason r --yes", 0).await["discarded"], 1);
+}
+
+#[tokio::test]
+async fn a_large_group_among_sparse_ids_is_erased_whole_and_only_in_the_named_destination() {
+    let db = Database::fresh().await;
+    db.run(
+        "INSERT INTO outbox.message (id, destination, message_type, message_group, payload, dispatched_at)
+         SELECT i * 97 - 5000, CASE WHEN i % 4 = 0 THEN 'other' ELSE 'orders' END, 't', 'ada', 'text', now()
+         FROM generate_series(1, 2000) AS i",
+    )
+    .await;
+    let erased =
+        reply(&db, "erase --yes --reason request --group ada --destination orders", 0).await;
+    assert_eq!(erased["erased"], 1_500);
+    let left =
+        "SELECT string_agg(DISTINCT destination, ' ') FROM outbox.message WHERE payload <> ''";
+    assert_eq!(db.value::<String>(left).await, "other");
+    assert_eq!(db.store().audit(None).await.unwrap().0[0].n_messages, 1_500);
+}
+
+fn s3() -> aws_sdk_s3::Client {
+    let config = aws_sdk_s3::config::Builder::from(&Queue::sdk_config()).force_path_style(true);
+    aws_sdk_s3::Client::from_conf(config.build())
+}
+
+/// Sends a large message of `ada` and one of `bob`, whose bodies go to that bucket.
+async fn send_large(db: &Database, bodies: &Bucket, queue: &Queue) {
+    db.run(&format!(
+        "SELECT outbox.enqueue('orders', 't', repeat(text, 999), name) FROM (VALUES ('ada', '{SECRET}'), ('bob', 'bob')) AS given (name, text)"
+    ))
+    .await;
+    let orders = json!({"target": queue.url(), "claim_check": bodies.archive_url(), "claim_check_above": 2048});
+    let mut relay = command(&db.url_as("outbox_relay").await, &["relay", "--until-drained"]);
+    relay.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
+    relay.env("AWS_ENDPOINT_URL", Queue::endpoint_url());
+    let ended = Process::start(relay).ended().await;
+    assert_eq!(ended.code, Some(0), "{}", ended.output);
+}
+
+#[tokio::test]
+async fn the_copies_in_s3_are_found_without_a_setting_and_erased() {
+    let (db, archive, bodies, queue) =
+        tokio::join!(Database::fresh(), Bucket::create(), Bucket::create(), Queue::standard());
+    send_large(&db, &bodies, &queue).await;
+    purge(&db, &archive).await;
+    send_large(&db, &bodies, &queue).await;
+    let n_bodies = async || {
+        s3().list_objects_v2().bucket(bodies.name()).send().await.unwrap().contents().len()
+    };
+
+    let named = run(&db, "erase --yes --reason request --group ada --skip-s3").await;
+    for place in [archive.archive_url(), bodies.archive_url()] {
+        assert!(named.stdout.contains(&place), "{}", named.output);
+    }
+    assert_eq!(n_bodies().await, 4);
+
+    let erased = reply(&db, "erase --yes --reason request --group ada", 0).await;
+    let expected = json!({"archived_messages": 1, "bodies": 2, "left": [], "n_left": 0});
+    assert_eq!((&erased["in_s3"], n_bodies().await), (&expected, 2));
+
+    purge(&db, &archive).await;
+    let lines: Vec<_> = archive.objects().await.into_values().flatten().collect();
+    assert_eq!(lines.iter().map(|line| line.contains("bobbob")).collect::<Vec<_>>(), [true; 2]);
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.message").await, 0);
+
+    reply(&db, "erase --yes --reason request --group bob", 0).await;
+    assert_eq!((archive.objects().await.len(), n_bodies().await), (0, 0));
+}
+
+#[tokio::test]
+async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
+    let (db, archive) = tokio::join!(Database::fresh(), Bucket::create());
+    let versioning = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled);
+    let put = s3().put_bucket_versioning().bucket(archive.name());
+    put.versioning_configuration(versioning.build()).send().await.unwrap();
+    customers(&db).await;
+    db.run("DELETE FROM outbox.message WHERE id = 3").await;
+    purge(&db, &archive).await;
+
+    let ended =
+        run(&db, "erase --yes --reason request --group ada --bodies s3://no-such-bucket-here")
+            .await;
+    for named in ["old versions of s3://", "s3://no-such-bucket-here/", "NoSuchBucket"] {
+        assert!(ended.stdout.contains(named), "{}", ended.output);
+    }
+    assert_eq!(ended.code, Some(1));
+    assert_eq!(tables_with(&db, SECRET).await, [""; 0]);
+}

@@ -1,0 +1,102 @@
+//! `outbox replay --archive`
+
+use outbox_archive::ObjectBuilder;
+use outbox_tests::{Bucket, Database, Process, eventually};
+use serde_json::json;
+use std::time::Duration;
+
+use super::{copies, n_copies, operator, replay, reply, run, sent};
+
+/// Archives and deletes every dispatched message.
+pub(crate) async fn purge(db: &Database, bucket: &Bucket) {
+    let mut purge = operator(db, "purge").await;
+    purge.env("OUTBOX_ARCHIVE", bucket.archive_url()).env("OUTBOX_RETENTION_HOURS", "0");
+    let ended = Process::start(purge).ended().await;
+    assert_eq!(ended.code, Some(0), "{}", ended.output);
+}
+
+/// Writes an object of that day, with a message for each id.
+async fn put(bucket: &Bucket, day: &str, ids: impl IntoIterator<Item = i64>) {
+    let mut object = ObjectBuilder::new(day);
+    for id in ids {
+        let line = json!({
+            "id": id, "message_id": uuid::Uuid::from_u128(id.unsigned_abs().into()), "destination": "orders",
+            "message_type": "t", "content_type": "application/json", "headers": {}, "payload": id.to_string(),
+            "created_at": "2026-01-01T10:00:00Z",
+        });
+        object.push(id, &line).unwrap();
+    }
+    let object = object.finish().unwrap().unwrap();
+    bucket.archive().put(object, Duration::from_mins(1)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_purged_message_comes_back_as_it_was_and_its_copy_is_no_original() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    sent(&db, 4).await;
+    db.run(r#"UPDATE outbox.message SET headers = '{"n": 12345678901234567890.10}', payload = E'"\\u0000 Grüße"\n' || id"#)
+        .await;
+    let what_is_sent = "SELECT array_agg(format('%s', (destination, coalesce(sent_as, message_id), created_at, message_type, payload,
+        message_group, headers, correlation_id, content_type)) ORDER BY id) FROM outbox.message WHERE message_type = 't0'";
+    let before: Vec<String> = db.value(what_is_sent).await;
+    purge(&db, &bucket).await;
+    let of_table = reply(&db, "replay --dry-run --type t0", 0).await;
+    assert!(of_table["notes"].to_string().contains(&bucket.archive_url()), "{of_table}");
+
+    let args = format!("--type t0 --since 1day --ids same --archive {}", bucket.archive_url());
+    for again in ["", " --again"] {
+        assert_eq!(reply(&db, &format!("replay --dry-run {args}"), 0).await["matched"], 2);
+        replay(&db, &format!("{args}{again}")).await;
+        assert_eq!(db.value::<Vec<String>>(what_is_sent).await, before);
+        db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+        purge(&db, &bucket).await;
+    }
+}
+
+#[tokio::test]
+async fn objects_that_overlap_give_each_message_once_and_in_order_also_after_a_kill() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    put(&bucket, "2026-01-01", 10..=200).await;
+    put(&bucket, "2026-01-01", 150..=250).await; // A purge that crashed has archived some twice.
+    put(&bucket, "2026-01-03", (1..=9).chain(251..=300)).await; // The first ones were sent late.
+    put(&bucket, "2025-12-31", [400]).await; // Not read, because nothing of that day can be new enough.
+    let args = format!("--since 2026-01-01 --ids new --archive {}", bucket.archive_url());
+
+    let slow = format!("replay --yes --reason bug --rate 2 {args}");
+    let first = Process::start(operator(&db, &slow).await);
+    eventually("some copies", async || (n_copies(&db).await > 0).then_some(())).await;
+    first.kill().await;
+    assert_eq!(replay(&db, &args).await["replayed"], 300);
+    let all: Vec<_> = (1..=300).map(|n| n.to_string()).collect();
+    assert_eq!(copies(&db).await, all.join(" "));
+
+    let one_day = format!("{}/dispatched/2026/01/03", bucket.archive_url());
+    let preview = reply(&db, &format!("replay --dry-run --type t --archive {one_day}"), 0).await;
+    assert_eq!(preview["matched"], 59);
+}
+
+#[tokio::test]
+async fn an_archive_that_cannot_be_read_is_named_and_none_of_its_text_is_quoted() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    let from = async |address: &str| {
+        run(&db, &format!("replay --yes --reason bug --ids new --type t --archive {address}")).await
+    };
+    for (address, cause) in [
+        ("s3://no-such-bucket-here", "NoSuchBucket"),
+        (bucket.archive_url().as_str(), "there is no archive at"),
+        ("old/2026", "not an s3:// address"),
+    ] {
+        let ended = from(address).await;
+        assert!(ended.output.contains(cause) && ended.code != Some(0), "{}", ended.output);
+    }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.replay").await, 0);
+
+    let mut object = ObjectBuilder::new("2026-01-01");
+    object.push(1, &json!({"id": "secret"})).unwrap();
+    let object = object.finish().unwrap().unwrap();
+    bucket.archive().put(object, Duration::from_mins(1)).await.unwrap();
+    let ended = from(&bucket.archive_url()).await;
+    let said = &ended.output;
+    assert!(said.contains("line 1 of s3://") && said.contains("--continue"), "{said}");
+    assert!(!said.contains("secret") && ended.code == Some(1), "{said}");
+}

@@ -1,0 +1,45 @@
+//! A replay and an erasure through the admin function. Only the laptop reads the archive.
+
+use outbox_tests::LambdaAnswer::Run;
+use outbox_tests::{Bucket, Database, Queue, ScriptedLambda};
+use serde_json::{Value, json};
+
+use super::{admin, laptop, run};
+use crate::cli::replay::archive::purge;
+use crate::cli::replay::sent;
+use crate::cli::wake::n_wakes;
+
+async fn reply(lambda: &ScriptedLambda, args: &str) -> Value {
+    let mut command = laptop(lambda, &format!("--via shop-admin --output json {args}"));
+    command.env("AWS_ENDPOINT_URL_S3", Queue::endpoint_url());
+    let ended = run(command).await;
+    assert_eq!(ended.code, Some(0), "{}", ended.output);
+    serde_json::from_str(&ended.stdout).unwrap()
+}
+
+#[tokio::test]
+async fn the_table_and_the_archive_are_replayed_and_erased() {
+    let (db, bucket, wakes) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
+    sent(&db, 6).await;
+    db.run(r#"UPDATE outbox.message SET headers = '{"n": 12345678901234567890.10}'"#).await;
+    purge(&db, &bucket).await;
+    sent(&db, 3).await;
+    let settings = [("OUTBOX_WAKE_QUEUE_URL", wakes.url())];
+    let (_function, lambda) = admin(&db.url_as("outbox_admin").await, &settings, &[Run]).await;
+
+    for (source, n) in [(format!(" --archive {}", bucket.archive_url()), 2), (String::new(), 1)] {
+        let args = format!("replay --group g1 --ids same --reason bug{source}");
+        assert_eq!(reply(&lambda, &format!("{args} --dry-run")).await["matched"], n);
+        assert_eq!(reply(&lambda, &format!("{args} --yes")).await["replayed"], n);
+    }
+    let digits =
+        "SELECT count(*) FROM outbox.message WHERE headers ->> 'n' = '12345678901234567890.10'";
+    assert_eq!(db.value::<i64>(digits).await, 2);
+    assert!(n_wakes(&wakes).await > 0);
+
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    let erased = reply(&lambda, "erase --group g1 --reason request --yes").await;
+    assert_eq!((&erased["erased"], &erased["in_s3"]["archived_messages"]), (&json!(4), &json!(2)));
+    let by_function = "SELECT bool_and(actor LIKE '%admin function%') FROM outbox.audit";
+    assert!(db.value::<bool>(by_function).await);
+}
