@@ -19,6 +19,7 @@ mod manual;
 mod operate;
 mod print_sql;
 mod reader;
+mod recipes;
 mod relay;
 mod replay;
 mod show;

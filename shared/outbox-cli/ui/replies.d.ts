@@ -96,6 +96,24 @@ type Discarded = {
   operation: string;
 };
 
+type Erased = {
+  is_finished: boolean;
+  erased: number;
+  erased_before: number;
+  waiting: number;
+  waiting_ids: Array<number>;
+  archives: Array<string>;
+  bodies: Array<string>;
+  in_s3: ErasedInS3 | null;
+};
+
+type ErasedInS3 = {
+  archived_messages: number;
+  bodies: number;
+  left: Array<string>;
+  n_left: number;
+};
+
 type Item = {
   id: number;
   message_id: string;
@@ -224,6 +242,50 @@ type Redriven = {
   skipped: number | null;
   operation: string;
   already_there?: number;
+};
+
+type ReplayIds = "same" | "new";
+
+type ReplayPreview = {
+  selection: ReplaySelection;
+  matched: number;
+  destinations: { [key in string]: number };
+  rate: number;
+  notes: Array<string>;
+  earlier: Replayed | null;
+};
+
+type ReplaySelection = {
+  destination?: string;
+  message_type?: string;
+  message_group?: string;
+  correlation_id?: string;
+  since?: string;
+  until?: string;
+  archive?: string;
+  to?: string;
+  ids?: ReplayIds;
+};
+
+type ReplayState = "running" | "interrupted" | "finished" | "cancelled";
+
+type Replayed = {
+  id: number;
+  state: ReplayState;
+  selection: ReplaySelection;
+  rate: number;
+  replayed: number;
+  actor: string;
+  reason: string;
+  started_at: string;
+  ended_at: string | null;
+  is_earlier: boolean;
+  waits_for: number | null;
+};
+
+type Replays = {
+  replays: Array<Replayed>;
+  is_cut: boolean;
 };
 
 type Resumed = {

@@ -22,14 +22,14 @@ pub(crate) enum Cure {
     Reroute,
     /// The message itself is wrong.
     Replace,
-    /// It is too late to send it.
+    /// It is too late to send it, or it was erased.
     Discard,
 }
 
 impl Cure {
     pub(crate) fn of(code: Option<&str>) -> Self {
         match code.unwrap_or_default() {
-            EXPIRED => Self::Discard,
+            EXPIRED | "erased" => Self::Discard,
             "no_route" => Self::Reroute,
             "payload_not_json" => Self::Replace,
             code if !can_be_redriven(code) => Self::Replace,

@@ -256,6 +256,15 @@ pub const CLASSES: &[Class] = &[
         }],
     },
     Class {
+        name: "Erased",
+        handling: "An operator has erased this dead message. A redrive skips it.",
+        rows: &[Row {
+            codes: "erased",
+            meaning: "outbox erase has removed the message's payload and headers",
+            advice: "discard it",
+        }],
+    },
+    Class {
         name: "Unknown destination",
         handling: "The message waits, and `outbox status` names the destination. Only relays of schema version 8 and \
                    older marked it dead with this code.",
@@ -341,7 +350,7 @@ pub const RUN_FAILURES: &[Row] = &[
 
 /// Codes of messages that no change of settings can make sendable.
 const BEYOND_REPAIR: &str =
-    "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value";
+    "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value erased";
 
 /// Whether a message that died with this code may be accepted after a redrive.
 pub(crate) fn can_be_redriven(code: &str) -> bool {

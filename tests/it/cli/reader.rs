@@ -48,6 +48,9 @@ async fn assert_only_reads(db: &Database, url: &str) {
         "show 2 --payload --headers",
         "redrive --all --dry-run",
         "discard --pending --destination orders --dry-run",
+        "replay --destination orders --to other --dry-run",
+        "replay --list",
+        "erase --group g --dry-run",
         "purge --dry-run",
         "migrate --check",
     ] {
@@ -57,7 +60,17 @@ async fn assert_only_reads(db: &Database, url: &str) {
 
     let console = Console::start(command(url, &["ui"])).await;
     assert_eq!(console.session["read_only"], true);
-    for verb in ["status", "activity", "dead", "search", "audit", "tail_start", "doctor"] {
+    for verb in [
+        "status",
+        "activity",
+        "destinations",
+        "replays",
+        "dead",
+        "search",
+        "audit",
+        "tail_start",
+        "doctor",
+    ] {
         let (status, reply) = console.send(&json!({ "command": verb })).await;
         assert_eq!(status, 200, "{verb}: {reply}");
     }
