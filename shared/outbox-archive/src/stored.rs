@@ -37,7 +37,6 @@ pub struct Contents {
 
 /// Each method fails with a sentence that names the place and the cause, and quotes nothing from an object.
 #[doc(hidden)]
-#[expect(clippy::missing_errors_doc, reason = "it is the same for all")]
 impl Archive {
     /// Its objects. The location may also be one year, month or day of an archive.
     pub async fn list(&self) -> Result<Vec<StoredObject>, String> {

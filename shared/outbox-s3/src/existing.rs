@@ -28,7 +28,6 @@ pub enum Former {
 
 /// Each method fails with the cause in a few words, such as `AccessDenied`.
 #[doc(hidden)]
-#[expect(clippy::missing_errors_doc, reason = "it is the same for all")]
 impl Objects {
     /// All keys that begin with the prefix.
     pub async fn list(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, String> {

@@ -53,7 +53,7 @@ async fn n_copies(db: &Database) -> i64 {
     db.value("SELECT count(*) FROM outbox.message WHERE replay_id IS NOT NULL").await
 }
 
-/// Sends what is pending as CloudEvents to FIFO queues, and returns what arrived.
+/// Sends what is pending in envelopes to FIFO queues, and returns what arrived.
 async fn relay(db: &Database) -> Vec<Received> {
     let endpoint = Endpoint::start();
     let queue = |name| json!({"target": endpoint.queue_url(name), "envelope": "cloudevents"});

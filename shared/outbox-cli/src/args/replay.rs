@@ -21,6 +21,7 @@ const OF_A_NEW_ONE: [&str; 11] = [
 ];
 
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Replay {
     /// Only messages that were sent to this destination
     #[arg(long, value_name = "NAME")]

@@ -35,28 +35,28 @@ impl Backend {
             *address = location(address)?.to_string();
         }
 
-        let mut eraser = None;
+        let mut s3 = None;
         let mut erased = loop {
             let step = self.step::<Erased>(Request::Erase(erase.clone().into()), actor).await;
             let (mut erased, _) = step.map_err(|failure| with_how_to_go_on(failure, &erase))?;
             show(format!("searching the table: {} so far", messages(erased.erased)));
             let has_places = !erased.archives.is_empty() || !erased.bodies.is_empty();
-            if eraser.is_none() && has_places && !erase.dry_run && !erase.skip_s3 {
-                eraser = Some(S3Eraser::sign_in(&erased).await);
+            if s3.is_none() && has_places && !erase.dry_run && !erase.skip_s3 {
+                s3 = Some(S3Eraser::sign_in(&erased).await);
             }
             let body_names = std::mem::take(&mut erased.body_names);
-            if let Some(eraser) = &mut eraser {
-                eraser.delete_bodies(&body_names).await;
+            if let Some(s3) = &mut s3 {
+                s3.delete_bodies(&body_names).await;
             }
             let Some(wait_ms) = erased.wait_ms() else { break erased };
             sleep(Duration::from_millis(wait_ms)).await;
             erase.so_far = Some(erased);
         };
-        if let Some(mut eraser) = eraser {
+        if let Some(mut s3) = s3 {
             for address in &erased.archives {
-                eraser.erase_archive(address, &erase, &show).await;
+                s3.erase_archive(address, &erase, &show).await;
             }
-            erased.in_s3 = Some(eraser.done);
+            erased.in_s3 = Some(s3.done);
         }
         Ok(erased)
     }
@@ -83,21 +83,21 @@ struct S3Eraser {
 
 impl S3Eraser {
     async fn sign_in(erased: &Erased) -> Self {
-        let mut eraser = Self { s3: None, bodies: Vec::new(), done: ErasedInS3::default() };
+        let mut s3 = Self { s3: None, bodies: Vec::new(), done: ErasedInS3::default() };
         match sign_in(Some("S3")).await {
-            Ok(aws) => eraser.s3 = Some((aws.clone(), Objects::new(&aws))),
+            Ok(aws) => s3.s3 = Some((aws.clone(), Objects::new(&aws))),
             Err(Failure { message, .. }) => {
                 let places = [&erased.archives[..], &erased.bodies].concat().join(", ");
-                eraser.leave(format!("cannot search {places}: {message}"));
+                s3.leave(format!("cannot search {places}: {message}"));
             }
         }
         for address in &erased.bodies {
             match location(address) {
-                Ok(place) => eraser.bodies.push(place),
-                Err(failure) => eraser.leave(failure.message),
+                Ok(place) => s3.bodies.push(place),
+                Err(failure) => s3.leave(failure.message),
             }
         }
-        eraser
+        s3
     }
 
     /// A place that fails is named once, and left out from then on.

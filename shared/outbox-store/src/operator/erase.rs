@@ -17,7 +17,6 @@ pub struct PlacesInS3 {
 }
 
 #[doc(hidden)]
-#[expect(clippy::missing_errors_doc, reason = "each fails as its statement does")]
 impl Store {
     /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed.
     pub async fn erase(

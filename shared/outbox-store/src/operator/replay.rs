@@ -55,7 +55,6 @@ pub struct ReplayStep {
 }
 
 #[doc(hidden)]
-#[expect(clippy::missing_errors_doc, reason = "each fails as its statement does")]
 impl Store {
     /// The database's time, in milliseconds since 1970.
     pub async fn now_ms(&self) -> Result<i64, Error> {
