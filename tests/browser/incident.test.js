@@ -51,11 +51,12 @@ for (const width of [1280, 390]) {
 
     await ada.follows("Overview");
     await ada.sees(/^0 due0 claimed0 retrying0 scheduled1 dead$/);
+    await ada.sees(/^10,000 sent$/);
     assert.equal(await orders.size(), 10_000);
     await mended.stop();
 
     await ada.follows("Audit");
-    await ada.sees(/ada by .*redrive.*orders need no group10,000/);
+    await ada.sees(/ada (as|on) .*redrive.*orders need no group10,000/);
     assert.equal(await ada.page.getByText("Redrove").count(), 0);
     await ada.inspects("audit");
     await ada.page.goto(order42);

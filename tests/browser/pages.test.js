@@ -13,13 +13,8 @@ test("the demo ends in a console on its data", async (t) => {
   await ada.sees("2 problems");
   await ada.sees("Published 404");
   await ada.inspects("demo");
-  const picture = (name, height) =>
-    process.env.UPDATE &&
-    ada.page.screenshot({ path: `../../docs/${name}.png`, caret: "initial", clip: { x: 0, y: 0, width: 1280, height } });
-  await picture("console", 892);
-  await ada.follows("See why, and redrive");
+  await ada.follows("See why");
   await ada.sees("1 message, 1 cause");
-  await picture("console-dead", 400);
 });
 
 test("pages say when they are empty, loading or out of date, and recover", async (t) => {
@@ -67,7 +62,7 @@ test("the keyboard alone pauses and resumes, and a reason is required", async (t
     await keyboard.press("Tab");
   }
   for (const [reason, state] of [
-    ["repairs", /Paused, but nothing is overdue.*by ada by .*: repairs/],
+    ["repairs", /Paused, but nothing is overdue.*by ada (as|on) .*: repairs/],
     ["repaired", "active"],
   ]) {
     await keyboard.press("Enter");
@@ -88,6 +83,7 @@ test("waiting messages behind a breaker are re-routed, and one is discarded", as
   await ada.follows("Destinations");
   await ada.sees("AccessDenied for");
   await ada.inspects("destinations");
+  await ada.follows("old");
   await ada.presses("Re-route the waiting messages of old");
   await ada.types("New destination", "old");
   await ada.types("Reason", "moved");
@@ -100,7 +96,7 @@ test("waiting messages behind a breaker are re-routed, and one is discarded", as
   await ada.presses("Re-route");
   await ada.sees("No message has the destination new");
   await ada.confirms("Re-route", "moved");
-  for (const name of ["new", "t #2", "The message ahead of it"]) await ada.follows(name);
+  for (const name of ["Destinations", "new", "List messages", "t #2", "The message ahead of it"]) await ada.follows(name);
   await ada.presses("Discard message #1");
   await ada.confirms("Discard", "a test order");
   await ada.sees("it was discarded");
@@ -176,6 +172,7 @@ test("a search that ends early goes on by itself", async (t) => {
   const ada = await visit(t, await shop.ui().link());
   await ada.sees("Latest runs");
   await ada.page.route("**/command", async (route) => {
+    if (route.request().postDataJSON().command !== "search") return route.fallback();
     const reply = await (await route.fetch({ postData: { ...route.request().postDataJSON(), limit: 2 } })).json();
     await route.fulfill({ json: { ...reply, ended_early: reply.next !== null } });
   });

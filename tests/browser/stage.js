@@ -68,8 +68,8 @@ export async function queue(t) {
 }
 
 /** Opens the link in a new profile. */
-export async function visit(t, link, width = 1280) {
-  const context = await browser.newContext({ viewport: { width, height: 892 } });
+export async function visit(t, link, width = 1280, height = 892) {
+  const context = await browser.newContext({ viewport: { width, height }, permissions: ["clipboard-read", "clipboard-write"] });
   t.after(() => context.close());
   context.setDefaultTimeout(120_000);
   const page = await context.newPage();
@@ -83,11 +83,19 @@ export async function visit(t, link, width = 1280) {
     follows: (name) => page.getByRole("link", { name, exact: true }).click(),
     presses: (name) => page.getByRole("button", { name, exact: true }).click(),
     types: (label, text) => page.getByLabel(label).fill(text),
+    async copies(what) {
+      await user.presses(`Copy ${what}`);
+      await user.sees("Copied");
+      return page.evaluate("navigator.clipboard.readText()");
+    },
     async confirms(verb, reason) {
       await user.types("Reason", reason);
       await user.presses(verb);
       await page.getByRole("dialog").waitFor({ state: "detached" });
     },
+    /** Renews a picture of the manual, if UPDATE is set. */
+    pictures: (name, height) =>
+      process.env.UPDATE && page.screenshot({ path: `../../docs/${name}.png`, caret: "initial", clip: { x: 0, y: 0, width, height } }),
     /** Checks for script errors, sideways scrolling, and axe's rules in both colour schemes. Keeps a picture. */
     async inspects(name) {
       await page.getByText("Loading…").first().waitFor({ state: "detached" });

@@ -1,9 +1,11 @@
-// Every change goes through one dialog: it shows a dry run, takes a reason, and reports the result.
+// The changes to messages and destinations. Each shows a dry run if it has one, and takes a reason.
 
-import { refresh, send, session, useEvent, useLive } from "./api.js";
+import { send, session, useKnownDestinations, useLive } from "./api.js";
+import { Dialog, openDialog, rateField, reasonField, UNANSWERED } from "./dialog.js";
 import { html, useLayoutEffect, useRef, useState } from "./libraries.js";
-import { field, loaded, submitted } from "./parts.js";
-import { counted, sentence } from "./words.js";
+import { DestinationField, loaded } from "./parts.js";
+import { deadIds } from "./result.js";
+import { counted } from "./words.js";
 
 const VERBS = /** @type {const} */ ({
   Redrive: { command: "redrive", past: "Redrove", effect: "The relay will try again. Fix the cause first." },
@@ -11,110 +13,74 @@ const VERBS = /** @type {const} */ ({
   Discard: { command: "discard", past: "Discarded", effect: "Discarded messages are deleted. This can't be undone." },
   Pause: { command: "pause", past: "Paused", effect: "Messages wait in the database until you resume." },
   Resume: { command: "resume", past: "Resumed", effect: "The relay will send the waiting messages." },
+  Retry: { command: "resume", past: "Closed the breaker of", effect: "The relay will try again now. Fix the cause first." },
 });
-
-const UNANSWERED = ". Then check the audit, because part of this change may have been made";
 
 /** Buttons that open the dialog. @param {Button[]} verbs @param {string} what @param {Selected} selected */
 export function buttons(verbs, what, selected, { suffix = "", isLarge = false } = {}) {
   if (session().read_only) return null;
   return verbs.map((verb) => {
-    const open = () => dispatchEvent(new CustomEvent("action", { detail: { verb, what, selected, isLarge } }));
-    return html`<button aria-label="${verb} ${what}" onClick=${open}>${verb} ${suffix}</button>`;
+    const open = () => openDialog(html`<${Action} ...${{ verb, what, selected, isLarge }} />`);
+    return html`<button class=${verb === "Discard" ? "destructive" : ""} aria-label="${verb} ${what}" onClick=${open}>${verb} ${suffix}</button>`;
   });
 }
 
-/** Stands outside the pages, so that a refresh can't remove an open dialog. */
-export function Actions() {
-  const [action, setAction] = useState(/** @type {Intent | null} */ (null));
-  const [result, setResult] = useState("");
-  useEvent("action", (event) => {
-    setResult("");
-    setAction(/** @type {CustomEvent<Intent>} */ (event).detail);
-  });
-  useEvent("hashchange", () => setResult(""));
-  return html`
-    ${action && html`<${Dialog} ...${action} onResult=${setResult} onClose=${() => setAction(null)} />`}
-    <div class="result" role="status">
-      ${result && html`<p class="box"><span>${result}</span><button onClick=${() => setResult("")}>Dismiss</button></p>`}
-    </div>`;
-}
-
-/** @param {Intent & {onResult: (text: string) => void, onClose: () => void}} props */
-function Dialog({ verb, what, selected, isLarge, onResult, onClose }) {
-  const { command, effect } = VERBS[verb];
-  const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
-  const [{ busy, error }, setState] = useState({ busy: "", error: "" });
+/** @param {Intent} props */
+function Action({ verb, what, selected, isLarge }) {
+  const { command } = VERBS[verb];
   const [tried, setTried] = useState(false);
   const selection = tried ? { ...selected, tried } : selected;
   // If even `status` gave up counting, the dry run waits for a click. Nothing is discarded without one.
   const [isCounted, setCounted] = useState(!isLarge);
+  const [nMatched, setMatched] = useState(0);
+  const known = useKnownDestinations();
   const warned = useRef("");
-  useEvent("hashchange", onClose);
-  useLayoutEffect(() => dialog.current?.showModal(), []);
 
-  /** @param {Event} event */
-  async function confirm(event) {
-    const { rate, shown, ...terms } = submitted(event);
-    setState({ busy: "Checking…", error: "" });
-    try {
-      if (verb === "Re-route" && !terms.to) throw new Error("name the new destination");
-      const warning = await warningFor(verb, selection, terms.to, Number(shown));
-      if (warning && warning !== warned.current) {
-        warned.current = warning;
-        throw new Error(`${warning} Press ${verb} again to go ahead`);
-      }
-      if (!dialog.current?.open) return onResult("Cancelled. Nothing changed.");
-      setState({ busy: "Working… This goes on if you close the dialog.", error: "" });
-      const outcome = await send(command, { ...selection, ...terms, rate: rate && Number(rate) }, UNANSWERED);
-      onResult(describe(verb, what, outcome));
-      dialog.current?.close();
-    } catch (failure) {
-      const error = sentence(/** @type {Error} */ (failure).message);
-      if (dialog.current?.open) setState({ busy: "", error });
-      else onResult(`${verb} failed. ${error}`);
+  /** @type {DialogProps["onConfirm"]} */
+  async function confirm({ rate, ...terms }, { isOpen, begin }) {
+    if (verb === "Re-route" && !terms.to) throw new Error("name the new destination");
+    const unlisted = known.some(({ name }) => name === terms.to) ? undefined : terms.to;
+    const warning = await warningFor(verb, selection, unlisted, nMatched);
+    if (warning && warning !== warned.current) {
+      warned.current = warning;
+      throw new Error(`${warning} Press ${verb} again to go ahead`);
     }
-    refresh();
+    const ids = command === "redrive" && !selected.pending ? await deadIds(selected) : [];
+    if (!isOpen()) return { text: "Cancelled. Nothing changed." };
+    begin();
+    const outcome = await send(command, { ...selection, ...terms, rate: rate && Number(rate) }, UNANSWERED);
+    const { redriven: nRedriven, skipped, already_there } = outcome;
+    const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
+    return { text: describe(verb, what, outcome), redrive };
   }
 
-  /** @param {boolean} isReady */
-  const choices = (isReady) => html`
-    ${error && html`<p class="box bad" role="alert">${error}</p>`}
-    ${busy && html`<p role="status">${busy}</p>`}
-    <p class="actions">
-      <button class=${verb === "Discard" ? "danger" : "primary"} disabled=${busy || !isReady}>${verb}</button>
-      <button type="button" onClick=${() => dialog.current?.close()}>${busy ? "Close" : "Cancel"}</button>
-    </p>`;
   const hasDryRun = isCounted && (command === "redrive" || command === "discard");
+  const others = known.filter(({ name }) => name !== selected.destination);
   const triedLabel = "Include messages that were already attempted, and may have arrived";
-  const rate = { type: "number", min: 1, max: 10_000, placeholder: "no limit" };
+  const effect = [
+    selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : VERBS[verb].effect,
+    selected.pending && !selected.ids && " This includes scheduled messages, and those that arrive meanwhile.",
+    selected.pending && verb === "Re-route" && " A message moves only if all earlier ones of its group move too.",
+  ];
   return html`
-    <dialog ref=${dialog} aria-labelledby="action" aria-describedby="effect" onClose=${onClose}>
-      <form onSubmit=${confirm}>
-        <h2 id="action">${verb} ${what}</h2>
-        <p id="effect">
-          ${selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : effect}
-          ${selected.pending && !selected.ids && " This includes scheduled messages, and those that arrive meanwhile."}
-          ${selected.pending && verb === "Re-route" && " A message moves only if all earlier ones of its group move too."}
-        </p>
-        ${verb === "Re-route" && field("New destination", "to", { required: true })}
-        ${command === "redrive" && !selected.pending && !selected.ids && field("Messages a second, per destination", "rate", rate)}
-        ${field("Reason, for the audit", "reason", { required: true })}
-        ${selected.pending && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
-        ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
-        ${hasDryRun ? html`<${DryRun} selection=${selection} choices=${choices} />` : choices(verb !== "Discard")}
-      </form>
-    </dialog>`;
+    <${Dialog} title="${verb} ${what}" effect=${effect} verb=${verb} isDestructive=${verb === "Discard"}
+      isReady=${hasDryRun ? nMatched > 0 : verb !== "Discard"} onConfirm=${confirm}>
+      ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
+      ${command === "redrive" && !selected.pending && !selected.ids && rateField("Messages a second, per destination", "no limit")}
+      ${reasonField()}
+      ${selected.pending && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
+      ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
+      ${hasDryRun && html`<${DryRun} selection=${selection} onCount=${setMatched} />`}
+    <//>`;
 }
 
-/** @param {{selection: Selected, choices: (isReady: boolean) => View}} props */
-function DryRun({ selection, choices }) {
+/** @param {{selection: Selected, onCount: (n: number) => void}} props */
+function DryRun({ selection, onCount }) {
   // All verbs select alike, and this one needs no new destination yet.
   const live = useLive("discard", { ...selection, dry_run: true }, 0);
-  return html`
-    ${loaded(live, ({ matched = 0 }) => html`<p class="box" role="status">Dry run: this matches <b>${counted(matched)}</b>.</p>`)}
-    <input type="hidden" name="shown" value=${live.data?.matched} />
-    ${choices(Boolean(live.data?.matched))}`;
+  const matched = live.data?.matched ?? 0;
+  useLayoutEffect(() => onCount(matched), [matched]);
+  return loaded(live, () => html`<p class="box" role="status">Dry run: this matches <b>${counted(matched)}</b>.</p>`);
 }
 
 /** @param {Button} verb @param {Selected} selection @param {string | undefined} to @param {number} nShown */

@@ -65,6 +65,24 @@ export function useLive(command, options = {}, seconds = 3) {
   return answered === request ? live : {};
 }
 
+/**
+ * Runs a command once, however long it takes.
+ * @template {keyof Replies} C @param {C} command @param {object} options @returns {Live<Replies[C]>}
+ */
+export function useOnce(command, options) {
+  const [state, setState] = useState({});
+  useLayoutEffect(() => {
+    send(command, options).then(
+      (data) => setState({ data }),
+      (error) => setState({ error: error.message }),
+    );
+  }, []);
+  return state;
+}
+
+/** The destinations that relays have recorded. An older admin function knows none. */
+export const useKnownDestinations = () => useLive("destinations", {}, 30).data?.destinations ?? [];
+
 /** @param {string} name @param {(event: Event) => unknown} listener */
 export function useEvent(name, listener) {
   // Subscribes once, because a listener that is replaced during an event misses it.
@@ -82,7 +100,11 @@ async function post(path, body, advice = "") {
   const response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) }).catch(() => {
     throw new Error(`the program outbox ui does not answer. Start it again, and open the link that it prints${advice}`);
   });
-  const reply = await response.json();
+  const reply = JSON.parse(await response.text(), "headers" in body ? keepDigits : undefined);
   if (!response.ok) throw new Error(reply.error);
   return reply;
 }
+
+/** A header can hold a number that JavaScript would round, which stays text instead.
+ * @param {string} _name @param {unknown} value @param {{source?: string}} [context] */
+const keepDigits = (_name, value, { source } = {}) => (typeof value === "number" && source && source !== String(value) ? source : value);

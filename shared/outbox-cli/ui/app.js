@@ -1,48 +1,104 @@
 // The frame around the pages. The address after # names the page and its filters.
 
-import { Actions } from "./action.js";
-import { session, signIn } from "./api.js";
-import { html, render } from "./libraries.js";
+import { session, signIn, useLive } from "./api.js";
+import { Dialogs } from "./dialog.js";
+import { html, render, useLayoutEffect } from "./libraries.js";
 import { Audit } from "./pages/audit.js";
 import { Dead } from "./pages/dead.js";
+import { DestinationPage } from "./pages/destination.js";
 import { Destinations } from "./pages/destinations.js";
+import { ErasePage } from "./pages/erase.js";
 import { MessagePage } from "./pages/message.js";
 import { Overview } from "./pages/overview.js";
+import { ReplaysPage } from "./pages/replays.js";
 import { Search } from "./pages/search.js";
 import { badge, empty } from "./parts.js";
+import { toneOf } from "./problems.js";
+import { Results } from "./result.js";
+import { compact, counted } from "./words.js";
 
+/** @typedef {{n: number, noun: string, tone: string}} Count */
+/** @typedef {{path?: string, title: string, view: (props: PageProps) => View, tab?: string, count?: (status: Status, replays: Replayed[]) => Count}} Route */
+
+/** @type {Route[]} */
 const TABS = [
-  { path: "", title: "Overview", view: Overview },
-  { path: "destinations", title: "Destinations", view: Destinations },
-  { path: "dead", title: "Dead letters", view: Dead },
+  {
+    path: "",
+    title: "Overview",
+    view: Overview,
+    count: ({ problems }) => ({ n: problems.length, noun: "problem", tone: toneOf(problems) }),
+  },
+  { path: "destinations", title: "Destinations", view: Destinations, count: troubledDestinations },
+  { path: "dead", title: "Dead letters", view: Dead, count: ({ dead }) => ({ n: dead, noun: "dead letter", tone: "bad" }) },
   { path: "search", title: "Search", view: Search },
+  { path: "replays", title: "Replays", view: ReplaysPage, count: unfinishedReplays },
+  { path: "erase", title: "Erase", view: ErasePage },
   { path: "audit", title: "Audit", view: Audit },
 ];
-const PAGES = [...TABS, { path: "message", title: "Message", view: MessagePage }];
+/** @type {Route[]} */
+const ROUTES = [
+  ...TABS,
+  { path: "destination", title: "Destination", view: DestinationPage, tab: "destinations" },
+  { path: "message", title: "Message", view: MessagePage },
+];
+/** @type {Route} */
 const NOT_FOUND = { title: "No such page", view: () => empty("Choose a page above.") };
+
+/** @param {Status} status @returns {Count} */
+function troubledDestinations(status) {
+  const problems = status.problems.filter((problem) => problem.destination);
+  return { n: new Set(problems.map((problem) => problem.destination)).size, noun: "troubled destination", tone: "quiet" };
+}
+
+/** @param {Status} _status @param {Replayed[]} replays @returns {Count} */
+function unfinishedReplays(_status, replays) {
+  const tone = replays.some((replay) => replay.state === "interrupted") ? "warn" : "info";
+  return { n: replays.filter((replay) => !replay.ended_at).length, noun: "unfinished replay", tone };
+}
+
+/** All pages share one status, so that they agree with the navigation. @param {{route: Route, query: Query, visit: number}} props */
+function Frame({ route, query, visit }) {
+  const status = useLive("status");
+  const replays = useLive("replays", {}, 15).data?.replays ?? [];
+  const current = status.error ? undefined : status.data;
+  const { name, read_only } = session();
+  const title = (route.view === DestinationPage && query.name) || route.title;
+  const nProblems = current?.problems.length;
+  useLayoutEffect(() => {
+    document.title = `${nProblems ? `(${nProblems}) ` : ""}${title} · Outbox ${name ?? ""}`;
+  }, [nProblems, title, name]);
+  return html`
+    <header>
+      <strong><img src="/icon.svg" alt="" width="24" height="24" />Outbox</strong>
+      <nav>${TABS.map((tab) => tabLink(tab, route, current && tab.count?.(current, replays)))}</nav>
+      <span class="source">${name} ${read_only && badge("read-only")}</span>
+    </header>
+    <main>
+      <h1 tabindex="-1">${title}</h1>
+      <${route.view} key=${visit} query=${query} status=${status} />
+      <${Dialogs} />
+      <${Results} />
+    </main>`;
+}
+
+/** The count is the link's description, so that its name stays the same. @param {Route} tab @param {Route} route @param {Count} [count] */
+function tabLink(tab, route, count) {
+  const shown = count?.n ? count : undefined;
+  const isCurrent = tab === route ? "page" : tab.path === route.tab;
+  return html`
+    <a href="#/${tab.path}" aria-current=${isCurrent} title=${shown ? counted(shown.n, shown.noun) : ""}>
+      ${tab.title}${shown && html`<span class="count ${shown.tone}" aria-hidden="true">${compact(shown.n)}</span>`}
+    </a>`;
+}
 
 let visit = 0;
 
 async function show() {
   await signIn();
   const [path, query] = location.hash.slice(2).split(/\?(.*)/);
-  const page = PAGES.find((page) => page.path === path) ?? NOT_FOUND;
-  const { name, read_only } = session();
-  document.title = `${page.title} · Outbox ${name ?? ""}`;
-  render(
-    html`
-      <header>
-        <strong><img src="/icon.svg" alt="" width="24" height="24" />Outbox</strong>
-        <nav>${TABS.map((tab) => html`<a href="#/${tab.path}" aria-current=${tab === page && "page"}>${tab.title}</a>`)}</nav>
-        <span class="source">${name} ${read_only && badge("read-only")}</span>
-      </header>
-      <main>
-        <h1 tabindex="-1">${page.title}</h1>
-        <${page.view} key=${visit++} query=${Object.fromEntries(new URLSearchParams(query))} />
-        <${Actions} key=${session().key} />
-      </main>`,
-    document.body,
-  );
+  const route = ROUTES.find((route) => route.path === path) ?? NOT_FOUND;
+  const props = { route, query: Object.fromEntries(new URLSearchParams(query)), visit: visit++ };
+  render(html`<${Frame} key=${session().key} ...${props} />`, document.body);
 }
 
 addEventListener("hashchange", () => show().then(() => document.querySelector("h1")?.focus()));

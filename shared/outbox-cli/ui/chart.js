@@ -47,7 +47,12 @@ export function Chart({ title, summary, tone, data, format }) {
     plot.current = new uPlot(options, data, element);
     const sizes = new ResizeObserver(() => plot.current?.setSize(size()));
     sizes.observe(element);
+    // A canvas keeps its colours when the scheme changes.
+    const scheme = matchMedia("(prefers-color-scheme: dark)");
+    const redraw = () => plot.current?.redraw();
+    scheme.addEventListener("change", redraw);
     return () => {
+      scheme.removeEventListener("change", redraw);
       sizes.disconnect();
       plot.current?.destroy();
     };

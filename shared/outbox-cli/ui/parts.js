@@ -39,6 +39,48 @@ export const empty = (text) => html`<p class="empty" role="status">${text}</p>`;
 export const field = (label, name, attributes = {}) =>
   html`<label>${label}<input name=${name} autocomplete="off" ...${attributes} /></label>`;
 
+/** @param {string} name */
+export const destinationLink = (name) => html`<a href=${link("destination", { name })}>${name}</a>`;
+
+/** @param {Record<string, View>} values Empty ones are left out. */
+export const facts = (values) =>
+  html`<dl>${Object.entries(values).map(([name, value]) => value && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+
+/** A short list of names and values. @param {Record<string, View>} values Empty ones are left out. */
+export const pairs = (values) =>
+  Object.entries(values).map(([name, value]) => value && html`<div><span class="muted">${name}:</span> ${value}</div>`);
+
+/** @param {{text: string, what: string}} props */
+export function Copy({ text, what }) {
+  const [said, say] = useState("");
+  async function copy() {
+    try {
+      await navigator.clipboard.writeText(text);
+      say("Copied");
+    } catch {
+      say("The browser refused. Select the text to copy it.");
+    }
+  }
+  return html`<span class="copy">
+    <button type="button" aria-label="Copy ${what}" onClick=${copy} onBlur=${() => say("")}>Copy</button>
+    <small role="status">${said}</small>
+  </span>`;
+}
+
+/** A text field that offers the known destinations, and shows the target of the chosen one.
+ * @param {{label: string, name: string, known: KnownDestination[], defaultValue?: string}} props Others go to the input. */
+export function DestinationField({ label, name, known, ...attributes }) {
+  const [chosen, choose] = useState(attributes.defaultValue ?? "");
+  /** @param {Event} event */
+  const onInput = (event) => choose(/** @type {HTMLInputElement} */ (event.target).value);
+  const list = `known-${name}`;
+  return html`<div>
+    ${field(label, name, { list, onInput, placeholder: known.length ? "Choose or type a name" : "", ...attributes })}
+    <datalist id=${list}>${known.map((it) => html`<option value=${it.name}>${it.target}</option>`)}</datalist>
+    <small class="hint">${known.find((it) => it.name === chosen)?.target}</small>
+  </div>`;
+}
+
 /** Reads a submitted form's trimmed, non-empty values. @param {Event} event @returns {Query} */
 export function submitted(event) {
   event.preventDefault();

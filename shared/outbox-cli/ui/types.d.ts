@@ -10,25 +10,54 @@ interface Window {
 type View = import("preact").ComponentChildren;
 type Query = Record<string, string>;
 type Live<T> = { data?: T; error?: string; at?: string };
+type PageProps = { query: Query; status: Live<Status> };
 type Column<T> = [heading: string, cell: (row: T) => View, kind?: "number" | "actions"];
 
 /** The label of a button that changes something. */
-type Button = "Redrive" | "Re-route" | "Discard" | "Pause" | "Resume";
+type Button = "Redrive" | "Re-route" | "Discard" | "Pause" | "Resume" | "Retry";
 type Selected = { ids?: number[]; destination?: string; code?: string; group?: string; all?: boolean; pending?: boolean };
 type Intent = { verb: Button; what: string; selected: Selected; isLarge: boolean };
 
-/** A paused destination without messages has only a name. */
+/** A destination without messages has only a name. */
 type Destination = Partial<DestinationRow> & { destination: string };
+
+/** What the pages use of a message in the reply to `tail_poll`. */
+type Seen = { id: number; state: string; destination: string; last_error_code: string | null };
+
+/** What a change did, and the dead messages that it was meant to redrive. */
+type Result = { text: string; details?: View; tone?: string; redrive?: { ids: number[]; nRedriven: number; nLeftDead: number } };
+
+/** `begin` shows that the change can no longer be stopped. */
+type DialogControls = { isOpen: () => boolean; begin: (progress?: View) => void; close: () => void };
+type DialogProps = {
+  title: string;
+  effect: View;
+  /** The labels of the two buttons. */
+  verb: string;
+  leave?: string;
+  isDestructive?: boolean;
+  isReady?: boolean;
+  /** Makes the change with the form's values. An error is shown in the dialog, which stays open. */
+  onConfirm: (terms: Query, dialog: DialogControls) => Promise<Result>;
+  children: View;
+};
 
 /** The reply to any change, or to its dry run. */
 type Outcome = Partial<Preview & Redriven & Discarded & Paused & Resumed>;
 
 type Replies = Record<"redrive" | "discard" | "pause" | "resume", Outcome> & {
   knows_destination: boolean;
+  destinations: KnownDestinations;
+  tail_poll: Seen[];
   status: Status;
   activity: ActivityReport;
   dead: DeadLetters;
   search: Page;
   show: Shown;
   audit: AuditPage;
+  replay: ReplayPreview | Replayed;
+  continue_replay: Replayed;
+  cancel_replay: Replayed;
+  replays: Replays;
+  erase: Erased;
 };

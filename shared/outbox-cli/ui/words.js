@@ -1,6 +1,10 @@
 // Formats numbers, times and links.
 
 const numbers = new Intl.NumberFormat("en");
+const shortNumbers = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+
+/** 12.3K for 12,345. @param {number} n */
+export const compact = (n) => shortNumbers.format(n);
 
 /** @param {number} n @param {boolean} isLowerBound */
 export const count = (n = 0, isLowerBound = false) => numbers.format(n) + (isLowerBound && n ? "+" : "");
@@ -18,8 +22,11 @@ export function age(seconds) {
 /** In UTC, like the logs and the command line. @param {string} at */
 export const time = (at) => `${at.slice(0, 19).replace("T", " ")} UTC`;
 
+/** Leaves a first word alone if it is a code or a name, such as no_route. @param {string} text */
+export const capital = (text) => text.replace(/^[a-z](?=[a-z]*([ ,:]|$))/, (first) => first.toUpperCase());
+
 /** @param {string} text */
-export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/\.?$/, ".");
+export const sentence = (text) => capital(text).replace(/\.?$/, ".");
 
 /** @param {string} page @param {Record<string, unknown>} query Empty values are left out. */
 export function link(page, query = {}) {

@@ -2,7 +2,7 @@
 
 import { useLive } from "../api.js";
 import { html } from "../libraries.js";
-import { badge, empty, loaded, table } from "../parts.js";
+import { badge, empty, loaded, pairs, table } from "../parts.js";
 import { count, link, time } from "../words.js";
 
 /** @type {Column<AuditRow>[]} */
@@ -20,7 +20,7 @@ export function Audit({ query }) {
   return loaded(
     useLive("audit", { after: Number(query.after) || undefined }),
     ({ entries, next }) => html`
-      ${entries.length ? table("Audit", entries, COLUMNS) : empty("No entries. Redrives, re-routes, discards and pauses appear here.")}
+      ${entries.length ? table("Audit", entries, COLUMNS) : empty("No entries. Every change that an operator makes appears here.")}
       ${next && html`<p><a href=${link("audit", { after: next })}>Older entries</a></p>`}`,
   );
 }
@@ -30,5 +30,5 @@ function selection(entry) {
   const parts = Object.entries(entry.selection).filter(([name, value]) => value && name !== "operation");
   /** @param {unknown} value */
   const brief = (value) => (Array.isArray(value) ? value.slice(0, 10).join(", ") + (value.length > 10 ? ", …" : "") : String(value));
-  return parts.length ? parts.map(([name, value]) => html`<div>${name}: ${brief(value)}</div>`) : "all";
+  return parts.length ? pairs(Object.fromEntries(parts.map(([name, value]) => [name, brief(value)]))) : "all";
 }

@@ -3,7 +3,7 @@
 import { buttons } from "../action.js";
 import { useLive } from "../api.js";
 import { html } from "../libraries.js";
-import { badge, empty, field, filters, loaded, useFirst } from "../parts.js";
+import { badge, destinationLink, empty, field, filters, loaded, useFirst } from "../parts.js";
 import { age, count, counted, link, sentence } from "../words.js";
 
 const PARTIAL = "There are too many dead letters to count, so newer causes may be missing here.";
@@ -27,26 +27,25 @@ export function Dead({ query }) {
           <p class="actions">${(groups.length > 1 || is_partial) && actions(["Redrive", "Discard"], destination, code, is_partial, "all")}</p>
         </div>
         ${is_partial && html`<p class="box warn">${PARTIAL} <a href=${link("search", { status: "dead", destination, code })}>List the newest</a></p>`}
-        ${shown.map((group) => card(group, meanings[group.code ?? ""], is_partial))}
+        ${shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial))}
         ${more}`;
     })}`;
 }
 
-/** @param {DeadCount} group @param {Meaning} meaning @param {boolean} isPartial */
-function card({ destination, code, messages, oldest_dead_seconds }, { meaning, advice, can_redrive }, isPartial) {
-  /** @type {Button[]} */
-  const verbs = can_redrive ? ["Redrive", "Re-route", "Discard"] : ["Discard"];
+/** One cause at one destination. @param {DeadCount} group @param {Meaning} meaning @param {boolean} isPartial */
+export function deadCard({ destination, code, messages, oldest_dead_seconds }, { meaning, advice, can_redrive }, isPartial) {
   // No filter selects "no code", so such a group has no actions of its own.
   return html`
     <article class="box" key=${JSON.stringify([destination, code])}>
       <div class="heading">
-        <h2>${destination} ${badge(code ?? "no code", "bad")}</h2>
+        <h2>${destinationLink(destination)} ${badge(code ?? "no code", "bad")}</h2>
         <span><b>${count(messages, isPartial)}</b> dead, the oldest for ${age(oldest_dead_seconds)}</span>
       </div>
       <dl><dt>Meaning</dt><dd>${sentence(meaning)}</dd><dt>What to do</dt><dd>${sentence(advice)}</dd></dl>
       <p class="actions">
-        ${code && actions(verbs, destination, code, isPartial)}
+        ${code && can_redrive && actions(["Redrive", "Re-route"], destination, code, isPartial)}
         <a href=${link("search", { status: "dead", destination, code })}>List the messages</a>
+        ${code && actions(["Discard"], destination, code, isPartial)}
       </p>
     </article>`;
 }

@@ -1,72 +1,49 @@
-// Each destination's backlog, breaker and pause, the worst first.
+// Each destination's target, state and backlog, the worst first.
 
 import { buttons } from "../action.js";
-import { useLive } from "../api.js";
+import { useKnownDestinations } from "../api.js";
 import { html } from "../libraries.js";
-import { badge, empty, field, filters, loaded, table, useFirst } from "../parts.js";
+import { badge, destinationLink, empty, field, filters, loaded, table, useFirst } from "../parts.js";
+import { toneOf } from "../problems.js";
 import { age, count, counted, link } from "../words.js";
 
-/** @param {{query: Query}} props */
-export function Destinations({ query: { name = "" } }) {
+/** @param {PageProps} props */
+export function Destinations({ query: { name = "" }, status }) {
   return html`
     ${filters("destinations", field("Name", "name", { defaultValue: name }))}
-    ${loaded(useLive("status"), (status) => html`<${DestinationTable} status=${status} name=${name} first=${50} />`)}
-    <small>Idle destinations are not listed. To pause one, enter its full name.</small>`;
+    ${loaded(status, (data) => html`<${DestinationTable} status=${data} name=${name} first=${50} />`)}
+    <small>A new destination is listed once a relay has run with it. To pause one before that, enter its full name.</small>`;
 }
 
 /** @param {{status: Status, name?: string, first: number}} props */
 export function DestinationTable({ status, name = "", first }) {
-  const pauses = new Map(status.pauses.map((pause) => [pause.destination, pause]));
-  const breakers = new Map(status.breakers.map((breaker) => [breaker.destination, breaker]));
+  const targets = new Map(useKnownDestinations().map((known) => [known.name, known.target]));
   const backlogs = new Map(status.destinations.map((row) => [row.destination, row]));
-  /** @param {Destination} row */
-  const isStopped = ({ destination }) => pauses.has(destination) || breakers.has(destination);
-  /** Coarse, so that rows don't swap places at every refresh. @param {Destination} row */
-  const rank = (row) => [isStopped(row) || row.is_unknown, Number(row.oldest_due_seconds) > 120, row.dead, true].findIndex(Boolean);
-  const names = [...new Set([...backlogs.keys(), ...pauses.keys(), ...breakers.keys()])].filter((it) => it !== "*" && it.includes(name));
+  const troubled = [...status.problems, ...status.breakers, ...status.pauses].flatMap((it) => it.destination ?? []);
+  const others = [...backlogs.keys(), ...targets.keys()].sort();
+  const names = [...new Set([...troubled, ...others])].filter((it) => it !== "*" && it.includes(name));
   const all = names.map((destination) => backlogs.get(destination) ?? { destination });
-  all.sort((a, b) => rank(a) - rank(b));
   const [rows, more] = useFirst(all, first);
 
-  /** @param {Destination} row */
-  function state({ destination, is_unknown, held_groups }) {
-    const pause = pauses.get(destination) ?? pauses.get("*");
-    const breaker = breakers.get(destination);
-    const failing =
-      breaker && `${breaker.error_code ?? "failing"} for ${age(breaker.seconds)}; next try in ${age(breaker.probe_in_seconds)}`;
-    const states = [
-      pause && html`${badge("paused", "warn")}<small>${age(pause.seconds)} ago by ${pause.by}: ${pause.reason}</small>`,
-      failing && html`${badge("breaker open", "bad")}<small>${failing}</small>`,
-      is_unknown && badge("no relay has it", "bad"),
-      held_groups && badge(`${counted(held_groups, "group")} held`, "bad"),
-    ].filter(Boolean);
-    return states.length ? states : badge("active");
-  }
-
-  /** @param {Destination} row */
-  function actions(row) {
-    const { destination, is_bounded: isLarge } = row;
-    const isStuck = waiting(row) > 0 && (row.is_unknown || isStopped(row));
-    return [
-      isStuck && buttons(["Re-route", "Discard"], `the waiting messages of ${destination}`, { destination, pending: true }, { isLarge }),
-      breakers.has(destination) && !pauses.has(destination) && buttons(["Resume"], destination, { destination }),
-      buttons([pauses.has(destination) ? "Resume" : "Pause"], destination, { destination }),
-    ];
+  /** The last part of a target names its queue, topic or bus. @param {Destination} row */
+  function named({ destination }) {
+    const target = targets.get(destination);
+    return html`${destinationLink(destination)}${target && html`<small title=${target}>→ ${target.split(/[:/]/).at(-1)}</small>`}`;
   }
 
   /** @type {Column<Destination>[]} */
   const columns = [
-    ["Destination", ({ destination }) => html`<a href=${link("search", { destination })}>${destination}</a>`],
-    ["State", state],
-    ["Waiting", (row) => count(waiting(row), row.is_bounded), "number"],
-    ["Oldest due", (row) => (row.oldest_due_seconds ? age(row.oldest_due_seconds) + (row.age_is_bounded ? "+" : "") : "–"), "number"],
+    ["Destination", named],
+    ["State", (row) => stateOf(row, status)],
+    ["Waiting", (row) => (waiting(row) ? count(waiting(row), row.is_bounded) : ZERO), "number"],
+    ["Oldest due", (row) => oldestDue(row) ?? html`<span class="zero">–</span>`, "number"],
     ["Dead", dead, "number"],
-    ["Actions", actions, "actions"],
+    ["Actions", (row) => pauseOrResume(row.destination, status), "actions"],
   ];
-  const ofAll = pauses.get("*");
+  const ofAll = pauseOf("*", status);
   return html`
     ${ofAll && html`<p class="box warn">All destinations were paused ${age(ofAll.seconds)} ago by ${ofAll.by}: ${ofAll.reason}</p>`}
-    ${rows.length ? table("Destinations", rows, columns, (row) => row.destination) : empty("No message is waiting or dead here.")}
+    ${rows.length ? table("Destinations", rows, columns, (row) => row.destination) : empty(name ? "No destination matches." : "No destination is known yet.")}
     ${more}
     <p class="actions">
       ${name && ![...names, "*"].includes(name) && buttons(["Pause"], name, { destination: name }, { suffix: name })}
@@ -74,9 +51,40 @@ export function DestinationTable({ status, name = "", first }) {
     </p>`;
 }
 
+/** @param {Destination} row @param {Status} status */
+export function stateOf(row, status) {
+  const { destination, is_unknown, held_groups } = row;
+  const pause = pauseOf(destination, status) ?? pauseOf("*", status);
+  const breaker = status.breakers.find((it) => it.destination === destination);
+  const failing = breaker && `${breaker.error_code ?? "failing"} for ${age(breaker.seconds)}; next try in ${age(breaker.probe_in_seconds)}`;
+  const states = [
+    failing && html`${badge("breaker open", "bad")}<small>${failing}</small>`,
+    is_unknown && badge("no relay has it", "bad"),
+    held_groups && badge(`${counted(held_groups, "group")} held`, "bad"),
+    pause && html`${badge("paused", "info")}<small>${age(pause.seconds)} ago by ${pause.by}: ${pause.reason}</small>`,
+  ].filter(Boolean);
+  if (states.length) return states;
+  const delays = status.problems.filter((problem) => problem.destination === destination && problem.code !== "dead");
+  if (delays.length) return badge("late", toneOf(delays));
+  if (row.dead) return badge("has dead letters", "warn");
+  return waiting(row) ? badge("active", "good") : badge("nothing waiting");
+}
+
+/** @param {string} destination @param {Status} status */
+export const pauseOrResume = (destination, status) =>
+  buttons([pauseOf(destination, status) ? "Resume" : "Pause"], destination, { destination });
+
+/** @param {string} destination @param {Status} status */
+const pauseOf = (destination, status) => status.pauses.find((pause) => pause.destination === destination);
+
 /** @param {Destination} row */
-const waiting = ({ due = 0, retrying = 0, scheduled = 0, claimed = 0 }) => due + retrying + scheduled + claimed;
+export const waiting = ({ due = 0, retrying = 0, scheduled = 0, claimed = 0 }) => due + retrying + scheduled + claimed;
+
+/** @param {Destination} row */
+export const oldestDue = ({ oldest_due_seconds: seconds, age_is_bounded }) => (seconds ? age(seconds) + (age_is_bounded ? "+" : "") : null);
+
+const ZERO = html`<span class="zero">0</span>`;
 
 /** @param {Destination} row */
 const dead = ({ dead, destination, is_bounded }) =>
-  dead ? html`<a href=${link("dead", { destination })}>${count(dead, is_bounded)}</a>` : "0";
+  dead ? html`<a class="bad" href=${link("dead", { destination })}>${count(dead, is_bounded)}</a>` : ZERO;

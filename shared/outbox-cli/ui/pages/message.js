@@ -2,12 +2,10 @@
 
 import { buttons } from "../action.js";
 import { useLive } from "../api.js";
-import { html, useState } from "../libraries.js";
-import { badge, empty, loaded } from "../parts.js";
-import { count, counted, link, sentence, time } from "../words.js";
-
-/** Browsers freeze while they lay out many megabytes. */
-const SHOWN_CHARACTERS = 262_144;
+import { html } from "../libraries.js";
+import { badge, destinationLink, empty, facts, loaded } from "../parts.js";
+import { Payload } from "../payload.js";
+import { counted, link, sentence, time } from "../words.js";
 
 /** @param {{query: Query}} props */
 export function MessagePage({ query }) {
@@ -32,9 +30,10 @@ function summary(message) {
   const error = message.last_error;
   const what = `message #${id}`;
   const isDead = status === "dead";
+  const selected = isDead ? { ids: [id] } : { ids: [id], pending: true };
   return html`
     <section class="box">
-      <h2>${message_type} #${id} to ${destination} ${badge(status)}</h2>
+      <h2>${message_type} #${id} to ${destinationLink(destination)} ${badge(status)}</h2>
       ${facts({
         "Waits for": waits_for.map(sentence).join(" "),
         "Last error": error && html`<code>${error.code}</code><div>${error.text}</div>`,
@@ -42,11 +41,12 @@ function summary(message) {
         "What to do": status !== "dispatched" && error && sentence(error.advice),
       })}
       <p class="actions">
-        ${isDead && buttons(canRedrive ? ["Redrive", "Re-route", "Discard"] : ["Discard"], what, { ids: [id] })}
-        ${status === "pending" && buttons(["Re-route", "Discard"], what, { ids: [id], pending: true })}
+        ${isDead && buttons(canRedrive ? ["Redrive", "Re-route"] : [], what, selected)}
+        ${status === "pending" && buttons(["Re-route"], what, selected)}
         ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
         ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}
         ${ahead_id && html`<a href=${link("message", { id: ahead_id })}>The message ahead of it</a>`}
+        ${(isDead || status === "pending") && buttons(["Discard"], what, selected)}
       </p>
     </section>`;
 }
@@ -111,29 +111,3 @@ function Copies({ id, message_id }) {
     );
   });
 }
-
-/** @param {ShownMessage} message */
-function Payload({ id, payload_bytes, content_type }) {
-  const [isShown, setShown] = useState(false);
-  return html`
-    <section class="box">
-      <h2>Payload</h2>
-      <p class="actions">
-        <button onClick=${() => setShown(!isShown)}>${isShown ? "Hide" : "Show"} payload</button>
-        ${counted(payload_bytes, "byte")} of ${content_type}
-      </p>
-      ${isShown && html`<${PayloadText} id=${id} />`}
-    </section>`;
-}
-
-/** @param {{id: number}} props */
-function PayloadText({ id }) {
-  return loaded(useLive("show", { id, payload: true }, 0), ({ messages }) => {
-    const text = messages[0]?.payload ?? "";
-    const cut = `Only the first ${count(SHOWN_CHARACTERS)} characters are shown. For all, run outbox show ${id} --payload.`;
-    return html`${text.length > SHOWN_CHARACTERS && empty(cut)}<pre>${text.slice(0, SHOWN_CHARACTERS)}</pre>`;
-  });
-}
-
-/** @param {Record<string, View>} values Empty ones are left out. */
-const facts = (values) => html`<dl>${Object.entries(values).map(([name, value]) => value && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;

@@ -1,8 +1,8 @@
 // Finds messages, newest first. Most filters have no index, so a search reads the table in short steps.
 
-import { useLive } from "../api.js";
+import { session, useLive } from "../api.js";
 import { html, useEffect, useState } from "../libraries.js";
-import { badge, empty, field, filters, loaded, table } from "../parts.js";
+import { badge, destinationLink, empty, field, filters, loaded, table } from "../parts.js";
 import { counted, link, time } from "../words.js";
 import { MessagePage } from "./message.js";
 
@@ -25,7 +25,7 @@ const STEPS_PER_CLICK = 20;
 const COLUMNS = [
   ["Message", ({ id, message_type }) => html`<a href=${link("message", { id })}>${message_type} #${id}</a>`],
   ["Status", (item) => html`${badge(item.status)}<small>${item.status !== "dispatched" && item.last_error_code}</small>`],
-  ["Destination", (item) => item.destination],
+  ["Destination", (item) => destinationLink(item.destination)],
   ["Correlation id", (item) => item.correlation_id],
   ["Group", (item) => item.message_group],
   ["Enqueued", (item) => time(item.created_at)],
@@ -42,7 +42,20 @@ export function Search({ query }) {
   const refusal = html`<p class="box bad" role="alert">A message id can't be combined with other filters.</p>`;
   return html`
     ${filters("search", fields, "Search")}
+    ${!session().read_only && !query.message_id && followUps(query)}
     ${isCombined ? refusal : html`<${id ? MessagePage : Results} query=${id ? { id } : query} />`}`;
+}
+
+/** Links that take the filters along. @param {Query} query */
+function followUps({ destination, type, group, correlation_id, since, until, status, code }) {
+  const replayed = { destination, message_type: type, message_group: group, correlation_id, since };
+  const canReplay = Object.values(replayed).some(Boolean) && !code && (status ?? "dispatched") === "dispatched";
+  const erased = correlation_id ? "correlation id" : group && "group";
+  if (!canReplay && !erased) return null;
+  return html`<p class="actions follow-ups">
+    ${canReplay && html`<a href=${link("replays", { ...replayed, until })}>Replay the dispatched ones</a>`}
+    ${erased && html`<a href=${link("erase", correlation_id ? { correlation_id } : { group })}>Erase this ${erased}</a>`}
+  </p>`;
 }
 
 /** @param {{query: Query}} props */

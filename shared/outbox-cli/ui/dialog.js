@@ -1,0 +1,77 @@
+// Every change is confirmed in a dialog, which then reports the result.
+
+import { refresh, useEvent } from "./api.js";
+import { html, useLayoutEffect, useRef, useState } from "./libraries.js";
+import { field, submitted } from "./parts.js";
+import { report } from "./result.js";
+import { sentence } from "./words.js";
+
+/** Added to the error if a change gets no reply. */
+export const UNANSWERED = ". Then check the audit, because part of this change may have been made";
+
+/** @param {View} dialog A component that renders a `Dialog`. */
+export const openDialog = (dialog) => dispatchEvent(new CustomEvent("dialog", { detail: dialog }));
+
+const removeDialog = () => dispatchEvent(new CustomEvent("dialog", { detail: null }));
+
+/** Stands outside the pages, so that a refresh can't remove an open dialog. */
+export function Dialogs() {
+  const [dialog, setDialog] = useState(/** @type {View} */ (null));
+  useEvent("dialog", (event) => setDialog(/** @type {CustomEvent<View>} */ (event).detail));
+  useEvent("hashchange", () => setDialog(null));
+  return dialog;
+}
+
+/** @param {object} [attributes] */
+export const reasonField = (attributes) => field("Reason, for the audit", "reason", { required: true, ...attributes });
+
+/** @param {string} label @param {string | number} placeholder */
+export const rateField = (label, placeholder) => field(label, "rate", { type: "number", min: 1, max: 10_000, placeholder });
+
+/** @param {DialogProps} props */
+export function Dialog({ title, effect, verb, isDestructive, isReady = true, leave = "Cancel", onConfirm, children }) {
+  const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
+  const [{ busy, error }, setState] = useState({ busy: /** @type {View} */ (""), error: "" });
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const isOpen = () => Boolean(dialog.current?.open);
+  const close = () => dialog.current?.close();
+
+  /** @param {View} [progress] */
+  const begin = (progress) => setState({ busy: html`Working… This goes on if you close the dialog. ${progress}`, error: "" });
+
+  /** @param {Event} event */
+  async function confirm(event) {
+    const terms = submitted(event);
+    setState({ busy: "Checking…", error: "" });
+    try {
+      report(await onConfirm(terms, { isOpen, begin, close }));
+      close();
+    } catch (failure) {
+      const error = sentence(/** @type {Error} */ (failure).message);
+      if (isOpen()) setState({ busy: "", error });
+      else report({ text: `${verb} failed. ${error}`, tone: "bad" });
+    }
+    refresh();
+  }
+
+  return html`
+    <dialog ref=${dialog} aria-labelledby="action" aria-describedby="effect" onClose=${removeDialog}>
+      <form onSubmit=${confirm}>
+        <h2 id="action">${title}</h2>
+        <p id="effect">${effect}</p>
+        ${children}
+        ${error && html`<p class="box bad" role="alert">${error}</p>`}
+        ${busy && html`<p role="status">${busy}</p>`}
+        <p class="actions">
+          <button class=${isDestructive ? "danger" : "primary"} disabled=${Boolean(busy) || !isReady}>${verb}</button>
+          <button type="button" onClick=${close}>${busy ? "Close" : leave}</button>
+        </p>
+      </form>
+    </dialog>`;
+}
+
+/** @template T @param {Live<T>} live @param {(data: T) => View} view */
+export function dryRun({ data, error }, view) {
+  if (error) return html`<p class="box bad" role="alert">${sentence(error)}</p>`;
+  return html`<div class="box" role="status">${data ? view(data) : html`Counting… <progress aria-label="Dry run" />`}</div>`;
+}

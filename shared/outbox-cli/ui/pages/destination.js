@@ -1,0 +1,73 @@
+// One destination: its target, problems, counts and charts, and what can be done with it.
+
+import { buttons } from "../action.js";
+import { activitySection, totals } from "../activity.js";
+import { session, useLive } from "../api.js";
+import { html } from "../libraries.js";
+import { Copy, empty, facts, loaded, useFirst } from "../parts.js";
+import { problemList } from "../problems.js";
+import { age, count, link } from "../words.js";
+import { deadCard } from "./dead.js";
+import { oldestDue, pauseOrResume, stateOf, waiting } from "./destinations.js";
+
+/** @param {PageProps} props */
+export const DestinationPage = (props) => (props.query.name ? html`<${Named} ...${props} />` : empty("Choose one under Destinations."));
+
+/** @param {PageProps} props */
+function Named({ query, status }) {
+  const { name: destination, hours = "1" } = query;
+  const known = useLive("destinations", {}, 30);
+  const activity = useLive("activity", { hours: Number(hours), destination }, 10);
+  return loaded(status, (data) => {
+    /** @type {Destination} */
+    const row = data.destinations.find((it) => it.destination === destination) ?? { destination };
+    // A relay that doesn't run, or the pause of all, stops this destination too.
+    const problems = data.problems.filter((it) =>
+      it.destination ? it.destination === destination : it.severity === "critical" || it.code === "paused",
+    );
+    return html`
+      ${problems.length > 0 && html`<section class="verdict whole">${problemList(problems, data, destination)}</section>`}
+      <section class="box summary">
+        ${facts({ Target: target(known, destination), State: stateOf(row, data), "Oldest due": oldestDue(row) })}
+        <p class="actions">
+          ${pauseOrResume(destination, data)}
+          <a class="button" href=${link("search", { destination })}>List messages</a>
+          ${!session().read_only && html`<a class="button" href=${link("replays", { destination })}>Replay</a>`}
+        </p>
+      </section>
+      ${totals(row, row.is_bounded, destination)}
+      ${activitySection(activity, "destination", query)}
+      ${Boolean(row.dead) && html`<h2>Dead letters</h2><${DeadCauses} destination=${destination} />`}
+      ${waiting(row) > 0 && !session().read_only && waitingMessages(row)}`;
+  });
+}
+
+/** @param {Live<KnownDestinations>} live @param {string} name */
+function target({ data, error }, name) {
+  if (!data) return error ? `Not known: ${error}` : "Loading…";
+  const known = data.destinations.find((it) => it.name === name);
+  if (!known?.target) return "No relay has recorded a target for this name.";
+  return html`
+    <code>${known.target}</code> <${Copy} text=${known.target} what="the target" />
+    <small>Recorded by a relay ${age(known.seen_seconds_ago)} ago.</small>`;
+}
+
+/** @param {{destination: string}} props */
+function DeadCauses({ destination }) {
+  const live = useLive("dead", { destination });
+  const [shown, more] = useFirst(live.data?.groups ?? [], 20);
+  return loaded(live, ({ meanings, is_partial }) => [shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial)), more]);
+}
+
+/** At the end of the page, away from Pause and Resume. @param {Destination} row */
+function waitingMessages(row) {
+  const { destination, is_bounded: isLarge } = row;
+  return html`
+    <h2>Waiting messages</h2>
+    <section class="box">
+      <p>${count(waiting(row), isLarge)} waiting. If they should not go to this destination, move them to another one or delete them.</p>
+      <p class="actions">
+        ${buttons(["Re-route", "Discard"], `the waiting messages of ${destination}`, { destination, pending: true }, { isLarge })}
+      </p>
+    </section>`;
+}

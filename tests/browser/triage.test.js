@@ -1,0 +1,168 @@
+// What a person sees who is paged: many causes at once, six minutes after they began.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { outbox, queue, visit } from "./stage.js";
+
+const WAREHOUSE = "warehouse-sync-eu-central";
+const REASON = `INC-4711 <b>Stripe</b> webhook outage, ask Dana. ${"Do not resume before the provider confirms that it is over. ".repeat(8)}`;
+
+/** Each cause's destination, and what its row must say. */
+const CAUSES = [
+  [WAREHOUSE, /NonExistentQueue/],
+  ["ordres", /no relay/i],
+  ["search", /no relay/i],
+  ["orders", /4 groups/],
+  ["emails", /37.*payload_not_json/s],
+  ["reminders", /scheduled/],
+  ["billing", /INC-4711 <b>Stripe<\/b>/],
+];
+
+const enqueued = (destination, n, { payload = "{}", group = "NULL", due = "NULL" } = {}) => `
+  INSERT INTO outbox.message (destination, message_type, payload, message_group, available_at, created_at)
+  SELECT '${destination}', 't', '${payload}', ${group}, ${due}, now() - interval '6 minutes' FROM generate_series(1, ${n}) AS n;`;
+
+async function mess(t) {
+  const [shop, { url }] = [outbox(t), await queue(t)];
+  const destinations = {
+    orders: { target: url, on_dead: "hold" },
+    emails: { target: url, envelope: "cloudevents" },
+    [WAREHOUSE]: url.replace(/[^/]+$/, "warehouse-sync"),
+    billing: url,
+    reminders: url,
+    invoices: url,
+  };
+  shop.sql(`
+    INSERT INTO outbox.destination (name, paused_at, paused_by, pause_reason) VALUES ('billing', now() - interval '6 minutes', 'dana', '${REASON}');
+    ${enqueued("billing", 140)} ${enqueued("ordres", 12)} ${enqueued("search", 4)}
+    ${enqueued("orders", 60)} ${enqueued("orders", 4, { payload: "", group: "'c' || n" })} ${enqueued("orders", 3, { group: "'c2'" })}
+    ${enqueued("emails", 20)} ${enqueued("emails", 37, { payload: "Dear customer" })}
+    ${enqueued("reminders", 1, { group: "'c7'", due: "now() + interval '1 day'" })} ${enqueued("reminders", 1, { group: "'c7'" })}`);
+  await shop.relay(destinations, "--until-drained").ended;
+  shop.sql(`
+    UPDATE outbox.message SET dead_at = now() - interval '6 minutes' WHERE dead_at IS NOT NULL;
+    ${enqueued(WAREHOUSE, 60)}
+    INSERT INTO outbox.destination (name) VALUES ('${WAREHOUSE}') ON CONFLICT DO NOTHING;
+    UPDATE outbox.destination
+    SET breaker_opened_at = now() - interval '6 minutes', probe_at = now() + interval '5 minutes', last_error_code = 'NonExistentQueue'
+    WHERE name = '${WAREHOUSE}'`);
+  return { shop, destinations, ui: shop.ui() };
+}
+
+const problems = (page) => page.getByRole("list", { name: "Problems" }).getByRole("listitem");
+const problemOf = (page, name) => problems(page).filter({ has: page.getByRole("link", { name, exact: true }) });
+
+async function assertOnFirstScreen(page, row) {
+  const { y, height } = await row.boundingBox();
+  assert.equal(await page.evaluate("scrollY"), 0);
+  assert.ok(y + height <= page.viewportSize().height, `${await row.innerText()} ends at ${y + height}`);
+}
+
+test("every cause is on a laptop's first screen, with an action that helps", async (t) => {
+  const { shop, ui } = await mess(t);
+  const ada = await visit(t, await ui.link(), 1280, 720);
+  const { page } = ada;
+  await ada.sees("7 problems");
+  await ada.inspects("mess");
+  for (const [destination, cause] of CAUSES) {
+    const row = problemOf(page, destination);
+    assert.match(await row.innerText(), cause);
+    assert.equal(await row.locator(".do").locator("a, button").count(), 1, destination);
+    await assertOnFirstScreen(page, row);
+  }
+  assert.match(await problems(page).last().innerText(), /^Info\s+billing/);
+  assert.match(await page.getByRole("banner").innerText(), /Overview\s*7\s+Destinations\s*7\s+Dead letters\s*41/);
+  assert.equal(await page.getByRole("button", { name: /^Discard/ }).count(), 0);
+
+  shop.sql("UPDATE outbox.destination SET pause_reason = 'INC-4711, webhook outage' WHERE name = 'billing'");
+  await ada.sees("INC-4711, webhook outage");
+  await ada.pictures("console", 710);
+
+  await problemOf(page, "ordres").getByRole("button").click();
+  await ada.sees("matches 12 messages");
+  await page.locator('datalist option[value="invoices"]').waitFor({ state: "attached" });
+  await ada.types("New destination", "invoices");
+  await ada.inspects("re-route");
+  await ada.confirms("Re-route", "misspelt");
+  await problemOf(page, "billing").getByRole("button").click();
+  await ada.confirms("Resume", "Stripe is back");
+  await problemOf(page, WAREHOUSE).getByRole("button").click();
+  await ada.confirms("Retry", "queue created");
+  assert.equal(shop.sql("SELECT count(*) FROM outbox.message WHERE destination = 'invoices'"), "12");
+  assert.equal(shop.sql("SELECT count(paused_at) + count(breaker_opened_at) FROM outbox.destination"), "0");
+  await problemOf(page, "reminders").getByRole("link").last().click();
+  await ada.sees(/to reminders pending/);
+});
+
+test("the worst cause is on a phone's first screen, and each destination has a page", async (t) => {
+  const { destinations, ui } = await mess(t);
+  const ada = await visit(t, await ui.link(), 390, 664);
+  const { page } = ada;
+  await ada.sees("7 problems");
+  await ada.inspects("mess");
+  assert.match(await problems(page).first().innerText(), /^Critical/);
+  await assertOnFirstScreen(page, problems(page).first());
+  await assertOnFirstScreen(page, problemOf(page, WAREHOUSE));
+
+  await problemOf(page, WAREHOUSE).getByRole("link").click();
+  await ada.sees(destinations[WAREHOUSE]);
+  assert.equal(await problems(page).count(), 1);
+  await ada.inspects("destination");
+  await ada.presses(`Discard the waiting messages of ${WAREHOUSE}`);
+  await ada.sees("matches 60 messages");
+  await ada.inspects("discard");
+  await ada.presses("Cancel");
+
+  await ada.follows("Destinations");
+  await ada.follows("invoices");
+  for (const text of ["nothing waiting", destinations.invoices, "Published 0"]) await ada.sees(text);
+  await ada.follows("Destinations");
+  await ada.follows("emails");
+  for (const text of ["Published 20", "Failed attempts 37", "37 dead, the oldest"]) await ada.sees(text);
+});
+
+test("a redrive says that its messages wait, died again, or were sent", async (t) => {
+  const { shop, destinations, ui } = await mess(t);
+  const ada = await visit(t, await ui.link());
+  const redrive = async () => {
+    await ada.presses("Redrive all dead letters of emails with payload_not_json");
+    await ada.confirms("Redrive", "try again");
+  };
+  await problemOf(ada.page, "emails").getByRole("link", { name: "See why" }).click();
+
+  // They die before the page has the redrive's reply.
+  await ada.page.route("**/command", async (route) => {
+    if (route.request().postDataJSON().command !== "redrive") return route.fallback();
+    const response = await route.fetch();
+    await shop.relay(destinations, "--until-drained").ended;
+    await route.fulfill({ response });
+  });
+  await redrive();
+  await ada.sees(/^37 dead again \(payload_not_json\)0 sent$/);
+  await ada.sees("37 dead, the oldest");
+  await ada.inspects("dead-again");
+  await ada.pictures("console-dead", 510);
+  await ada.page.unrouteAll();
+
+  await redrive();
+  await ada.sees(/^0 sent37 still waiting$/);
+  await ada.follows("37 still waiting");
+  await shop.relay({ emails: destinations.emails.target }, "--until-drained").ended;
+  await ada.sees(/^37 sent$/);
+  await ada.inspects("sent");
+});
+
+test("problems of an older admin function keep their text and their command", async (t) => {
+  const ada = await visit(t, await outbox(t).ui().link());
+  const old = [{ code: "relay_not_running", text: "no relay has run for 2 h", next: "send the backlog now: outbox relay --until-drained" }];
+  await ada.page.route("**/command", async (route) => {
+    const { command } = route.request().postDataJSON();
+    if (command === "destinations") return route.fulfill({ status: 400, json: { error: "unknown command" } });
+    if (command !== "status") return route.fallback();
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), healthy: false, problems: old } });
+  });
+  await ada.sees(old[0].text);
+  assert.equal(await ada.copies("the command"), "outbox relay --until-drained");
+  await ada.inspects("older");
+  await ada.page.unrouteAll({ behavior: "ignoreErrors" });
+});
