@@ -146,12 +146,18 @@ async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
     db.run("DELETE FROM outbox.message WHERE id = 3").await;
     purge(&db, &archive).await;
 
-    let ended =
-        run(&db, "erase --yes --reason request --group ada --bodies s3://no-such-bucket-here")
-            .await;
-    for named in ["old versions of s3://", "s3://no-such-bucket-here/", "NoSuchBucket"] {
+    let wrong_places =
+        format!("--bodies s3://no-such-bucket-here --archive {}-typo", archive.archive_url());
+    let ended = run(&db, &format!("erase --yes --reason request --group ada {wrong_places}")).await;
+    for named in
+        ["s3://no-such-bucket-here/", "NoSuchBucket", "keeps its lines", "there is no archive at"]
+    {
         assert!(ended.stdout.contains(named), "{}", ended.output);
     }
     assert_eq!(ended.code, Some(1));
     assert_eq!(tables_with(&db, SECRET).await, [""; 0]);
+
+    let ended = run(&db, "erase --yes --reason request --group ada").await;
+    assert!(ended.stdout.contains("old versions of s3://"), "{}", ended.output);
+    assert_eq!(ended.code, Some(1));
 }

@@ -28,6 +28,7 @@ impl Backend {
         show: impl Fn(String),
     ) -> Result<Erased, Failure> {
         let mut erase = erase.clone();
+        let n_typed = erase.archives.len();
         if let Self::Database { context, .. } = self {
             erase.archives.extend(context.settings.purge.archive.iter().map(S3Location::to_string));
         }
@@ -54,7 +55,13 @@ impl Backend {
         };
         if let Some(mut s3) = s3 {
             for address in &erased.archives {
-                s3.erase_archive(address, &erase, &show).await;
+                s3.erase_archive(
+                    address,
+                    erase.archives[..n_typed].contains(address),
+                    &erase,
+                    &show,
+                )
+                .await;
             }
             erased.in_s3 = Some(s3.done);
         }
@@ -78,12 +85,18 @@ struct S3Eraser {
     s3: Option<(SdkConfig, Objects)>,
     /// The places of large bodies that have not failed.
     bodies: Vec<S3Location>,
+    has_failed_place: bool,
     done: ErasedInS3,
 }
 
 impl S3Eraser {
     async fn sign_in(erased: &Erased) -> Self {
-        let mut s3 = Self { s3: None, bodies: Vec::new(), done: ErasedInS3::default() };
+        let mut s3 = Self {
+            s3: None,
+            bodies: Vec::new(),
+            has_failed_place: false,
+            done: ErasedInS3::default(),
+        };
         match sign_in(Some("S3")).await {
             Ok(aws) => s3.s3 = Some((aws.clone(), Objects::new(&aws))),
             Err(Failure { message, .. }) => {
@@ -117,6 +130,7 @@ impl S3Eraser {
                     Err(problem) => {
                         self.leave(format!("{problem}; other bodies at {place} were not searched"));
                         self.bodies.retain(|other| *other != place);
+                        self.has_failed_place = true;
                         break;
                     }
                 }
@@ -124,7 +138,14 @@ impl S3Eraser {
         }
     }
 
-    async fn erase_archive(&mut self, address: &str, erase: &Erase, show: &impl Fn(String)) {
+    /// An archive that the operator typed must have objects, because an empty listing may mean a typo.
+    async fn erase_archive(
+        &mut self,
+        address: &str,
+        is_typed: bool,
+        erase: &Erase,
+        show: &impl Fn(String),
+    ) {
         let Some((aws, _)) = &self.s3 else { return };
         let archive = match location(address) {
             Ok(place) => Archive::new(aws, place),
@@ -134,6 +155,9 @@ impl S3Eraser {
             Ok(objects) => objects,
             Err(problem) => return self.leave(problem),
         };
+        if objects.is_empty() && is_typed {
+            self.leave(format!("there is no archive at {address}; check the address"));
+        }
         for (n_done, object) in objects.iter().enumerate() {
             show(format!("searching {address}: {n_done} of {} objects", objects.len()));
             if let Err(problem) = self.erase_object(&archive, object, erase).await {
@@ -157,6 +181,10 @@ impl S3Eraser {
         // The bodies go first, because only these lines lead to them.
         let names: Vec<_> = gone.iter().map(|(_, it)| body_name(it.message_id, it.id)).collect();
         self.delete_bodies(&names).await;
+        if self.has_failed_place {
+            let address = archive.address(object);
+            return Err(format!("{address} keeps its lines until their bodies can be deleted"));
+        }
         let kept: Vec<_> = kept.iter().map(|(text, _)| *text).collect();
         let former = archive.keep_only(object, &contents, &kept).await?;
         self.done.archived_messages += gone.len() as u64;
