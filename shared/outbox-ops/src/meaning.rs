@@ -350,11 +350,11 @@ pub const RUN_FAILURES: &[Row] = &[
 
 /// Codes of messages that no change of settings can make sendable.
 const BEYOND_REPAIR: &str =
-    "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value erased";
+    "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value";
 
 /// Whether a message that died with this code may be accepted after a redrive.
 pub(crate) fn can_be_redriven(code: &str) -> bool {
-    !BEYOND_REPAIR.split(' ').any(|listed| listed == code)
+    code != "erased" && !BEYOND_REPAIR.split(' ').any(|listed| listed == code)
 }
 
 /// What a message's code means, and what to do. The longest matching pattern wins.
