@@ -15,4 +15,6 @@ pub use archive::Archive;
 pub use error::Error;
 pub use object::{Object, ObjectBuilder};
 #[doc(hidden)]
+pub use outbox_s3::Former;
+#[doc(hidden)]
 pub use stored::{Contents, StoredObject};

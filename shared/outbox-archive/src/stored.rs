@@ -80,6 +80,20 @@ impl Archive {
         changed.map_err(|cause| format!("cannot rewrite {}: {cause}", self.address(object)))
     }
 
+    /// Deletes the objects at this location whose names begin so, and returns their addresses. An erasure uses it for large bodies.
+    pub async fn delete_named(&self, start: &str) -> Result<Vec<(String, Former)>, String> {
+        let (bucket, prefix) = (self.location.bucket(), self.location.key(start));
+        let keys = self.objects.list(bucket, &prefix).await;
+        let mut deleted = Vec::new();
+        for key in keys.map_err(|cause| format!("cannot list s3://{bucket}/{prefix}*: {cause}"))? {
+            let address = format!("s3://{bucket}/{key}");
+            let former = self.objects.delete(bucket, &key).await;
+            let former = former.map_err(|cause| format!("cannot delete {address}: {cause}"))?;
+            deleted.push((address, former));
+        }
+        Ok(deleted)
+    }
+
     /// As `s3://BUCKET/KEY`.
     pub fn address(&self, object: &StoredObject) -> String {
         format!("s3://{}/{}", self.location.bucket(), object.key)

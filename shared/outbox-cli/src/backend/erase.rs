@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use outbox::S3Location;
-use outbox_archive::{Archive, StoredObject};
+use outbox_archive::{Archive, Former, StoredObject};
 use outbox_ops::{Erase, Erased, ErasedInS3, Failure, Request, body_name};
 use outbox_runtime::SdkConfig;
-use outbox_s3::{Former, Objects};
 use tokio::time::sleep;
 
 use super::Backend;
@@ -82,9 +81,9 @@ fn with_how_to_go_on(failure: Failure, erase: &Erase) -> Failure {
 /// Erases what it can in S3, and names the rest.
 struct S3Eraser {
     /// None without credentials.
-    s3: Option<(SdkConfig, Objects)>,
+    aws: Option<SdkConfig>,
     /// The places of large bodies that have not failed.
-    bodies: Vec<S3Location>,
+    bodies: Vec<Archive>,
     has_failed_place: bool,
     done: ErasedInS3,
 }
@@ -92,13 +91,13 @@ struct S3Eraser {
 impl S3Eraser {
     async fn sign_in(erased: &Erased) -> Self {
         let mut s3 = Self {
-            s3: None,
+            aws: None,
             bodies: Vec::new(),
             has_failed_place: false,
             done: ErasedInS3::default(),
         };
         match sign_in(Some("S3")).await {
-            Ok(aws) => s3.s3 = Some((aws.clone(), Objects::new(&aws))),
+            Ok(aws) => s3.aws = Some(aws),
             Err(Failure { message, .. }) => {
                 let places = [&erased.archives[..], &erased.bodies].concat().join(", ");
                 s3.leave(format!("cannot search {places}: {message}"));
@@ -106,7 +105,7 @@ impl S3Eraser {
         }
         for address in &erased.bodies {
             match location(address) {
-                Ok(place) => s3.bodies.push(place),
+                Ok(place) => s3.bodies.extend(s3.aws.as_ref().map(|aws| Archive::new(aws, place))),
                 Err(failure) => s3.leave(failure.message),
             }
         }
@@ -115,9 +114,9 @@ impl S3Eraser {
 
     /// A place that fails is named once, and left out from then on.
     async fn delete_bodies(&mut self, names: &[String]) {
-        let Some((_, objects)) = self.s3.clone() else { return };
-        for place in self.bodies.clone() {
-            let deletions = stream::iter(names).map(|name| delete_body(&objects, &place, name));
+        for bodies in self.bodies.clone() {
+            let place = bodies.location();
+            let deletions = stream::iter(names).map(|name| bodies.delete_named(name));
             let mut deletions = deletions.buffer_unordered(REQUESTS_AT_ONCE);
             while let Some(deleted) = deletions.next().await {
                 match deleted {
@@ -129,7 +128,7 @@ impl S3Eraser {
                     }
                     Err(problem) => {
                         self.leave(format!("{problem}; other bodies at {place} were not searched"));
-                        self.bodies.retain(|other| *other != place);
+                        self.bodies.retain(|other| other.location() != place);
                         self.has_failed_place = true;
                         break;
                     }
@@ -146,7 +145,7 @@ impl S3Eraser {
         erase: &Erase,
         show: &impl Fn(String),
     ) {
-        let Some((aws, _)) = &self.s3 else { return };
+        let Some(aws) = &self.aws else { return };
         let archive = match location(address) {
             Ok(place) => Archive::new(aws, place),
             Err(failure) => return self.leave(failure.message),
@@ -210,23 +209,4 @@ fn is_of(line: &Line<'_>, erase: &Erase) -> bool {
     fits(erase.destination.as_deref(), Some(&line.destination))
         && fits(erase.message_group.as_deref(), line.message_group.as_deref())
         && fits(erase.correlation_id.as_deref(), line.correlation_id.as_deref())
-}
-
-/// Deletes the objects whose names begin so, and returns their addresses. Most messages have none.
-async fn delete_body(
-    objects: &Objects,
-    place: &S3Location,
-    name: &str,
-) -> Result<Vec<(String, Former)>, String> {
-    let bucket = place.bucket();
-    let prefix = place.key(name);
-    let keys = objects.list(bucket, &prefix).await;
-    let mut deleted = Vec::new();
-    for key in keys.map_err(|cause| format!("cannot list s3://{bucket}/{prefix}*: {cause}"))? {
-        let address = format!("s3://{bucket}/{key}");
-        let former = objects.delete(bucket, &key).await;
-        let former = former.map_err(|cause| format!("cannot delete {address}: {cause}"))?;
-        deleted.push((address, former));
-    }
-    Ok(deleted)
 }
