@@ -7,7 +7,8 @@ use crate::error::Error;
 use crate::store::Store;
 
 impl Store {
-    /// Records each destination's target and `claim_check`, and the time. Returns `false` if it skipped a locked row.
+    /// Records each destination's target and `claim_check`, and the time. Returns `false` if it skipped a locked row, or the database
+    /// takes no writes.
     ///
     /// # Errors
     /// See [`Error`].
@@ -23,7 +24,10 @@ impl Store {
             (&targets as _, Type::TEXT_ARRAY),
             (&places as _, Type::TEXT_ARRAY),
         ];
-        let [rows] = self.guarded([(include_str!("record_targets.sql"), &params)]).await?;
+        let [rows] = match self.guarded([(include_str!("record_targets.sql"), &params)]).await {
+            Err(error) if error.is_read_only() => return Ok(false),
+            answer => answer?,
+        };
         Ok(usize::try_from(rows[0].get::<_, i64>("n_recorded")) == Ok(names.len()))
     }
 }
