@@ -3,6 +3,7 @@
 
 mod connections;
 mod functions;
+mod live;
 mod sweep;
 mod tenants;
 mod trouble;
