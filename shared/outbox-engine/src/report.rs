@@ -72,6 +72,19 @@ pub struct FinishedRun {
 }
 
 impl FullReport {
+    /// Adds another run's counts of messages to these.
+    #[doc(hidden)]
+    pub fn add_counts(&mut self, other: &Self) {
+        self.counts.claimed += other.counts.claimed;
+        self.counts.dispatched += other.counts.dispatched;
+        self.counts.retried += other.counts.retried;
+        self.counts.dead += other.counts.dead;
+        self.counts.fenced += other.counts.fenced;
+        self.counts.released += other.counts.released;
+        self.overtaken += other.overtaken;
+        self.expired += other.expired;
+    }
+
     /// Records what is still due at the end of the run.
     pub(crate) fn ages(&mut self, due: Vec<DueDestination>, known: &Destinations) {
         self.counts.oldest_due_seconds =

@@ -28,14 +28,7 @@ impl Totals {
     /// Counts a visit.
     pub fn add(&mut self, name: &str, turn: &Turn) {
         let (sum, report) = (&mut self.sum, &turn.report);
-        sum.counts.claimed += report.counts.claimed;
-        sum.counts.dispatched += report.counts.dispatched;
-        sum.counts.retried += report.counts.retried;
-        sum.counts.dead += report.counts.dead;
-        sum.counts.fenced += report.counts.fenced;
-        sum.counts.released += report.counts.released;
-        sum.overtaken += report.overtaken;
-        sum.expired += report.expired;
+        sum.add_counts(report);
         sum.own_fault = sum.own_fault.take().or(report.own_fault.clone());
         if !report.counts.destinations.is_empty() {
             self.due.insert(name.to_owned(), report.counts.destinations.clone());

@@ -172,14 +172,7 @@ async fn progress_bar(
 }
 
 fn add(sum: &mut FullReport, report: &FullReport) {
-    sum.counts.claimed += report.counts.claimed;
-    sum.counts.dispatched += report.counts.dispatched;
-    sum.counts.retried += report.counts.retried;
-    sum.counts.dead += report.counts.dead;
-    sum.counts.fenced += report.counts.fenced;
-    sum.counts.released += report.counts.released;
-    sum.overtaken += report.overtaken;
-    sum.expired += report.expired;
+    sum.add_counts(report);
     sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
