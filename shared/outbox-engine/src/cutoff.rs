@@ -23,6 +23,8 @@ pub(crate) struct Times {
     pub(crate) query_until: Option<Instant>,
     /// A turn checks for suspects at this time, because it is over before an ordinary run would.
     pub(crate) suspects_at: Option<Instant>,
+    /// See [`Cutoff::upload`].
+    upload_until: Option<Instant>,
     /// See [`Cutoff::end`].
     end: Option<Instant>,
     lease_margin: Duration,
@@ -42,12 +44,13 @@ impl Times {
             claim_until: before_deadline(margin / 2),
             query_until: before_deadline(margin / 4),
             suspects_at: None,
+            upload_until: before_deadline(margin),
             end: before_deadline(margin / 8),
             lease_margin: (policy.lease / 10).min(LONGEST_LEASE_MARGIN),
         }
     }
 
-    /// Starts nothing after `length`. Requests and marks that are under way then still have until the deadline.
+    /// Starts nothing after `length`. Uploads, requests and marks that are under way then still have until the deadline.
     pub(crate) fn of_turn(self, now: Instant, length: Duration) -> Self {
         let start_until = Some(earlier(now + length, self.start_until));
         Self { start_until, suspects_at: Some(now + length / 3), ..self }
@@ -59,6 +62,7 @@ impl Times {
         let margin = self.lease_margin;
         Cutoff {
             send: earlier(before(leased_until, margin), self.start_until),
+            upload: earlier(before(leased_until, margin), self.upload_until),
             answer: earlier(before(leased_until, margin / 2), self.claim_until),
             mark: earlier(before(leased_until, margin / 4), self.query_until),
             end: self.end,
@@ -73,8 +77,10 @@ impl Times {
 /// The time limits of one claim.
 #[derive(Clone, Copy)]
 pub(crate) struct Cutoff {
-    /// No request starts after this.
+    /// No upload starts after this, and no request unless it follows an upload.
     pub(crate) send: Instant,
+    /// Uploads in flight are given up, and no request starts at all. Only in a turn is this later than `send`.
+    pub(crate) upload: Instant,
     /// Requests in flight are given up, with an unknown outcome.
     pub(crate) answer: Instant,
     /// The mark is given up, and the run fails.

@@ -185,12 +185,12 @@ impl DestinationState {
         if self.bucket.is_full() {
             return None;
         }
-        let mut open = self.queue.iter_mut().filter(|batch| batch.may_send(&self.breaker, now));
+        let mut open = self.queue.iter_mut().filter(|batch| batch.may_upload(&self.breaker, now));
         let (entry, batch) =
             open.find_map(|batch| Some((batch.packer_at(now).next_to_store()?, batch)))?;
         batch.n_calls += 1;
         let permit = self.bucket.start(SystemTime::now());
-        Some(Upload { token: batch.token, until: batch.cutoff.send, entry, permit })
+        Some(Upload { token: batch.token, until: batch.cutoff.upload, entry, permit })
     }
 
     /// Ends an upload; `None` means that it was given up. A failure of S3 never costs the message an attempt.
@@ -204,7 +204,7 @@ impl DestinationState {
         self.bucket.finish(&self.settings.name, &permit, result.as_ref(), SystemTime::now());
         let mut mark = match result {
             Some(Ok(())) => {
-                batch.packer.stored(entry);
+                batch.stored(entry, Instant::now());
                 return None;
             }
             Some(Err(failure)) if failure.is_relay_fault() => {
@@ -225,9 +225,7 @@ impl DestinationState {
 
     /// Removes a batch that has no call running and will start none. `now` is `None` once the run is stopped.
     pub(crate) fn take_finished(&mut self, now: Option<Instant>) -> Option<Batch> {
-        let goes_on = |batch: &Batch| {
-            batch.packer.has_next() && now.is_some_and(|now| batch.may_send(&self.breaker, now))
-        };
+        let goes_on = |batch: &Batch| now.is_some_and(|now| batch.goes_on(&self.breaker, now));
         let place = self.queue.iter().position(|batch| batch.n_calls == 0 && !goes_on(batch))?;
         Some(self.queue.remove(place))
     }

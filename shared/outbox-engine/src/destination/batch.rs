@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use outbox::{ClaimToken, Destination, Mark, Message, Packer, RunPolicy};
+use outbox::{ClaimToken, Destination, Entry, Mark, Message, Packer, RunPolicy};
 use tokio::time::Instant;
 
 use super::{Deadlines, LocalBreaker};
@@ -13,9 +14,14 @@ use crate::logs;
 /// A group that fills this fraction of a claim probably has more messages.
 const BUSY_GROUP_FRACTION: u32 = 32;
 
+/// A message whose body was stored has this long to be sent, even if its turn is over. Otherwise a slow upload would be repeated forever.
+const AFTER_UPLOAD: Duration = Duration::from_secs(1);
+
 pub(crate) struct Batch {
     pub(crate) token: ClaimToken,
     pub(crate) cutoff: Cutoff,
+    /// No request starts after this.
+    send_until: Instant,
     /// Hands out requests, and keeps each group in order.
     pub(crate) packer: Packer,
     pub(crate) deadlines: Deadlines,
@@ -55,7 +61,17 @@ impl Batch {
         );
         let is_probe = false;
         (
-            Self { token, cutoff, packer, deadlines, n_calls: 0, n_bytes, is_probe, busy_groups },
+            Self {
+                token,
+                cutoff,
+                send_until: cutoff.send,
+                packer,
+                deadlines,
+                n_calls: 0,
+                n_bytes,
+                is_probe,
+                busy_groups,
+            },
             marks,
         )
     }
@@ -66,7 +82,25 @@ impl Batch {
         &mut self.packer
     }
 
+    pub(crate) fn stored(&mut self, entry: Entry, now: Instant) {
+        self.send_until = self.send_until.max(self.cutoff.upload.min(now + AFTER_UPLOAD));
+        self.packer.stored(entry);
+    }
+
+    /// Whether it has a request or an upload that may still start.
+    pub(crate) fn goes_on(&self, breaker: &LocalBreaker, now: Instant) -> bool {
+        if self.packer.is_ready() {
+            self.may_send(breaker, now)
+        } else {
+            self.packer.has_next() && self.may_upload(breaker, now)
+        }
+    }
+
     pub(crate) fn may_send(&self, breaker: &LocalBreaker, now: Instant) -> bool {
+        now < self.send_until && breaker.allows(self.is_probe)
+    }
+
+    pub(crate) fn may_upload(&self, breaker: &LocalBreaker, now: Instant) -> bool {
         now < self.cutoff.send && breaker.allows(self.is_probe)
     }
 }
