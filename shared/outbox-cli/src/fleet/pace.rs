@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
 use outbox_ops::{Failure, SourceName, SourceNames};
@@ -11,6 +12,9 @@ const SERVERS_AT_ONCE: usize = 8;
 
 /// A server counts as down when this many of its databases in a row can't be reached. One alone may hang behind a pooler.
 const DATABASES_TO_BE_DOWN: usize = 3;
+
+/// A quicker failure doesn't count against the server. It costs little, and a pooler may refuse only some databases.
+const SLOW: Duration = Duration::from_millis(500);
 
 /// Calls `work` for each source that may answer, and `done` for every source.
 pub(crate) async fn visit_all<T>(
@@ -35,8 +39,9 @@ pub(crate) async fn visit_all<T>(
         let ended = if let Some(failure) = known {
             Err(failure)
         } else {
+            let started = Instant::now();
             let ended = Box::pin(work(&source.name)).await;
-            outages.borrow_mut().note(source, ended.as_ref().err());
+            outages.borrow_mut().note(source, ended.as_ref().err(), started.elapsed());
             ended
         };
         done(&source.name, ended.map_err(|it| it.naming_source(Some(&source.name))));
@@ -75,13 +80,16 @@ impl Outages {
         self.down.clone().or_else(|| self.databases.get(&source.database)?.clone())
     }
 
-    fn note(&mut self, source: &SourceName, failure: Option<&Failure>) {
+    fn note(&mut self, source: &SourceName, failure: Option<&Failure>, took: Duration) {
         let Some(failure) = failure.filter(|it| it.code == "database_unreachable") else {
             self.databases.insert(source.database, None);
             (self.n_in_a_row, self.down) = (0, None);
             return;
         };
         self.databases.entry(source.database).or_insert_with(|| Some(failure.clone()));
+        if took < SLOW {
+            return;
+        }
         self.n_in_a_row += 1;
         let n_silent = self.databases.values().flatten().count();
         let has_gone_away = self.n_in_a_row >= 4 * DATABASES_TO_BE_DOWN;
@@ -99,6 +107,22 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
+
+    #[test]
+    fn databases_that_are_refused_at_once_do_not_fail_their_server() {
+        let source = |n| SourceName {
+            name: String::new(),
+            server: Some(0),
+            database: Some(n),
+            problem: None,
+        };
+        let (mut outages, refused) =
+            (Outages::default(), Failure::new("database_unreachable", String::new()));
+        for n in 0..20 {
+            outages.note(&source(n), Some(&refused), Duration::ZERO);
+        }
+        assert!(outages.of(&source(0)).is_some() && outages.of(&source(20)).is_none());
+    }
 
     #[tokio::test]
     async fn a_silent_server_is_tried_by_its_first_visits_only_and_others_keep_their_cap() {
@@ -118,6 +142,7 @@ mod tests {
                 most_open.update(|n| n.max(n_open.get()));
                 tokio::task::yield_now().await;
                 if is_down {
+                    tokio::time::sleep(SLOW).await;
                     return Err(Failure::new("database_unreachable", String::new()));
                 }
                 n_open.update(|n| n - 1);
