@@ -1,6 +1,7 @@
 //! The bookmark hides no unfinished message, whoever writes it and however late. `plan/pinned.rs` shows what it saves.
 
 mod random;
+mod small;
 
 use outbox_store::{GroupQuota, Store, Wanted};
 use outbox_tests::Database;

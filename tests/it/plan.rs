@@ -131,6 +131,8 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ("not_sent", vec!["ARRAY['orders'], 10000, 1000".to_owned()]),
         ("next_wake", vec!["ARRAY['orders'], 0, 0".to_owned()]),
         ("due", vec![String::new()]),
+        ("due_small", vec![String::new()]),
+        ("glance", vec!["0".to_owned()]),
     ]
 }
 

@@ -24,8 +24,11 @@ const TURN: Duration = Duration::from_secs(1);
 /// A visit gives up whatever is still under way after this long.
 const LONGEST_VISIT: Duration = Duration::from_secs(40);
 
+/// How often a turn polls. It scans after each claim anyway, and a poll beside a mark would open a second connection.
+const RARELY: Duration = LONGEST_VISIT;
+
 /// Turns at once, over all servers. They share the memory that one run would have.
-const TURNS_AT_ONCE: u8 = 8;
+pub const TURNS_AT_ONCE: u8 = 8;
 
 /// Engines that are kept between turns. Each remembers which groups are next, so that none starves in a backlog.
 const ENGINES_KEPT: usize = 256;
@@ -58,6 +61,8 @@ pub struct Turn {
     pub is_idle: bool,
     /// Whether it was still sending when its time ended.
     pub has_more: bool,
+    /// How long it kept its slot.
+    pub took: Duration,
 }
 
 impl<P: Publish + Clone> Visitor<P> {
@@ -74,7 +79,7 @@ impl<P: Publish + Clone> Visitor<P> {
             publisher,
             destinations,
             extra: None,
-            policy: RunPolicy { claim_bytes, ..policy.clone() },
+            policy: RunPolicy { claim_bytes, poll: RARELY, ..policy.clone() },
             claimed_by,
             run_interval: run_interval(),
             observer: Arc::new(|_| ()),
@@ -140,15 +145,18 @@ impl<P: Publish + Clone> Visitor<P> {
             Some(Err(failure)) => return Turn::failed(failure),
             None => return Turn::default(),
         };
-        let latest = Instant::now() + LONGEST_VISIT;
+        let started = Instant::now();
+        // The engine sends nothing during the margin.
+        let latest = started + LONGEST_VISIT.max(2 * self.policy.deadline_margin);
         let deadline = deadline.map_or(latest, |deadline| deadline.min(latest));
-        let store = slot.store(place).with_run_interval(self.run_interval);
+        let mut store = slot.store(place).with_run_interval(self.run_interval);
         store.record_runs_as_woken(is_woken);
         let mut turn =
-            Box::pin(self.serve(place, &store, deadline)).await.unwrap_or_else(Turn::failed);
+            Box::pin(self.serve(place, &mut store, deadline)).await.unwrap_or_else(Turn::failed);
         if turn.failure.is_none() {
             turn.failure = before(Some(deadline), then(&store, &turn)).await.err();
         }
+        turn.took = started.elapsed();
         // A source that is not migrated leaves its connection as good as new.
         match &turn.failure {
             Some(failure) if failure.code != "schema_version" => slot.close().await,
@@ -160,21 +168,16 @@ impl<P: Publish + Clone> Visitor<P> {
     async fn serve(
         &self,
         place: &Arc<Place>,
-        store: &Store,
+        store: &mut Store,
         deadline: Instant,
     ) -> Result<Turn, Failure> {
         let started = Instant::now();
-        let glance = async {
-            store.check_version().await?;
-            store.has_unfinished_at_a_glance().await
-        };
-        let glance = async { glance.await.map_err(|error| failure_of(place, &error)) };
-        if !before(Some(deadline), glance).await? {
+        if !glance(place, store, deadline).await? {
             return Ok(self.record_idle(store, started).await);
         }
         let permit = self.turns.acquire().await;
         let mut engine = self.engine(place, store)?;
-        let turn = {
+        let mut turn = {
             let mut turn = Box::pin(self.take_turn(&mut engine, place, store, deadline));
             // A turn that overruns only waits for answers. That must not keep the sources of other servers waiting.
             let in_time = tokio::time::timeout(TURN + TURN / 2, &mut turn).await;
@@ -184,12 +187,20 @@ impl<P: Publish + Clone> Visitor<P> {
                 Err(_) => turn.await,
             }
         };
+        self.keep(place, engine);
+        // A second glance costs less than planning a wake that is not needed.
+        if turn.failure.is_none() && turn.report.counts.destinations.is_empty() {
+            turn.is_idle = matches!(glance(place, store, deadline).await, Ok(false));
+        }
+        Ok(turn)
+    }
+
+    fn keep(&self, place: &Arc<Place>, engine: Relay<P>) {
         let mut engines = lock(&self.engines);
         engines.push_back((Arc::clone(place), engine));
         if engines.len() > ENGINES_KEPT {
             engines.pop_front();
         }
-        Ok(turn)
     }
 
     async fn take_turn(
@@ -211,7 +222,7 @@ impl<P: Publish + Clone> Visitor<P> {
             // A database that is far away or slow needs a longer turn to send anything at all.
             length *= 2;
             if has_sent || !was_cut || failure.is_some() || Instant::now() + length >= deadline {
-                return Turn { report, failure, is_idle: false, has_more: was_cut && has_sent };
+                return Turn { report, failure, has_more: was_cut && has_sent, ..Turn::default() };
             }
         }
     }
@@ -253,6 +264,12 @@ impl Turn {
     fn failed(failure: Failure) -> Self {
         Self { failure: Some(failure), ..Self::default() }
     }
+}
+
+/// Whether anything waits there, now or for later.
+async fn glance(place: &Place, store: &mut Store, deadline: Instant) -> Result<bool, Failure> {
+    let glance = async { store.glance().await.map_err(|error| failure_of(place, &error)) };
+    before(Some(deadline), glance).await
 }
 
 fn failure_of_turn(

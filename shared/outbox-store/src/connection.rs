@@ -29,7 +29,7 @@ pub(crate) fn milliseconds(duration: Duration) -> i64 {
 impl Store {
     /// Takes a connection and runs one statement outside a transaction of ours.
     pub(crate) async fn query(&self, file: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-        let sql = self.schema.statement(file);
+        let sql = self.statement(file);
         let connection = Lent::of(&self.pool).await?;
         let answer = within_time(async { Ok(connection.query_typed(&sql, params).await?) }).await;
         connection.give_back(&self.pool, answer)
@@ -52,10 +52,8 @@ impl Store {
         &self,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let statements: Vec<_> = statements
-            .iter()
-            .map(|&(file, params)| (self.schema.statement(file), params))
-            .collect();
+        let statements: Vec<_> =
+            statements.iter().map(|&(file, params)| (self.statement(file), params)).collect();
         let connection = Lent::of(&self.pool).await?;
         let answer = within_time(async {
             let queries =

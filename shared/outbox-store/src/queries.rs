@@ -83,6 +83,11 @@ queries! {
             destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
             paused, failed_requests, breaker_open, probe_due
         ];
+        due_small() -> [
+            destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
+            paused, failed_requests, breaker_open, probe_due
+        ];
+        glance(INT4) -> [any_unfinished];
         prepare_bookmark(BOOL) -> [is_needed];
         move_bookmark() -> [is_behind];
         next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];

@@ -10,5 +10,6 @@ pub(crate) mod groups;
 pub(crate) mod mark;
 pub(crate) mod not_sent;
 pub(crate) mod run;
+mod small;
 mod targets;
 pub(crate) mod wake;

@@ -19,12 +19,20 @@ pub struct Store {
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: std::sync::Arc<std::sync::atomic::AtomicBool>,
+    /// Whether [`Store::glance`] has found a small outbox of this program's version.
+    pub(crate) is_small: bool,
 }
 
 impl Store {
     /// A store on that pool; nothing is connected yet.
     pub fn new(pool: Pool, schema: Schema) -> Self {
-        Self { pool, schema, run_interval: None, is_woken: std::sync::Arc::default() }
+        Self {
+            pool,
+            schema,
+            run_interval: None,
+            is_woken: std::sync::Arc::default(),
+            is_small: false,
+        }
     }
 
     /// The name of the outbox's schema.
@@ -38,6 +46,9 @@ impl Store {
     /// # Errors
     /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do; others are the connection's.
     pub async fn check_version(&self) -> Result<(), Error> {
+        if self.is_small {
+            return Ok(());
+        }
         let schema = self.schema.name().to_owned();
         let rows = match self.query(include_str!("schema_version.sql"), &[]).await {
             Ok(rows) => rows,

@@ -9,7 +9,7 @@ use outbox_tests::Database;
 use super::{narrow_early, uncovered};
 
 /// One write of any kind that an application, a relay or the owner can make. It waits for no other session.
-fn write(random: &mut Rng, step: i64) -> String {
+pub(super) fn write(random: &mut Rng, step: i64) -> String {
     let destination = random.choice(["'a'", "'b'"]).unwrap();
     let group = random.choice(["NULL", "NULL", "'g'", "'h'", "''"]).unwrap();
     let times = ["NULL", "NULL", "now() - interval '1 day'", "now() + interval '1 day'"];

@@ -83,25 +83,15 @@ impl Store {
         Ok(rows.iter().any(|row| row.get("any_unfinished")))
     }
 
-    /// Like [`Store::has_unfinished`], but the server gives up much sooner. Other outboxes may be waiting for the connection.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    #[doc(hidden)]
-    pub async fn has_unfinished_at_a_glance(&self) -> Result<bool, Error> {
-        let statements =
-            [(include_str!("hurry.sql"), &[][..]), (include_str!("unfinished.sql"), &[][..])];
-        let [_, rows] = self.guarded(statements).await?;
-        Ok(rows.iter().any(|row| row.get("any_unfinished")))
-    }
-
     /// Lists the destinations that have due messages, leased, retrying and held ones included, in order of their names. It
     /// costs a few index probes for each destination, however long the backlog is.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
-        let [rows] = self.guarded([(include_str!("due.sql"), &[])]).await?;
+        let file =
+            if self.is_small { include_str!("due_small.sql") } else { include_str!("due.sql") };
+        let [rows] = self.guarded([(file, &[])]).await?;
         let due = rows.iter().map(|row| DueDestination {
             destination: row.get("destination"),
             oldest_due_seconds: row.get("oldest_due_seconds"),
