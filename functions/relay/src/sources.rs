@@ -5,6 +5,7 @@
 
 mod mail;
 mod post;
+mod rests;
 mod round;
 
 use std::time::{Duration, Instant};
@@ -26,6 +27,7 @@ use crate::wake_ups::{Wakes, now_ms, rules};
 use crate::{failure, names_of, probe};
 use mail::Mail;
 use post::Post;
+use rests::Rests;
 use round::{Outcome, Round};
 
 /// Visits end this long before the invocation does, which leaves time for the last sends to the wake queue.
@@ -38,6 +40,7 @@ pub(crate) struct Sources {
     pub(crate) catalogue: Catalogue,
     visitor: Visitor<AwsPublisher>,
     post: Option<Post>,
+    rests: Rests,
     metrics: Metrics,
     /// The names of the configured destinations.
     destinations: Vec<String>,
@@ -87,6 +90,7 @@ impl Sources {
             visitor: visitor.with_destination(probe::destination()?),
             post: wake_queue()
                 .map(|url| Post::new(WakeQueue::new(aws, url), metrics.clone(), served)),
+            rests: Rests::default(),
             metrics: metrics.clone(),
             destinations: names_of(&relay.destinations),
             enabled: relay.enabled,

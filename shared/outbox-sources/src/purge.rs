@@ -59,26 +59,22 @@ impl PurgeAll<'_> {
         let report = PurgeReport { drained: listing.broken.is_empty(), ..PurgeReport::default() };
         let all = RefCell::new(Purged { report, failed: listing.broken.clone(), n_unvisited: 0 });
         let archiving = Semaphore::new(ARCHIVING_AT_ONCE);
-        let mut places = listing.for_sweep();
-        let mut is_first_round = true;
-        while !places.is_empty() {
-            let again = RefCell::new(Vec::new());
-            let visit = async |place: Arc<Place>| {
-                let Some((report, failure)) = self.visit(&place, &archiving).await else {
-                    let mut all = all.borrow_mut();
-                    all.report.drained = false;
-                    all.n_unvisited += usize::from(is_first_round);
-                    return;
-                };
-                // A turn that deleted nothing has only locked rows left.
-                let has_more = failure.is_none() && !report.drained && report.purged > 0;
-                all.borrow_mut().add(&place, report, failure, has_more);
-                if has_more { again.borrow_mut().push(place) } else { done(&place) }
+        let visit = async |place: Arc<Place>, is_first_turn: bool| {
+            let Some((report, failure)) = self.visit(&place, &archiving).await else {
+                let mut all = all.borrow_mut();
+                all.report.drained = false;
+                all.n_unvisited += usize::from(is_first_turn);
+                return false;
             };
-            self.servers.each(places, visit).await;
-            places = again.into_inner();
-            is_first_round = false;
-        }
+            // A turn that deleted nothing has only locked rows left.
+            let has_more = failure.is_none() && !report.drained && report.purged > 0;
+            all.borrow_mut().add(&place, report, failure, has_more);
+            if !has_more {
+                done(&place);
+            }
+            has_more
+        };
+        self.servers.in_turns(listing.for_sweep(), visit).await;
         let mut all = all.into_inner();
         all.report.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
         all

@@ -5,7 +5,7 @@
 //! still works on that server.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::{StreamExt, future, stream};
@@ -27,6 +27,9 @@ const USES_OF_A_POOL: u32 = 32;
 /// Somebody in a hurry waits for a connection only for the time limit divided by this.
 const HURRY: u32 = 5;
 
+/// How often a source that got no connection of its own looks for a free one.
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+
 /// The servers that a process has worked on.
 pub struct Servers {
     n_slots: usize,
@@ -37,6 +40,8 @@ pub struct Servers {
 
 struct Server {
     slots: Arc<Semaphore>,
+    /// The queue of sources that wait for another slot's pool.
+    sharing: Semaphore,
     state: Mutex<State>,
 }
 
@@ -45,6 +50,8 @@ struct State {
     n_users: usize,
     /// The pools of free slots.
     idle: Vec<Held>,
+    /// The database of each pool, idle or not.
+    pooled: Vec<Weak<Database>>,
     outages: Outages,
     /// Connections that took too long for somebody in a hurry. They are kept apart, so that the others still try them.
     delays: Outages,
@@ -52,7 +59,7 @@ struct State {
 
 struct Held {
     pool: ClosablePool,
-    database: Database,
+    database: Arc<Database>,
     n_uses: u32,
 }
 
@@ -114,11 +121,34 @@ impl Servers {
         }
     }
 
-    /// Calls `visit` for each source, a few at a time on each server. A slow server delays only its own sources. Whatever `visit`
-    /// logs names the source.
-    pub async fn each(&self, places: Vec<Arc<Place>>, visit: impl AsyncFn(Arc<Place>)) {
+    /// Calls `visit(source, is_first_turn)` for each source, and again in further rounds while it returns true. Each server has its own
+    /// rounds, so a slow one delays only its own sources.
+    pub async fn in_turns(
+        &self,
+        places: Vec<Arc<Place>>,
+        visit: impl AsyncFn(Arc<Place>, bool) -> bool,
+    ) {
         let servers = Self::by_server(places).into_values();
-        future::join_all(servers.map(|places| self.each_on_one_server(places, &visit))).await;
+        future::join_all(servers.map(|places| self.in_turns_on_one_server(places, &visit))).await;
+    }
+
+    async fn in_turns_on_one_server(
+        &self,
+        mut places: Vec<Arc<Place>>,
+        visit: &impl AsyncFn(Arc<Place>, bool) -> bool,
+    ) {
+        let mut is_first_turn = true;
+        while !places.is_empty() {
+            let again = Mutex::new(Vec::new());
+            let take_turn = async |place: Arc<Place>| {
+                if visit(Arc::clone(&place), is_first_turn).await {
+                    lock(&again).push(place);
+                }
+            };
+            self.each_on_one_server(places, &take_turn).await;
+            places = again.into_inner().unwrap_or_default();
+            is_first_turn = false;
+        }
     }
 
     /// Groups sources by their server's address, and keeps their order.
@@ -130,8 +160,8 @@ impl Servers {
         by_server
     }
 
-    /// Like [`Servers::each`], for one group of [`Servers::by_server`]. It never asks for more slots than there are, so a wake
-    /// doesn't queue behind the whole sweep.
+    /// Calls `visit` for each source of one group of [`Servers::by_server`]. It never asks for more slots than there are, so a wake
+    /// doesn't queue behind the whole sweep. Whatever `visit` logs names the source.
     pub async fn each_on_one_server(
         &self,
         places: Vec<Arc<Place>>,
@@ -151,6 +181,7 @@ impl Servers {
         let new = || {
             Arc::new(Server {
                 slots: Arc::new(Semaphore::new(self.n_slots)),
+                sharing: Semaphore::new(1),
                 state: Mutex::default(),
             })
         };
@@ -166,37 +197,87 @@ impl Servers {
         database: &Database,
         patience: Option<Duration>,
     ) -> Result<(Held, OwnedSemaphorePermit), Failure> {
-        let check = || {
-            let (state, now) = (lock(&server.state), SystemTime::now());
-            state.outages.check(database, now)?;
-            if patience.is_some() { state.delays.check(database, now) } else { Ok(()) }
-        };
-        check()?;
-        let permit = Arc::clone(&server.slots).acquire_owned().await.expect("it is never closed");
-        check()?;
-        let mut held = match server.take_idle(database) {
-            Some(held) if held.serves(database) => held,
-            other => {
-                if let Some(held) = other {
-                    held.pool.close().await;
-                }
-                Held {
-                    pool: lock(&self.connectors).pool(database)?,
-                    database: database.clone(),
-                    n_uses: 0,
-                }
-            }
-        };
-        held.n_uses += 1;
-        if let Err(failure) = server.open(&held, patience).await {
-            held.pool.close().await;
-            return Err(failure);
+        // A database that refuses a further connection may still serve those that it has.
+        let may_share = || patience.is_none() && server.has_pool(database);
+        if !may_share() {
+            server.check(database, patience)?;
         }
+        let permit = Arc::clone(&server.slots).acquire_owned().await.expect("it is never closed");
+        let held = match self.own_pool(server, database, patience).await {
+            Err(failure) if may_share() => {
+                let shared = tokio::time::timeout(
+                    database.connect_timeout(),
+                    server.wait_for_pool(database),
+                );
+                server.opened(shared.await.ok().flatten().ok_or(failure)?, patience).await?
+            }
+            own => own?,
+        };
         Ok((held, permit))
+    }
+
+    /// An idle pool of that database, or else a new one.
+    async fn own_pool(
+        &self,
+        server: &Server,
+        database: &Database,
+        patience: Option<Duration>,
+    ) -> Result<Held, Failure> {
+        server.check(database, patience)?;
+        match server.take_idle(database) {
+            Some(held) if held.serves(database) => return server.opened(held, patience).await,
+            Some(other) => other.pool.close().await,
+            None => {}
+        }
+        let pool = lock(&self.connectors).pool(database)?;
+        server.opened(server.hold(pool, database), patience).await
     }
 }
 
 impl Server {
+    /// Why a new connection would fail now, if that is known.
+    fn check(&self, database: &Database, patience: Option<Duration>) -> Result<(), Failure> {
+        let (state, now) = (lock(&self.state), SystemTime::now());
+        state.outages.check(database, now)?;
+        if patience.is_some() { state.delays.check(database, now) } else { Ok(()) }
+    }
+
+    fn hold(&self, pool: ClosablePool, database: &Database) -> Held {
+        let database = Arc::new(database.clone());
+        let pooled = &mut lock(&self.state).pooled;
+        pooled.retain(|database| database.strong_count() > 0);
+        pooled.push(Arc::downgrade(&database));
+        Held { pool, database, n_uses: 0 }
+    }
+
+    fn has_pool(&self, database: &Database) -> bool {
+        lock(&self.state).pooled.iter().filter_map(Weak::upgrade).any(|it| it.is_same(database))
+    }
+
+    /// Waits until a pool of that database is idle, however often it was used. `None` once they are all closed.
+    async fn wait_for_pool(&self, database: &Database) -> Option<Held> {
+        let _first_in_queue = self.sharing.acquire().await;
+        while self.has_pool(database) {
+            let idle =
+                lock(&self.state).idle.extract_if(.., |it| it.database.is_same(database)).next();
+            if idle.is_some() {
+                return idle;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        None
+    }
+
+    /// Returns the pool with a connection, or closes it.
+    async fn opened(&self, mut held: Held, patience: Option<Duration>) -> Result<Held, Failure> {
+        if let Err(failure) = self.open(&held, patience).await {
+            held.pool.close().await;
+            return Err(failure);
+        }
+        held.n_uses += 1;
+        Ok(held)
+    }
+
     /// Makes sure that the pool has a connection, and remembers how that went.
     async fn open(&self, held: &Held, patience: Option<Duration>) -> Result<(), Failure> {
         let Held { pool, database, .. } = held;

@@ -1,5 +1,7 @@
 //! The relay and purge functions with many outboxes.
 
+mod trouble;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -93,6 +93,7 @@ impl<'a> Round<'a> {
 
     async fn serve_one(&self, listing: &Listing, name: &str, woken: &Woken) {
         let needs_retry = match listing.find(name) {
+            Ok(_) if self.sources.rests.is_resting(name, now_ms()) => true,
             Ok(place) => self.visit(&place, Some(woken)).await.failure.is_some(),
             Err(failure) if listing.has(name) => {
                 self.outcome().totals.fail(name, &failure);
@@ -119,29 +120,21 @@ impl<'a> Round<'a> {
         // Without a wake queue that works, this invocation does all that it can.
         let is_alone = || post.is_none() || self.outcome().wake_error.is_some();
         let shared_until = latest.min(Instant::now() + SWEEP_TIME);
-        let mut is_first_round = true;
-        while !places.is_empty() {
-            let (late, again) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
-            let add = |to: &Mutex<Vec<_>>, place| {
-                to.lock().unwrap_or_else(PoisonError::into_inner).push(place);
-            };
-            let visit = async |place: Arc<Place>| {
-                if Instant::now() >= if is_alone() { latest } else { shared_until } {
-                    add(&late, place);
-                } else if self.visit(&place, None).await.has_more && is_alone() {
-                    // With a wake queue, the source's own wake continues its work.
-                    add(&again, place);
-                }
-            };
-            catalogue.servers.each(places, visit).await;
-            if is_first_round {
-                let late = late.into_inner().unwrap_or_default();
-                let n_unsent = self.hand_on(&late, until_ms, Duration::ZERO).await.len();
-                self.outcome().n_left_out += n_unsent;
+        let late = Mutex::new(Vec::new());
+        let visit = async |place: Arc<Place>, is_first_turn: bool| {
+            if Instant::now() < if is_alone() { latest } else { shared_until } {
+                // With a wake queue, the source's own wake continues its work.
+                return self.visit(&place, None).await.has_more && is_alone();
             }
-            places = again.into_inner().unwrap_or_default();
-            is_first_round = false;
-        }
+            if is_first_turn {
+                late.lock().unwrap_or_else(PoisonError::into_inner).push(place);
+            }
+            false
+        };
+        catalogue.servers.in_turns(places, visit).await;
+        let late = late.into_inner().unwrap_or_default();
+        let n_unsent = self.hand_on(&late, until_ms, Duration::ZERO).await.len();
+        self.outcome().n_left_out += n_unsent;
     }
 
     /// Returns the sources that it could not hand on.
@@ -189,6 +182,9 @@ impl<'a> Round<'a> {
         } else {
             Box::pin(visitor.visit(servers, place, self.is_woken, deadline, plan)).await
         };
+        if post.is_some() {
+            self.sources.rests.visited(place.name(), turn.took, now_ms());
+        }
         self.outcome().totals.add(place.name(), &turn);
         turn
     }

@@ -50,3 +50,26 @@ async fn between_sweeps_a_wake_and_a_scheduled_message_are_served_without_an_idl
     service.reaches("outbox_published_messages_total", 3).await;
     n_sessions_reach_zero(&db).await;
 }
+
+#[tokio::test]
+async fn a_service_for_one_source_sends_and_purges_only_there() {
+    let (db, endpoint) = (tenants(&["acme", "globex"]).await, Endpoint::start());
+    for tenant in ["acme", "globex"] {
+        enqueue(&db, tenant, 2).await;
+        db.run(&format!(
+            "UPDATE {tenant}.message SET dispatched_at = now() - interval '30 days' WHERE id = 1"
+        ))
+        .await;
+    }
+    let mut command = for_sources("outbox", &db.url_as("outbox_relay").await, &endpoint, None);
+    command
+        .args(["--source", "acme"])
+        .env("OUTBOX_PURGE_DATABASE_URL", db.url_as("outbox_admin").await);
+    let service = Service::start(command).await;
+    service.reaches("outbox_published_messages_total", 1).await;
+    service.reaches("outbox_purges_total", 1).await;
+    assert_eq!(endpoint.bodies(), ["\"acme\""]);
+    let n_rows =
+        "SELECT ARRAY[(SELECT count(*) FROM acme.message), (SELECT count(*) FROM globex.message)]";
+    assert_eq!(db.value::<Vec<i64>>(n_rows).await, [1, 2]);
+}

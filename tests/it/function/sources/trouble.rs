@@ -1,0 +1,106 @@
+//! Sources whose database, target or bucket is slow or short of connections.
+
+use std::time::Duration;
+
+use outbox_tests::endpoint::{Answer, Endpoint};
+use outbox_tests::proxy::{Proxy, Side};
+use outbox_tests::{Database, Function, Queue, ScriptedS3, eventually};
+use serde_json::json;
+use url::Url;
+
+use super::{
+    enqueue, for_sources, n_sessions_reach_zero, n_unsent, next_letters, relay, tenants, wake,
+};
+use crate::function::MINUTE;
+
+async fn proxy_of(db: &Database) -> Proxy {
+    Proxy::to(format!("127.0.0.1:{}", Url::parse(&db.url()).unwrap().port().unwrap())).await
+}
+
+#[tokio::test]
+async fn a_sweep_shares_its_connections_if_the_server_refuses_further_ones() {
+    let (db, endpoint) = (tenants(&["a", "b", "c", "d", "e", "f"]).await, Endpoint::start());
+    let proxy = proxy_of(&db).await;
+    db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;
+    let refused = proxy.trap("connect", 1, Side::Request);
+    let under_way = proxy.trap("begin", 1, Side::Request);
+    let mut command = for_sources("relay", &db.url(), &endpoint, None);
+    command.env("OUTBOX_SOURCE_CONNECTIONS", "4");
+    let relay = Function::start(command).await;
+    let refuse_one = async {
+        tokio::join!(refused.sprung(), under_way.sprung());
+        refused.cut();
+        under_way.go_on();
+    };
+    let timer = json!({});
+    let report = tokio::join!(relay.invoke(&timer, MINUTE), refuse_one).0.unwrap();
+    assert_eq!([&report["sources_visited"], &report["sources_unvisited"]], [6, 0]);
+    n_sessions_reach_zero(&db).await;
+}
+
+#[tokio::test]
+async fn an_upload_that_takes_longer_than_a_turn_is_finished_and_its_message_is_sent() {
+    let (db, endpoint, s3) = (tenants(&["acme"]).await, Endpoint::start(), ScriptedS3::start());
+    s3.answer_next([Answer::Accept.after(Duration::from_millis(1_500))]);
+    let orders = json!({
+        "target": endpoint.topic_arn("orders"),
+        "claim_check": s3.archive().location().to_string(),
+        "claim_check_above": 2048,
+    });
+    let mut command = for_sources("relay", &db.url(), &endpoint, None);
+    command
+        .env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string())
+        .env("AWS_ENDPOINT_URL_S3", s3.url());
+    db.run("SELECT acme.enqueue('orders', 't', repeat('1', 5000))").await;
+    enqueue(&db, "acme", 1).await;
+    let report = wake(&Function::start(command).await, &[json!({"source": "acme"})]).await;
+    assert_eq!(report["dispatched"], 2);
+}
+
+#[tokio::test]
+async fn after_a_slow_visit_the_sources_wakes_are_put_off_and_others_are_served() {
+    let (db, queue, endpoint) =
+        (tenants(&["slow", "quick"]).await, Queue::standard().await, Endpoint::start());
+    let relay = relay(&db, &endpoint, Some(&queue)).await;
+    endpoint.answer_next([Answer::Accept.after(Duration::from_secs(4))]);
+    enqueue(&db, "slow", 1).await;
+    wake(&relay, &[json!({"source": "slow"})]).await;
+
+    enqueue(&db, "slow", 1).await;
+    enqueue(&db, "quick", 1).await;
+    wake(&relay, &[json!({"source": "slow"}), json!({"source": "quick"})]).await;
+    assert_eq!((n_unsent(&db, "slow").await, n_unsent(&db, "quick").await), (1, 0));
+    assert_eq!(next_letters(&queue).await[0]["source"], "slow");
+    assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 1);
+}
+
+#[tokio::test]
+async fn a_backlog_gets_further_turns_while_a_visit_to_another_server_hangs() {
+    let (db, endpoint) = (tenants(&["busy", "far"]).await, Endpoint::start());
+    let proxy = proxy_of(&db).await;
+    db.run(&format!("UPDATE public.tenant SET port = {} WHERE name = 'far'", proxy.port)).await;
+    let hanging = proxy.trap("connect", 1, Side::Request);
+    endpoint.answer_always(|_| Answer::Accept.after(Duration::from_millis(100)));
+    enqueue(&db, "busy", 150).await;
+    let mut command = for_sources("relay", &db.url(), &endpoint, None);
+    command.env("OUTBOX_CONCURRENCY", "1");
+    let relay = Function::start(command).await;
+    let drained_first = async {
+        eventually("the backlog", || async { (n_unsent(&db, "busy").await == 0).then_some(()) })
+            .await;
+        hanging.go_on();
+    };
+    let timer = json!({});
+    let report = tokio::join!(relay.invoke(&timer, MINUTE), drained_first).0.unwrap();
+    assert_eq!(report["sources_unvisited"], 0);
+}
+
+#[tokio::test]
+async fn a_long_deadline_margin_leaves_a_visit_time_to_send() {
+    let (db, endpoint) = (tenants(&["acme"]).await, Endpoint::start());
+    enqueue(&db, "acme", 1).await;
+    let mut command = for_sources("relay", &db.url(), &endpoint, None);
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "41000");
+    let report = wake(&Function::start(command).await, &[json!({"source": "acme"})]).await;
+    assert_eq!(report["dispatched"], 1);
+}
