@@ -1,7 +1,7 @@
 //! Which steps begin in the bytes that a program sends: a statement, a transaction, a connection, a request.
 
-/// What the first line of each statement begins with.
-const STATEMENT: &[u8] = b"-- \"outbox\".";
+/// The first line of each statement is `-- "SCHEMA".NAME`.
+const STATEMENT: &[u8] = b"-- \"";
 
 /// The steps that begin in these bytes, in their order. A step whose text is cut in two by the network is missed.
 pub(super) fn begun_in(bytes: &[u8]) -> Vec<String> {
@@ -12,6 +12,8 @@ pub(super) fn begun_in(bytes: &[u8]) -> Vec<String> {
     }
     for at in places(bytes, STATEMENT) {
         let rest = &bytes[at + STATEMENT.len()..];
+        let schema = rest.iter().take_while(|&&byte| byte != b'"').count();
+        let Some(rest) = rest[schema..].strip_prefix(b"\".") else { continue };
         let is_of_name = |byte: &&u8| byte.is_ascii_lowercase() || **byte == b'_';
         let name = &rest[..rest.iter().take_while(is_of_name).count()];
         found.push((at, String::from_utf8_lossy(name).into_owned()));
@@ -49,6 +51,7 @@ mod tests {
         assert_eq!(begun_in(sqs), ["publish"]);
         assert_eq!(begun_in(b"Action=PublishBatch&Version=2010-03-31"), ["publish"]);
         assert_eq!(begun_in(b"PUT /my-bucket/outbox/1 HTTP/1.1\r\n"), ["put_body"]);
+        assert_eq!(begun_in(b"-- \"tenant_1\".claim\n"), ["claim"]);
         assert!(begun_in(b"-- \"outbo").is_empty());
     }
 }
