@@ -41,7 +41,7 @@ pub use servers::{Servers, Slot};
 #[cfg(feature = "relay")]
 pub use totals::Totals;
 #[cfg(feature = "relay")]
-pub use visitor::{TURNS_AT_ONCE, Turn, Visitor};
+pub use visitor::{OVERRUN, TURNS_AT_ONCE, Turn, Visitor};
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

@@ -34,6 +34,10 @@ impl Outages {
             .map_or(Ok(()), |(_, failure)| Err(failure.clone()))
     }
 
+    pub(crate) fn is_down(&self, now: SystemTime) -> bool {
+        self.down.as_ref().is_some_and(|(at, _)| is_recent(*at, now))
+    }
+
     pub(crate) fn connected(&mut self) {
         self.unreachable.clear();
         self.down = None;

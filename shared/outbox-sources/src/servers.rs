@@ -198,18 +198,17 @@ impl Servers {
         patience: Option<Duration>,
     ) -> Result<(Held, OwnedSemaphorePermit), Failure> {
         // A database that refuses a further connection may still serve those that it has.
-        let may_share = || patience.is_none() && server.has_pool(database);
+        let may_share = || patience.is_none() && !server.is_down() && server.has_pool(database);
         if !may_share() {
             server.check(database, patience)?;
         }
         let permit = Arc::clone(&server.slots).acquire_owned().await.expect("it is never closed");
         let held = match self.own_pool(server, database, patience).await {
             Err(failure) if may_share() => {
-                let shared = tokio::time::timeout(
-                    database.connect_timeout(),
-                    server.wait_for_pool(database),
-                );
-                server.opened(shared.await.ok().flatten().ok_or(failure)?, patience).await?
+                // The wait is short, because it keeps a slot from the server's other databases.
+                let time = database.connect_timeout() / HURRY;
+                let shared = tokio::time::timeout(time, server.wait_for_pool(database)).await;
+                server.opened(shared.ok().flatten().ok_or(failure)?, patience).await?
             }
             own => own?,
         };
@@ -240,6 +239,10 @@ impl Server {
         let (state, now) = (lock(&self.state), SystemTime::now());
         state.outages.check(database, now)?;
         if patience.is_some() { state.delays.check(database, now) } else { Ok(()) }
+    }
+
+    fn is_down(&self) -> bool {
+        lock(&self.state).outages.is_down(SystemTime::now())
     }
 
     fn hold(&self, pool: ClosablePool, database: &Database) -> Held {

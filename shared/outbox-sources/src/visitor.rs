@@ -21,6 +21,9 @@ use crate::servers::{Servers, Slot};
 
 const TURN: Duration = Duration::from_secs(1);
 
+/// A turn that lasts this long only waits for answers. That must not keep the sources of other servers waiting.
+pub const OVERRUN: Duration = Duration::from_millis(1_500);
+
 /// A visit gives up whatever is still under way after this long.
 const LONGEST_VISIT: Duration = Duration::from_secs(40);
 
@@ -61,8 +64,9 @@ pub struct Turn {
     pub is_idle: bool,
     /// Whether it was still sending when its time ended.
     pub has_more: bool,
-    /// How long it kept its slot.
+    /// How long it kept its slot, without the wait for other sources' turns.
     pub took: Duration,
+    queued: Duration,
 }
 
 impl<P: Publish + Clone> Visitor<P> {
@@ -156,7 +160,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if turn.failure.is_none() {
             turn.failure = before(Some(deadline), then(&store, &turn)).await.err();
         }
-        turn.took = started.elapsed();
+        turn.took = started.elapsed().saturating_sub(turn.queued);
         // A source that is not migrated leaves its connection as good as new.
         match &turn.failure {
             Some(failure) if failure.code != "schema_version" => slot.close().await,
@@ -175,12 +179,13 @@ impl<P: Publish + Clone> Visitor<P> {
         if !glance(place, store, deadline).await? {
             return Ok(self.record_idle(store, started).await);
         }
+        let queued_at = Instant::now();
         let permit = self.turns.acquire().await;
+        let queued = queued_at.elapsed();
         let mut engine = self.engine(place, store)?;
         let mut turn = {
             let mut turn = Box::pin(self.take_turn(&mut engine, place, store, deadline));
-            // A turn that overruns only waits for answers. That must not keep the sources of other servers waiting.
-            let in_time = tokio::time::timeout(TURN + TURN / 2, &mut turn).await;
+            let in_time = tokio::time::timeout(OVERRUN, &mut turn).await;
             drop(permit);
             match in_time {
                 Ok(ended) => ended,
@@ -192,7 +197,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if turn.failure.is_none() && turn.report.counts.destinations.is_empty() {
             turn.is_idle = matches!(glance(place, store, deadline).await, Ok(false));
         }
-        Ok(turn)
+        Ok(Turn { queued, ..turn })
     }
 
     fn keep(&self, place: &Arc<Place>, engine: Relay<P>) {

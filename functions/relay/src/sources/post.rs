@@ -15,7 +15,7 @@ use crate::event::DelayedWake;
 use crate::wake_ups::{PlanError, now_ms, rules};
 
 /// As often as SQS delivers the wake of a single outbox. After that, the timer takes over.
-const MOST_RETRIES: u8 = 15;
+pub(super) const MOST_RETRIES: u8 = 15;
 
 const LONGEST_RETRY_WAIT: Duration = Duration::from_mins(1);
 

@@ -13,6 +13,7 @@ use outbox_wake::WakeError;
 
 use super::Sources;
 use super::mail::{Letter, Slice, Woken};
+use super::post::MOST_RETRIES;
 use crate::event::DelayedWake;
 use crate::wake_ups::{PlanError, Wakes, now_ms};
 
@@ -92,8 +93,10 @@ impl<'a> Round<'a> {
     }
 
     async fn serve_one(&self, listing: &Listing, name: &str, woken: &Woken) {
+        if self.put_off(name, woken).await {
+            return;
+        }
         let needs_retry = match listing.find(name) {
-            Ok(_) if self.sources.rests.is_resting(name, now_ms()) => true,
             Ok(place) => self.visit(&place, Some(woken)).await.failure.is_some(),
             Err(failure) if listing.has(name) => {
                 self.outcome().totals.fail(name, &failure);
@@ -109,6 +112,16 @@ impl<'a> Round<'a> {
         if let (true, Some(post)) = (needs_retry, &self.sources.post) {
             self.note(post.retry(name, woken.n_failures).await);
         }
+    }
+
+    /// Sends the wake of a resting source again for later. Returns false if the source must be visited now.
+    async fn put_off(&self, name: &str, woken: &Woken) -> bool {
+        let Sources { post: Some(post), rests, .. } = self.sources else { return false };
+        let is_put_off = rests.is_resting(name, now_ms())
+            && woken.n_failures < MOST_RETRIES
+            && post.retry(name, woken.n_failures).await.is_ok();
+        self.outcome().n_handed_on += usize::from(is_put_off);
+        is_put_off
     }
 
     /// Visits these sources, or hands them to other invocations until `until_ms`.

@@ -255,8 +255,7 @@ impl Service<'_> {
             }
             return self.backlogs.set(name, false);
         };
-        let _its_turn = self.backlogs.wait_for_turn(&place).await;
-        self.visit(&place, true).await;
+        self.backlogs.in_turn(name, place.database.server(), self.visit(&place, true)).await;
     }
 
     async fn visit(&self, place: &Arc<Place>, is_woken: bool) {

@@ -55,3 +55,16 @@ fn without_bounds(file: &str) -> Option<String> {
     let no_bounds = include_str!("no_bounds.sql").replace("{names}", &names);
     Some(format!("{before}FROM\n{no_bounds}{after}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_statement_of_a_turn_still_calls_bounds() {
+        for name in ["claim", "claim_groups", "groups", "expire", "next_wake"] {
+            let query = crate::queries::ALL.iter().find(|query| query.name == name).expect(name);
+            assert!(!without_bounds(query.sql).expect(name).contains("outbox.bounds("), "{name}");
+        }
+    }
+}

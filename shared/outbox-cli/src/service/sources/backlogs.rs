@@ -5,14 +5,14 @@ use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use outbox_sources::{Place, TURNS_AT_ONCE};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use outbox_sources::{OVERRUN, TURNS_AT_ONCE};
+use tokio::sync::Semaphore;
 
 pub(super) struct Backlogs {
     n_at_once: usize,
     names: RefCell<HashSet<String>>,
     by_server: RefCell<HashMap<String, Arc<Semaphore>>>,
-    of_all_servers: Arc<Semaphore>,
+    of_all_servers: Semaphore,
 }
 
 impl Backlogs {
@@ -21,7 +21,7 @@ impl Backlogs {
             n_at_once: (n_slots - 1).max(1),
             names: RefCell::default(),
             by_server: RefCell::default(),
-            of_all_servers: Arc::new(Semaphore::new(usize::from(TURNS_AT_ONCE) - 2)),
+            of_all_servers: Semaphore::new(usize::from(TURNS_AT_ONCE) - 2),
         }
     }
 
@@ -38,16 +38,51 @@ impl Backlogs {
         }
     }
 
-    /// A source without a backlog doesn't wait.
-    pub(super) async fn wait_for_turn(&self, place: &Place) -> Option<[OwnedSemaphorePermit; 2]> {
-        if !self.has(place.name()) {
-            return None;
+    /// Runs the visit when it is the source's turn. A source without a backlog doesn't wait.
+    pub(super) async fn in_turn(
+        &self,
+        name: &str,
+        server: String,
+        visit: impl Future<Output = ()>,
+    ) {
+        let mut visit = Box::pin(visit);
+        if !self.has(name) {
+            return visit.await;
         }
         let new = || Arc::new(Semaphore::new(self.n_at_once));
-        let turns = Arc::clone(
-            self.by_server.borrow_mut().entry(place.database.server()).or_insert_with(new),
-        );
-        let on_its_server = turns.acquire_owned().await.ok()?;
-        Some([on_its_server, Arc::clone(&self.of_all_servers).acquire_owned().await.ok()?])
+        let turns = Arc::clone(self.by_server.borrow_mut().entry(server).or_insert_with(new));
+        let _on_its_server = turns.acquire().await;
+        let on_any_server = self.of_all_servers.acquire().await;
+        if tokio::time::timeout(OVERRUN, &mut visit).await.is_err() {
+            drop(on_any_server);
+            visit.await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures_util::FutureExt;
+    use futures_util::future::{join_all, pending};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn backlogs_on_many_servers_leave_two_turns_and_those_that_hang_make_way() {
+        let (backlogs, n_started) = (Backlogs::new(4), Cell::new(0));
+        backlogs.set("busy", true);
+        let hang = async || {
+            n_started.update(|n| n + 1);
+            pending::<()>().await;
+        };
+        let mut all = join_all((0..10).map(|n| backlogs.in_turn("busy", n.to_string(), hang())));
+        (&mut all).now_or_never();
+        assert_eq!(n_started.get(), 6);
+        assert!(backlogs.in_turn("quiet", "0".to_owned(), async {}).now_or_never().is_some());
+        tokio::time::sleep(OVERRUN).await;
+        (&mut all).now_or_never();
+        assert_eq!(n_started.get(), 10);
     }
 }
