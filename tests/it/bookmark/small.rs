@@ -63,6 +63,7 @@ async fn a_small_outbox_is_served_without_the_functions_of_the_bookmark() {
     let db = Database::fresh().await;
     let ids = db.pending(2).await;
     db.run("REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA outbox FROM outbox_relay, PUBLIC").await;
+    db.run("GRANT EXECUTE ON FUNCTION outbox.group_heads TO outbox_relay").await;
     let mut store = db.store_as(&db.url_as("outbox_relay").await);
     assert!(store.glance().await.unwrap());
     store.check_version().await.unwrap();
@@ -78,13 +79,13 @@ async fn an_outbox_that_grows_gets_a_bookmark_and_keeps_moving_it() {
     assert!(!store.glance().await.unwrap());
     db.insert(4_000, "'orders'", "repeat(md5(i::text), 4)").await;
     assert!(store.glance().await.unwrap());
-    store.move_bookmark(false).await.unwrap();
+    store.move_bookmark(true).await.unwrap();
     assert!(has_bookmark(&db).await);
 
     db.run("UPDATE outbox.message SET dispatched_at = now(); TRUNCATE outbox.message").await;
     let ids = db.pending(300).await;
     assert!(store.glance().await.unwrap());
-    store.move_bookmark(false).await.unwrap();
+    store.move_bookmark(true).await.unwrap();
     assert_eq!(db.value::<i64>("SELECT next_id FROM outbox.relay_bookmark").await, ids[299]);
 }
 

@@ -2,7 +2,7 @@
 -- Find out whether this outbox is small (see small.rs), and if so, whether anything waits there. It calls no function of the outbox.
 --   $1 integer the schema version that this program knows
 -- Returns any_unfinished as unfinished.sql does. Returns no row unless the outbox has that version, no bookmark and small indexes.
--- Uses message_fresh_idx and message_age_idx.
+-- Uses message_fresh_idx and message_age_idx, and only the sizes of message_scheduled_idx and message_group_idx.
 SELECT EXISTS (
            SELECT FROM outbox.message AS m
            WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL

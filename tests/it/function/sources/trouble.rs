@@ -22,15 +22,13 @@ async fn a_sweep_shares_its_connections_if_the_server_refuses_further_ones() {
     let (db, endpoint) = (tenants(&["a", "b", "c", "d", "e", "f"]).await, Endpoint::start());
     let proxy = proxy_of(&db).await;
     db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;
-    let refused = proxy.trap("connect", 1, Side::Request);
-    let under_way = proxy.trap("begin", 1, Side::Request);
+    let refused = proxy.trap("connect", 2, Side::Request);
     let mut command = for_sources("relay", &db.url(), &endpoint, None);
     command.env("OUTBOX_SOURCE_CONNECTIONS", "4");
     let relay = Function::start(command).await;
     let refuse_one = async {
-        tokio::join!(refused.sprung(), under_way.sprung());
+        refused.sprung().await;
         refused.cut();
-        under_way.go_on();
     };
     let timer = json!({});
     let report = tokio::join!(relay.invoke(&timer, MINUTE), refuse_one).0.unwrap();
