@@ -6,6 +6,9 @@ use std::time::{Duration, SystemTime};
 use outbox_ops::Failure;
 use outbox_runtime::Database;
 
+/// The code of a server that answers, but refuses the connection for now.
+pub(crate) const BUSY: &str = "database_busy";
+
 const REMEMBER_FOR: Duration = Duration::from_secs(10);
 
 /// The server counts as down when this many of its databases in a row can't be reached. One alone may hang behind a pooler.
@@ -36,6 +39,11 @@ impl Outages {
 
     pub(crate) fn is_down(&self, now: SystemTime) -> bool {
         self.down.as_ref().is_some_and(|(at, _)| is_recent(*at, now))
+    }
+
+    /// This process has closed its connections, so a server that was full may have room now.
+    pub(crate) fn all_closed(&mut self) {
+        self.failed.retain(|(_, (_, failure))| failure.code != BUSY);
     }
 
     pub(crate) fn connected(&mut self) {
@@ -77,6 +85,17 @@ mod tests {
     fn database(name: &str) -> Database {
         let url = ("OUTBOX_DATABASE_URL", format!("postgres://u@localhost/{name}"));
         Settings::from_vars(Program::Admin, [url]).expect("valid settings").database
+    }
+
+    #[test]
+    fn a_full_server_is_tried_again_once_our_own_connections_are_closed() {
+        let (mut outages, now) = (Outages::default(), SystemTime::now());
+        for code in [BUSY, "database_sign_in"] {
+            outages.failed(&database(code), &Failure::new(code, String::new()), SLOW, now);
+        }
+        outages.all_closed();
+        assert!(outages.check(&database(BUSY), now).is_ok());
+        assert!(outages.check(&database("database_sign_in"), now).is_err());
     }
 
     #[test]

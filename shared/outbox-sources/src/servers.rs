@@ -16,7 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::listing::Place;
 use crate::lock;
-use crate::outages::Outages;
+use crate::outages::{BUSY, Outages};
 
 /// A sweep works on this many servers at once. That bounds its sockets and its memory.
 const SERVERS_AT_ONCE: usize = 32;
@@ -29,6 +29,8 @@ const HURRY: u32 = 5;
 
 /// How often a source that got no connection of its own looks for a free one.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
+
+const TOO_MANY_CONNECTIONS: &str = "53300";
 
 /// The servers that a process has worked on.
 pub struct Servers {
@@ -204,12 +206,7 @@ impl Servers {
         }
         let permit = Arc::clone(&server.slots).acquire_owned().await.expect("it is never closed");
         let held = match self.own_pool(server, database, patience).await {
-            Err(failure) if may_share() => {
-                // The wait is short, because it keeps a slot from the server's other databases.
-                let time = database.connect_timeout() / HURRY;
-                let shared = tokio::time::timeout(time, server.wait_for_pool(database)).await;
-                server.opened(shared.ok().flatten().ok_or(failure)?, patience).await?
-            }
+            Err(failure) if may_share() => server.shared_pool(database, failure).await?,
             own => own?,
         };
         Ok((held, permit))
@@ -257,6 +254,15 @@ impl Server {
         lock(&self.state).pooled.iter().filter_map(Weak::upgrade).any(|it| it.is_same(database))
     }
 
+    /// Another slot's pool, after a new connection has failed. The wait keeps a slot from the server's other databases, so it is short
+    /// unless the server is only full.
+    async fn shared_pool(&self, database: &Database, failure: Failure) -> Result<Held, Failure> {
+        let time = database.connect_timeout() / if failure.code == BUSY { 1 } else { HURRY };
+        let held = tokio::time::timeout(time, self.wait_for_pool(database)).await;
+        let held = held.ok().flatten().ok_or(failure)?;
+        self.opened(held, None).await
+    }
+
     /// Waits until a pool of that database is idle, however often it was used. `None` once they are all closed.
     async fn wait_for_pool(&self, database: &Database) -> Option<Held> {
         let _first_in_queue = self.sharing.acquire().await;
@@ -297,7 +303,11 @@ impl Server {
                 Ok(())
             }
             Ok(Err(error)) => {
-                let failure = Failure::of_store(database, &error);
+                let mut failure = Failure::of_store(database, &error);
+                if error.code() == TOO_MANY_CONNECTIONS {
+                    failure = failure
+                        .and("or lower OUTBOX_SOURCE_CONNECTIONS to the login's CONNECTION LIMIT");
+                }
                 state.outages.failed(database, &failure, started.elapsed(), now);
                 Err(failure)
             }
@@ -344,6 +354,7 @@ impl Drop for User {
         state.n_users -= 1;
         if state.n_users == 0 {
             state.idle.clear();
+            state.outages.all_closed();
         }
     }
 }

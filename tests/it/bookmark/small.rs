@@ -62,8 +62,8 @@ async fn a_small_outbox_gives_the_same_answers_after_any_writes() {
 async fn a_small_outbox_is_served_without_the_functions_of_the_bookmark() {
     let db = Database::fresh().await;
     let ids = db.pending(2).await;
-    db.run("REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA outbox FROM outbox_relay, PUBLIC").await;
-    db.run("GRANT EXECUTE ON FUNCTION outbox.group_heads TO outbox_relay").await;
+    let functions = "outbox.bounds, outbox.prepare_bookmark, outbox.schema_version";
+    db.run(&format!("REVOKE EXECUTE ON FUNCTION {functions} FROM outbox_relay, PUBLIC")).await;
     let mut store = db.store_as(&db.url_as("outbox_relay").await);
     assert!(store.glance().await.unwrap());
     store.check_version().await.unwrap();
