@@ -189,3 +189,11 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
     let left = bucket.objects().await.into_keys().collect::<Vec<_>>();
     assert!(left.len() == 1 && left[0].contains("globex/"), "{left:?}");
 }
+
+#[tokio::test]
+async fn status_names_a_paused_source_before_it_is_a_problem() {
+    let db = tenants(&["acme", "globex"]).await;
+    ends(operator(&db, "pause --reason r --source globex"), 0).await;
+    let text = Process::start(operator(&db, "status")).ended().await.stdout;
+    assert!(text.contains("with a pause: globex\n"), "{text}");
+}

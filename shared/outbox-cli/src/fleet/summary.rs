@@ -123,6 +123,13 @@ impl<T: Judged> Summary<T> {
         self.sources.iter().filter_map(|row| row.result.as_ref())
     }
 
+    /// Names the first sources whose result passes the test. `None` if there are none.
+    pub(crate) fn names_where(&self, test: impl Fn(&T) -> bool) -> Option<String> {
+        let rows = self.sources.iter().filter(|row| row.result.as_ref().is_some_and(&test));
+        let names: Vec<_> = rows.map(|row| row.source.as_str()).collect();
+        (!names.is_empty()).then(|| first_names(&names))
+    }
+
     /// Prints it. `totals` is the verb's own line about the results.
     pub(crate) fn show(&self, output: Output, totals: Option<String>) -> Result<Exit, Failure> {
         output.show_list(self, &self.sources, || self.text(totals))?;
@@ -182,19 +189,22 @@ impl Alike<'_> {
     fn text(&self) -> String {
         let Self { first, names } = self;
         let rank = format!("{:?}", first.rank).to_lowercase();
-        let mut named = names[..names.len().min(MOST_NAMES)].join(", ");
-        if names.len() > MOST_NAMES {
-            named = format!("{named} and {} more", names.len() - MOST_NAMES);
-        }
         let text = match names[..] {
             [_] => first.text.clone(),
             _ => format!("{}: {}", names[0], first.text),
         };
-        let mut lines = vec![hanging(&format!("{rank}: "), &named, width())];
+        let mut lines = vec![hanging(&format!("{rank}: "), &first_names(names), width())];
         lines.push(hanging("  ", &text, width()));
         // A command is never wrapped, so that it can be copied.
         lines.extend(first.next.iter().map(|next| format!("    {}", plain(next))));
         lines.join("\n") + "\n"
+    }
+}
+
+fn first_names(names: &[&str]) -> String {
+    match names.split_at_checked(MOST_NAMES) {
+        Some((first, more @ [_, ..])) => format!("{} and {} more", first.join(", "), more.len()),
+        _ => names.join(", "),
     }
 }
 

@@ -43,7 +43,9 @@ fn totals(all: &Summary<Status>) -> String {
     } else {
         String::new()
     };
-    format!("messages: {due} due{oldest}, {retrying} retrying, {dead} dead")
+    let paused = all.names_where(|it| !it.pauses.is_empty());
+    let paused = paused.map(|names| format!("with a pause: {names}\n")).unwrap_or_default();
+    format!("{paused}messages: {due} due{oldest}, {retrying} retrying, {dead} dead")
 }
 
 impl Judged for Status {
