@@ -254,8 +254,8 @@ impl Server {
         lock(&self.state).pooled.iter().filter_map(Weak::upgrade).any(|it| it.is_same(database))
     }
 
-    /// Another slot's pool, after a new connection has failed. The wait keeps a slot from the server's other databases, so it is short
-    /// unless the server is only full.
+    /// Another slot's pool, after a new connection has failed. Waiting occupies a slot that other databases could use. So it waits for
+    /// the whole timeout only if the server answered that it is busy.
     async fn shared_pool(&self, database: &Database, failure: Failure) -> Result<Held, Failure> {
         let time = database.connect_timeout() / if failure.code == BUSY { 1 } else { HURRY };
         let held = tokio::time::timeout(time, self.wait_for_pool(database)).await;

@@ -27,7 +27,7 @@ pub const OVERRUN: Duration = Duration::from_millis(1_500);
 /// A visit gives up whatever is still under way after this long.
 const LONGEST_VISIT: Duration = Duration::from_secs(40);
 
-/// How often a turn polls. It scans after each claim anyway, and a poll beside a mark would open a second connection.
+/// This interval keeps a turn from polling. It scans after each claim anyway, and a poll during a mark would open a second connection.
 const RARELY: Duration = LONGEST_VISIT;
 
 /// Turns at once, over all servers. They share the memory that one run would have.

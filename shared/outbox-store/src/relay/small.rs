@@ -4,7 +4,7 @@
 //! and then compiles the one that is called. Among a thousand outboxes, the bookmark's functions cost far more than the visit's work.
 //!
 //! An outbox is *small* if it has no bookmark, and its indexes of unfinished messages take 512 kB at most. Reading them from their start
-//! is then quick, even during a long transaction. It gives the right result for any outbox, so one may grow during a visit.
+//! is then quick, even during a long transaction. The result is right at any size, so it is safe if the outbox grows during a visit.
 
 use std::borrow::Cow;
 
