@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from outbox_client import SCHEMA_VERSION, install_sql, upgrade_sql
+from outbox_client import SCHEMA_VERSION, Outbox, install_sql, upgrade_sql
 from outbox_client._schema import render
 
 from .cases import each_case
@@ -24,8 +24,17 @@ def test_the_sql_is_what_the_program_prints(options: list[str]) -> None:
 
 
 def test_a_bad_name_or_too_old_a_version_is_refused() -> None:
-    for name in ("it's", "a\nb", "é" * 32):
+    for name in ("", "it's", "a\nb", "é" * 32):
         with pytest.raises(ValueError, match="schema's name"):
             install_sql(schema=name)
     with pytest.raises(ValueError, match="outbox migrate"):
         upgrade_sql(8)
+
+
+def test_an_empty_name_is_refused_but_an_empty_variable_counts_as_unset(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OUTBOX_SCHEMA", "")
+    assert install_sql() == install_sql(schema="outbox")
+    with pytest.raises(ValueError, match="schema's name"):
+        Outbox(schema="")
+    with pytest.raises(ValueError, match="schema's name"):
+        Outbox().for_source("acme", schema="")

@@ -15,11 +15,11 @@ _SCHEMA_IN_SQL = re.compile(r"(?<![\w.])outbox(?=\.)|(?<=SCHEMA )outbox|(?<=SCHE
 
 
 def schema_name(given: str | None) -> str:
-    """Returns the given name, or else OUTBOX_SCHEMA, or else `outbox`."""
-    name = given or os.environ.get("OUTBOX_SCHEMA") or "outbox"
+    """Returns the given name, or else OUTBOX_SCHEMA, or else `outbox`. An empty variable counts as unset."""
+    name = (os.environ.get("OUTBOX_SCHEMA") or "outbox") if given is None else given
     # The name also stands in literals and comments, where quoting does not help.
-    if len(name.encode()) > 63 or re.search(r"['\x00-\x1f\x7f-\x9f]", name):
-        raise ValueError("a schema's name has at most 63 bytes, and no single quotes or control characters")
+    if not 1 <= len(name.encode()) <= 63 or re.search(r"['\x00-\x1f\x7f-\x9f]", name):
+        raise ValueError("a schema's name has 1 to 63 bytes, and no single quotes or control characters")
     return name
 
 
@@ -38,8 +38,8 @@ def upgrade_sql(from_version: int, *, schema: str | None = None) -> list[str]:
     """Returns one statement for each later schema version. Each does nothing if it has been applied."""
     if from_version < _OLDEST_UPGRADABLE:
         raise ValueError(f"an outbox older than schema version {_OLDEST_UPGRADABLE} needs the program: outbox migrate")
-    versions = range(from_version + 1, SCHEMA_VERSION + 1)
-    return [render(_MIGRATIONS[version].read_text("utf-8"), schema_name(schema)) for version in versions]
+    name, versions = schema_name(schema), range(from_version + 1, SCHEMA_VERSION + 1)
+    return [render(_MIGRATIONS[version].read_text("utf-8"), name) for version in versions]
 
 
 def roles_sql() -> str:
