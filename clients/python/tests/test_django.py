@@ -61,6 +61,20 @@ def test_django_installs_the_outbox_and_keeps_it_when_going_back(project: Django
     assert problems(project) == ["outbox_client.W002"]
 
 
+def test_sqlmigrate_prints_the_install_and_changes_nothing(project: DjangoClient, empty_url: str) -> None:
+    sql = call_command("sqlmigrate", "outbox_client", "0001", database=project.alias, stdout=io.StringIO())
+    with pytest.raises(SetupError), project.transaction():
+        project.call("enqueue", "orders", "t", {})
+    servers.execute(empty_url, str(sql))
+    assert_up_to_date(empty_url)
+
+
+def test_djangos_checks_leave_an_open_transaction_alone(project: DjangoClient) -> None:
+    with project.transaction():
+        assert problems(project) == []
+        project.execute("SELECT 1")
+
+
 def test_functions_choose_the_schema_and_the_source_of_each_connection(project: DjangoClient, empty_url: str, queue: Queue) -> None:
     with project.configured(schema=lambda it: f"{it.alias}_outbox", source=lambda it: it.alias, wake_queue_url=queue.url):
         manage(project, "migrate")
@@ -205,9 +219,10 @@ def test_on_lambda_a_django_request_ends_only_after_its_wake(
         assert len(sqs.receive_message(QueueUrl=queue.url)["Messages"]) == 1
 
 
-def test_django_loads_boto3_before_the_first_transaction(queue: Queue) -> None:
+def test_django_loads_boto3_before_the_first_transaction_unless_gevent_is_installed(queue: Queue) -> None:
     script = """
 import sys, django, django.conf
+sys.modules["gevent"] = None
 django.conf.settings.configure(INSTALLED_APPS=["outbox_client.django"])
 django.setup()
 print("boto3" in sys.modules)

@@ -123,6 +123,17 @@ def test_a_stuck_queue_blocks_no_caller_and_later_wakes_share_one_request(script
     assert 1 <= scripted.requests.qsize() <= 3  # On a slow machine, a request may time out and be repeated.
 
 
+def test_commits_share_a_pause_but_a_flush_does_not_wait_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("outbox_client._wake_rounds._PAUSE_SECONDS", 3600)
+    sqs = mock.Mock()
+    outbox = Outbox(wake_queue_url="https://sqs.invalid/1/wake", sqs=sqs)
+    for n_rounds, n_commits in enumerate([1, 1, 10_000, 1], start=1):
+        for _ in range(n_commits):
+            outbox.wake()
+        flush(timeout=30)
+        assert sqs.send_message.call_count == n_rounds
+
+
 @each_case("wakes")
 def test_a_wake_names_its_source_and_an_invalid_name_only_warns_once(
     case: dict[str, Any], queue: Queue, sqs: Any, caplog: pytest.LogCaptureFixture
@@ -206,7 +217,7 @@ import os, outbox_client
 outbox = outbox_client.Outbox()
 outbox.wake()
 outbox_client.flush(30)
-outbox.wake()  # The fork happens while the thread waits out its pause.
+outbox.wake()  # This wake is still pending when fork is called.
 if os.fork() == 0:
     outbox.wake()
 else:

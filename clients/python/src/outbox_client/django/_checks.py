@@ -1,7 +1,8 @@
 """The system checks."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from difflib import get_close_matches
 from importlib.util import find_spec
 from typing import Any
@@ -63,7 +64,27 @@ def check_database(*, databases: Sequence[str] | None = None, **_: Any) -> list[
     except ValueError:
         return []  # check_settings reports it.
     chosen = [connections[alias] for alias in databases or () if router.allow_migrate(alias, _APP)]
-    return [warning for connection in chosen if connection.vendor == "postgresql" and (warning := _problem_of(connection))]
+    found: list[CheckMessage] = []
+    for connection in chosen:
+        if connection.vendor == "postgresql":
+            with _closing_what_opens(connection):
+                if warning := _problem_of(connection):
+                    found.append(warning)
+    return found
+
+
+@contextmanager
+def _closing_what_opens(connection: Any) -> Generator[None]:
+    """`test --parallel` forks right after the checks. Its workers would share an open connection or pool, and so one database."""
+    pool = getattr(connection, "pool", None)  # Since Django 5.1
+    opens_connection, opens_pool = connection.connection is None, getattr(pool, "closed", False)
+    try:
+        yield
+    finally:
+        if opens_connection:
+            connection.close()
+            if opens_pool:
+                connection.close_pool()
 
 
 def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:

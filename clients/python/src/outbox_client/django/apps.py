@@ -1,17 +1,15 @@
 """Connects the app to Django."""
 
-import os
-
 from django.apps import AppConfig
 from django.core import checks
-from django.core.signals import request_finished
 from django.db import connections, router
 from django.db.migrations.loader import MigrationLoader
 from django.db.models.signals import post_migrate
 
-from .._wake import flush, sender_for
+from .._wake import sender_for
 from ._checks import check_database, check_settings
 from ._database import migrate
+from ._lambda import flush_after_requests
 from ._settings import wake_queue_url
 
 
@@ -24,9 +22,9 @@ class OutboxConfig(AppConfig):
         checks.register(check_settings)
         checks.register(check_database, checks.Tags.database)
         post_migrate.connect(_install_without_migrations, sender=self)
-        request_finished.connect(_flush_on_lambda)
+        flush_after_requests()
         if url := wake_queue_url():
-            sender_for(url, None)  # Loads boto3 now, and not inside the first transaction.
+            sender_for(url, None)  # Prepares it now, and not inside the first transaction.
 
 
 def _install_without_migrations(sender: AppConfig, using: str, **_: object) -> None:
@@ -34,9 +32,3 @@ def _install_without_migrations(sender: AppConfig, using: str, **_: object) -> N
     module, _is_explicit = MigrationLoader.migrations_module(sender.label)
     if module is None and router.allow_migrate(using, sender.label):
         migrate(connections[using])
-
-
-def _flush_on_lambda(**_: object) -> None:
-    """Lambda freezes the process after the response, and with it the thread that sends wakes."""
-    if "AWS_LAMBDA_FUNCTION_NAME" in os.environ:
-        flush()
