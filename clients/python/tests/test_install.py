@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import sys
 import zipfile
 from pathlib import Path
 
@@ -29,7 +30,7 @@ def git_url(folder: Path) -> str:
     """Commits a copy of the working tree's files, so that changes are tested before their commit."""
     for name in ("sql", "clients/python"):
         shutil.copytree(CHECKOUT / name, folder / name, symlinks=True)
-    for name in ("Cargo.toml", "LICENSE", ".gitignore"):
+    for name in ("LICENSE", ".gitignore"):
         shutil.copy(CHECKOUT / name, folder)
     git = ["git", "-C", str(folder), "-c", "user.name=Test", "-c", "user.email=test@example.com"]
     for command in (["init"], ["add", "."], ["commit", "--message=Copy"]):
@@ -52,3 +53,24 @@ def test_the_wheel_is_typed_pure_python_with_the_programs_version(wheel: Path) -
     assert wheel.name == f"outbox_relay_client-{version}-py3-none-any.whl"
     with zipfile.ZipFile(wheel) as archive:
         assert "outbox_client/py.typed" in archive.namelist()
+
+
+def contents(wheel: Path) -> dict[str, bytes]:
+    with zipfile.ZipFile(wheel) as archive:
+        return {name: archive.read(name) for name in archive.namelist()}
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["uv", "build", "--python", sys.executable, "--no-build-isolation", "--out-dir"],
+        [sys.executable, "-m", "build", "--no-isolation", "--outdir"],
+    ],
+    ids=["uv", "build"],
+)
+def test_the_usual_tools_build_the_same_wheel_from_the_source_archive(command: list[str], wheel: Path, tmp_path: Path) -> None:
+    output_of(*command, str(tmp_path), str(CHECKOUT / "clients/python"))
+    assert len(list(tmp_path.glob("*.tar.gz"))) == 1
+    built = contents(tmp_path / wheel.name)
+    assert built["outbox_client/schema/install.sql"] == (CHECKOUT / "sql/schema.sql").read_bytes()
+    assert built == contents(wheel)

@@ -45,3 +45,7 @@ def upgrade_sql(from_version: int, *, schema: str | None = None) -> list[str]:
 def roles_sql() -> str:
     """Returns the statement that creates the four roles, for an administrator to run if the outbox's owner may not."""
     return (_FOLDER / "roles.sql").read_text("utf-8")
+
+
+def table_names() -> set[str]:
+    return set(re.findall(r"CREATE TABLE (?:IF NOT EXISTS )?outbox\.(\w+)", (_FOLDER / "install.sql").read_text("utf-8")))
