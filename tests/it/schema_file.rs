@@ -9,7 +9,7 @@ use crate::pages::page;
 use crate::upgrade::{at_version, client_program};
 
 /// The last migration of a release, and a checksum of all up to it.
-const RELEASED: (usize, &str) = (15, "91954689bdeb039d145b07850df7add4");
+const RELEASED: (usize, &str) = (19, "610dd5d242d08e811b816982bcde3118");
 
 #[test]
 fn the_copies_of_the_source_files_are_current() {
