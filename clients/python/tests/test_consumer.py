@@ -10,6 +10,7 @@ from uuid import UUID
 import boto3
 import pytest
 from aws_lambda_powertools.utilities.data_classes.sqs_event import SQSRecord
+from aws_lambda_powertools.utilities.parser.models import EventBridgeModel, SnsRecordModel
 from outbox_relay import Relay
 
 from outbox_client import Message, Outbox, UnreadableMessage, message_id_for, read_message
@@ -23,6 +24,13 @@ ENDPOINT = os.environ["AWS_ENDPOINT_URL"]
 ID = "6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d"
 POINTER = '["software.amazon.payloadoffloading.PayloadS3Pointer",{"s3BucketName":"theirs","s3Key":"k"}]'
 
+
+def own_event(message_type: str) -> str:
+    """A producer's CloudEvent with the id and the type of its message."""
+    event = {"specversion": "1.0", "id": str(message_id_for(message_type, 1)), "source": "/shop", "type": message_type, "data": {"n": 1}}
+    return json.dumps(event, separators=(",", ":"))
+
+
 # Each message's type, payload and content type.
 PAYLOADS: dict[str, tuple[str | bytes, str | None]] = {
     "json": ('{"b": 1.10,  "a":"Zoë \\" }"}', None),
@@ -31,6 +39,8 @@ PAYLOADS: dict[str, tuple[str | bytes, str | None]] = {
     "protobuf": (bytes(range(256)), "application/x-protobuf"),
     "like_a_notification": ('{"Type":"Notification","Message":"mine"}', None),
     "like_a_cloud_event": ('{"specversion":"1.0","id":"mine","data":1}', None),
+    "own_event": (own_event("own_event"), None),
+    "declared_event": (own_event("declared_event"), "application/cloudevents+json"),
     "large": (json.dumps({"text": "é" * 2000}), None),
     "large_bytes": (bytes(range(256)) * 10, None),
 }
@@ -112,13 +122,22 @@ def test_every_payload_arrives_byte_for_byte(
 
 
 def test_a_bus_event_is_read_from_a_queue_or_as_lambdas_event(targets: dict[str, str], queue: Queue, owner: Any, owner_url: str) -> None:
-    send(owner, owner_url, targets["bus"], ["json", "protobuf"])
-    records = queue.take(at_least=2)
-    for given in (records, [json.loads(record["Body"]) for record in records]):
+    send(owner, owner_url, targets["bus"], ["json", "protobuf", "declared_event"])
+    records = queue.take(at_least=3)
+    events = [json.loads(record["Body"]) for record in records]
+    for given in (records, events, [EventBridgeModel(**event) for event in events]):
         messages = {message.message_type: message for message in map(read_message, given)}
         assert messages["json"].json() == json.loads(PAYLOADS["json"][0])
+        assert messages["declared_event"].json() == json.loads(own_event("declared_event"))
         assert messages["protobuf"].body == PAYLOADS["protobuf"][0]
         assert (messages["json"].message_id, messages["json"].attributes["n"]) == (message_id_for("json", 1), "7")
+
+
+def test_boto3s_resource_and_powertools_sns_model_are_read(targets: dict[str, str], queue: Queue, owner: Any, owner_url: str) -> None:
+    send(owner, owner_url, {"target": targets["topic"], "envelope": "cloudevents", "source": "/shop"}, ["protobuf"])
+    (polled,) = boto3.resource("sqs", endpoint_url=ENDPOINT).Queue(queue.url).receive_messages(WaitTimeSeconds=20)
+    model = SnsRecordModel(EventSource="aws:sns", EventVersion="1.0", EventSubscriptionArn="arn", Sns=json.loads(polled.body))
+    assert read_message(polled).body == read_message(model).body == PAYLOADS["protobuf"][0]
 
 
 @pytest.mark.parametrize("wrap", [dict, SQSRecord])

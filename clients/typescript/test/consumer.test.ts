@@ -24,7 +24,7 @@ const EXACT_JSON = { payload: '{"n": 12345678901234567890, "data": "}\\",{", "a"
 const SIMPLE_JSON = { payload: '{"id":42}' };
 const TEXT = { payload: 'Zoë, "½"\n', contentType: "text/csv" };
 const BYTES = { payload: Buffer.from([0, 1, 254, 255]) };
-const ALL = [EXACT_JSON, { payload: '"a JSON string"' }, TEXT, BYTES];
+const ALL = [EXACT_JSON, { payload: '"a JSON string"' }, { payload: " [1]\n" }, TEXT, BYTES];
 
 const database = await createDatabase();
 after(() => database.drop());
@@ -78,6 +78,18 @@ test("a message arrives through a queue", async (t) => {
 test("a message arrives in a CloudEvent", async (t) => {
   const queue = await createQueue(t);
   await assertArrives(queue, { target: queue.url, envelope: "cloudevents" }, ALL);
+});
+
+test("a producer's own CloudEvent arrives whole, with or without an envelope", async (t) => {
+  const queue = await createQueue(t);
+  for (const destination of [queue.url, { target: queue.url, envelope: "cloudevents", source: "/shop" }]) {
+    const messageId = randomUUID();
+    const payload = { specversion: "1.0", id: messageId, source: "/shop", type: "t", time: new Date().toISOString(), data: { id: 42 } };
+    const traced = { messageGroup: "g", correlationId: 7, ...TRACE };
+    await deliver(destination, [messageOf({ messageId, payload, contentType: "application/cloudevents+json", ...traced })]);
+    const [record = {}] = await queue.receive(20);
+    assert.deepEqual((await readMessage(record)).json(), payload);
+  }
 });
 
 test("a message arrives in a notification of SNS", async (t) => {

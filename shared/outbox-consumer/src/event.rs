@@ -44,14 +44,22 @@ pub struct SqsRecord {
     #[serde(default)]
     pub body: String,
     /// What SQS says of it.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "default_if_null")]
     pub attributes: SystemAttributes,
     /// What its sender says of it, by name.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "default_if_null")]
     pub message_attributes: BTreeMap<String, MessageAttribute>,
     /// The queue's ARN.
     #[serde(default, rename = "eventSourceARN")]
     pub queue_arn: String,
+}
+
+fn default_if_null<'de, D, T>(value: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Default + Deserialize<'de>,
+{
+    Option::deserialize(value).map(Option::unwrap_or_default)
 }
 
 /// What SQS says of a message.

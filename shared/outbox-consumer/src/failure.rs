@@ -63,6 +63,14 @@ impl Told {
         )
     }
 
+    pub(crate) fn wrong_size_in_s3() -> Self {
+        Self::new(
+            "body_in_s3",
+            "the size of the S3 object differs from the message's ExtendedPayloadSize; check \
+             whether the object was overwritten",
+        )
+    }
+
     /// The first error of the chain that says anything which may be told.
     pub(crate) fn of(error: &(dyn Error + 'static)) -> Self {
         let chain = std::iter::successors(Some(error), |&error| error.source());

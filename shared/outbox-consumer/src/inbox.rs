@@ -226,10 +226,7 @@ impl Inbox {
             code: unreadable.code().to_owned(),
             error: unreadable.to_string(),
         })?;
-        if let Some(pointer) = message.pointer.clone() {
-            let fetch = self.fetch.as_ref().ok_or_else(Told::body_in_s3)?;
-            message.body = fetch.get(pointer).await.map_err(|error| Told::of(&*error))?;
-        }
+        message.fetch_body(self.fetch.as_ref()).await?;
         Ok(message)
     }
 

@@ -27,13 +27,16 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod cloud_event;
 mod event;
 mod failure;
 mod inbox;
 mod message;
 mod order;
 mod pointer;
+mod raw_json;
 mod response;
+mod transport;
 
 pub use event::{MessageAttribute, SqsEvent, SqsRecord, SystemAttributes};
 pub use failure::{HandlerError, Reason};

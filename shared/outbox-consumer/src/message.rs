@@ -4,17 +4,18 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde::Deserialize;
-use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 use uuid::Uuid;
 
+use crate::cloud_event::CloudEvent;
 use crate::event::SqsRecord;
-use crate::pointer::{Pointer, SIZE_ATTRIBUTE};
+use crate::failure::Told;
+use crate::pointer::{Fetch, Pointer, SIZE_ATTRIBUTE};
+use crate::transport::Contents;
 
 /// The attribute that every copy carries.
-const MESSAGE_ID: &str = "message_id";
+pub(crate) const MESSAGE_ID: &str = "message_id";
 
 /// The attribute that names the outbox, if the relay serves many.
 const SOURCE: &str = "outbox_source";
@@ -33,7 +34,7 @@ pub struct Message {
     pub pointer: Option<Pointer>,
     /// What came with it, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`, `tracestate`, and the headers.
     pub attributes: BTreeMap<String, String>,
-    /// Its message group, if SQS was told one.
+    /// Its message group, if SQS or the relay's `CloudEvents` envelope carries it.
     pub message_group: Option<String>,
     /// How often SQS has delivered this copy, this time included; 0 if it does not say.
     pub receive_count: u32,
@@ -63,14 +64,16 @@ impl Message {
         }
     }
 
-    /// The payload of a message that was enqueued as bytes, taken out of the relay's `CloudEvents` envelope and decoded if it was
-    /// sent as base64. `None` if the message is marked as base64 but has none.
+    /// The payload as it was enqueued: taken out of the relay's `CloudEvents` envelope, and decoded if it was sent as base64.
+    /// A producer's own `CloudEvents` object stays whole. `None` if the message is marked as base64 but has none.
     pub fn bytes(&self) -> Option<Cow<'_, [u8]>> {
-        let is_base64 = self.attribute("content_transfer_encoding") == Some("base64");
-        let payload = match enveloped_payload(&self.body, self.message_id, is_base64) {
-            Some(payload) => Cow::Owned(payload.into_bytes()),
-            None => Cow::Borrowed(self.body.as_bytes()),
-        };
+        let mut is_base64 = self.attribute("content_transfer_encoding") == Some("base64");
+        let mut payload = Cow::Borrowed(self.body.as_bytes());
+        let event = CloudEvent::parse(&self.body);
+        if let Some(envelope) = event.filter(|it| it.is_envelope(&self.attributes)) {
+            is_base64 |= envelope.has_base64();
+            payload = Cow::Owned(envelope.payload(is_base64)?.into_bytes());
+        }
         if is_base64 { BASE64_STANDARD.decode(payload).ok().map(Cow::Owned) } else { Some(payload) }
     }
 
@@ -80,28 +83,46 @@ impl Message {
     /// # Errors
     /// [`Unreadable`] says what is missing, and shows nothing of the body.
     pub fn read(record: &SqsRecord) -> Result<Self, Unreadable> {
-        let attributes = record.message_attributes.iter();
-        let attributes: BTreeMap<String, String> = attributes
-            .filter_map(|(name, it)| Some((name.clone(), it.string_value.clone()?)))
-            .collect();
-        let (body, attributes) = match unwrapped(&record.body) {
-            Some(notification) if !attributes.contains_key(MESSAGE_ID) => notification?,
-            None if !attributes.contains_key(MESSAGE_ID) => {
-                bus_event(&record.body).unwrap_or_else(|| (record.body.clone(), attributes))
-            }
-            _ => (record.body.clone(), attributes),
-        };
+        let Contents { body, attributes } = Contents::of(record)?;
         let size = attributes.get(SIZE_ATTRIBUTE);
         let pointer = size.map(|size| Pointer::read(&body, size).ok_or(Unreadable::Pointer));
+        let pointer = pointer.transpose()?;
+        let id = attributes.get(MESSAGE_ID).cloned();
+        let id = id.or_else(|| CloudEvent::parse(&body)?.text("id"));
+        let id = id.ok_or(Unreadable::NoMessageId)?;
         let receive_count = record.attributes.approximate_receive_count.as_deref();
-        Ok(Self {
-            message_id: identity(&body, &attributes)?,
+        let mut message = Self {
+            message_id: id.parse().map_err(|_| Unreadable::NotUuid)?,
             body,
-            pointer: pointer.transpose()?,
+            pointer,
             attributes,
             message_group: record.attributes.message_group_id.clone(),
             receive_count: receive_count.and_then(|count| count.parse().ok()).unwrap_or_default(),
-        })
+        };
+        message.complete_from_cloud_event();
+        Ok(message)
+    }
+
+    /// Replaces a pointer's text with the body that it points to.
+    pub(crate) async fn fetch_body(&mut self, fetch: Option<&Fetch>) -> Result<(), Told> {
+        if let Some(pointer) = self.pointer.clone() {
+            let fetch = fetch.ok_or_else(Told::body_in_s3)?;
+            self.body = fetch.get(pointer).await?;
+            self.complete_from_cloud_event();
+        }
+        Ok(())
+    }
+
+    /// Adds the group and the attributes that only the body has. `content_type` stays, because it describes the whole body.
+    fn complete_from_cloud_event(&mut self) {
+        let Some(event) = CloudEvent::parse(&self.body) else { return };
+        if self.attributes.contains_key(MESSAGE_ID) && !event.is_envelope(&self.attributes) {
+            return;
+        }
+        for (name, value) in event.attributes() {
+            self.attributes.entry(name.to_owned()).or_insert(value);
+        }
+        self.message_group = event.text("partitionkey").or(self.message_group.take());
     }
 }
 
@@ -141,99 +162,8 @@ impl Unreadable {
     }
 }
 
-/// What SNS makes of a message for a subscription without raw message delivery.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Notification {
-    message: String,
-    #[serde(default)]
-    message_attributes: BTreeMap<String, NotificationAttribute>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct NotificationAttribute {
-    value: String,
-}
-
-type Contents = (String, BTreeMap<String, String>);
-
-/// What SNS has wrapped, if it has.
-fn unwrapped(body: &str) -> Option<Result<Contents, Unreadable>> {
-    #[derive(Deserialize)]
-    struct Kind {
-        #[serde(rename = "Type")]
-        kind: String,
-    }
-    let Kind { kind } = serde_json::from_str(body).ok()?;
-    (kind == "Notification").then(|| {
-        let notification: Notification =
-            serde_json::from_str(body).map_err(|_| Unreadable::Notification)?;
-        let attributes = notification.message_attributes.into_iter();
-        Ok((notification.message, attributes.map(|(name, it)| (name, it.value)).collect()))
-    })
-}
-
-/// The payload and attributes of an event that a bus's rule delivered whole. The event's own `id` differs between copies.
-fn bus_event(body: &str) -> Option<Contents> {
-    #[derive(Deserialize)]
-    struct Event {
-        #[serde(rename = "detail-type")]
-        _detail_type: String,
-        detail: Detail,
-    }
-    #[derive(Deserialize)]
-    struct Detail {
-        metadata: BTreeMap<String, Box<RawValue>>,
-        data: Box<RawValue>,
-    }
-    let Detail { metadata, data } = serde_json::from_str::<Event>(body).ok()?.detail;
-    // A string loses its quotes. A number keeps its digits, as in an attribute of SQS.
-    let text = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
-    let attributes = metadata.into_iter().map(|(name, value)| (name, text(value.get())));
-    Some((text(data.get()), attributes.collect()))
-}
-
-fn identity(body: &str, attributes: &BTreeMap<String, String>) -> Result<Uuid, Unreadable> {
-    let id = attributes.get(MESSAGE_ID).cloned().or_else(|| cloud_event_id(body));
-    id.ok_or(Unreadable::NoMessageId)?.parse().map_err(|_| Unreadable::NotUuid)
-}
-
-/// The id of a `CloudEvents` object in structured mode. Its `specversion` tells it, as whoever forwards a body may have lost
-/// the content type.
-fn cloud_event_id(body: &str) -> Option<String> {
-    #[derive(Deserialize)]
-    struct CloudEvent {
-        #[serde(rename = "specversion")]
-        _version: String,
-        id: String,
-    }
-    serde_json::from_str::<CloudEvent>(body).ok().map(|event| event.id)
-}
-
-/// The payload in a `CloudEvents` object that has the message's id, as the relay's envelope does.
-fn enveloped_payload(body: &str, message_id: Uuid, is_base64: bool) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Envelope<'a> {
-        #[serde(rename = "specversion")]
-        _version: String,
-        id: String,
-        datacontenttype: Option<String>,
-        #[serde(borrow, alias = "data_base64")]
-        data: &'a RawValue,
-    }
-    let Envelope { id, datacontenttype, data, .. } = serde_json::from_str(body).ok()?;
-    if id.parse() != Ok(message_id) {
-        return None;
-    }
-    let content_type = datacontenttype.unwrap_or_default().to_ascii_lowercase();
-    let media_type = content_type.split(';').next().unwrap_or_default().trim();
-    let is_json = media_type.ends_with("/json") || media_type.ends_with("+json");
-    match serde_json::from_str(data.get()) {
-        Ok(text) if is_base64 || !is_json => Some(text),
-        _ => Some(data.get().to_owned()),
-    }
-}
+#[cfg(test)]
+mod shared_cases;
 
 #[cfg(test)]
 mod tests {

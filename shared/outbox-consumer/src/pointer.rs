@@ -5,9 +5,10 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use serde::Deserialize;
+use serde_json::value::RawValue;
 
-use crate::failure::{HandlerError, Reason};
+use crate::failure::{HandlerError, Told};
+use crate::raw_json::Object;
 
 /// The attribute that tells a pointer from a payload, and how many bytes the body has.
 pub(crate) const SIZE_ATTRIBUTE: &str = "ExtendedPayloadSize";
@@ -26,14 +27,10 @@ pub struct Pointer {
 impl Pointer {
     /// Reads what AWS's extended clients write, too: the name of a class, and the place.
     pub(crate) fn read(body: &str, bytes: &str) -> Option<Self> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Place {
-            s3_bucket_name: String,
-            s3_key: String,
-        }
-        let (_class, place): (String, Place) = serde_json::from_str(body).ok()?;
-        Some(Self { bucket: place.s3_bucket_name, key: place.s3_key, bytes: bytes.parse().ok()? })
+        let (_class, place): (String, &RawValue) = serde_json::from_str(body).ok()?;
+        let place = Object::parse(place.get())?;
+        let bytes = bytes.parse().ok().filter(|_| !bytes.starts_with('+'))?;
+        Some(Self { bucket: place.text("s3BucketName")?, key: place.text("s3Key")?, bytes })
     }
 }
 
@@ -52,18 +49,10 @@ impl Fetch {
         Self(Arc::new(move |pointer| Box::pin(get(pointer))))
     }
 
-    pub(crate) async fn get(&self, pointer: Pointer) -> Result<String, HandlerError> {
+    pub(crate) async fn get(&self, pointer: Pointer) -> Result<String, Told> {
         let bytes = pointer.bytes;
-        let body = (self.0)(pointer).await?;
-        if body.len() == bytes {
-            Ok(body)
-        } else {
-            Err(Reason(
-                "the size of the S3 object differs from the message's ExtendedPayloadSize; check \
-                 whether the object was overwritten",
-            )
-            .into())
-        }
+        let body = (self.0)(pointer).await.map_err(|error| Told::of(&*error))?;
+        if body.len() == bytes { Ok(body) } else { Err(Told::wrong_size_in_s3()) }
     }
 }
 

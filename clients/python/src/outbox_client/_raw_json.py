@@ -2,25 +2,39 @@
 
 import json
 import re
-from typing import Any
+from typing import Any, NoReturn
 
-_KEY = re.compile(r'\s*[{,]\s*("(?:[^"\\]|\\.)*")\s*:')
-_SPACE = re.compile(r"\s*")
-_decoder = json.JSONDecoder(parse_int=str)  # int() refuses very long numbers.
+_STRING = r'"[^"\\]*(?:\\.[^"\\]*)*"'
+_KEY = re.compile(rf"\s*([{{,])\s*({_STRING})\s*:")
+_STRING_OR_BRACKET = re.compile(_STRING + r"?|[][{}]")  # The closing quote is optional, so that no text is scanned twice.
+_SPACE = re.compile(r"[ \t\n\r]*")
+
+
+def _refuse(constant: str) -> NoReturn:
+    raise ValueError(f"{constant} is not JSON")
+
+
+_decoder = json.JSONDecoder(parse_int=str, parse_constant=_refuse)  # int() refuses very long numbers.
 
 
 def members(text: str) -> dict[str, str]:
     """Returns the JSON text of each member. The result is empty unless `text` is a JSON object."""
-    found = {}
+    found: dict[str, str] = {}
     at = 0
     try:
-        while key := _KEY.match(text, at):
-            _, end = _decoder.raw_decode(text, _after_space(text, key.end()))
-            at = _after_space(text, end)
-            found[json.loads(key[1])] = text[key.end() : at]
-    except (ValueError, RecursionError):
+        while (key := _KEY.match(text, at)) and key[1] == ("," if found else "{"):
+            at = _after_value(text, key.end())
+            found[json.loads(key[2])] = text[key.end() : at]
+    except ValueError:
         return {}
     return found if text[at:].strip() == "}" else {}
+
+
+def is_json(text: str) -> bool:
+    try:
+        return _after_value(text, 0) == len(text)
+    except ValueError:
+        return False
 
 
 def parse(text: str) -> Any:
@@ -31,10 +45,32 @@ def parse(text: str) -> Any:
         return None
 
 
+def as_string(value: str) -> str | None:
+    """Returns the contents of a JSON string, and None for any other value."""
+    return str(json.loads(value)) if value.lstrip().startswith('"') else None
+
+
 def as_text(value: str) -> str:
     """Returns the contents of a JSON string, and any other value as it is written."""
-    value = value.strip()
-    return str(json.loads(value)) if value.startswith('"') else value
+    contents = as_string(value)
+    return value.strip() if contents is None else contents
+
+
+def _after_value(text: str, at: int) -> int:
+    try:
+        _, end = _decoder.raw_decode(text, _after_space(text, at))
+    except RecursionError:
+        end = _after_closing_bracket(text, at)
+    return _after_space(text, end)
+
+
+def _after_closing_bracket(text: str, at: int) -> int:
+    depth = 0
+    for token in _STRING_OR_BRACKET.finditer(text, at):
+        depth += {"[": 1, "{": 1, "]": -1, "}": -1}.get(token[0], 0)
+        if depth == 0:
+            return token.end()
+    raise ValueError("a bracket is not closed")
 
 
 def _after_space(text: str, at: int) -> int:

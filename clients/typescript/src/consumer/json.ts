@@ -17,7 +17,7 @@ export function parse(json: string): unknown {
   }
 }
 
-/** The text of each member of a valid JSON object. Parsing and printing a member would round its long numbers. */
+/** The text of each member of a valid JSON object, with the space around it. Parsing and printing it would round its long numbers. */
 export function rawMembers(json: string): Map<string, string> {
   const members = new Map<string, string>();
   let name: string | undefined;
@@ -32,7 +32,7 @@ export function rawMembers(json: string): Map<string, string> {
     } else if (depth === 1 && character === ":") {
       start = at + 1;
     } else if (depth === 1 && (character === "," || character === "}")) {
-      if (name !== undefined) members.set(name, json.slice(start, at).trim());
+      if (name !== undefined) members.set(name, json.slice(start, at));
       name = undefined;
     } else if (character === "{" || character === "[") {
       depth++;

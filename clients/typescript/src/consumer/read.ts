@@ -2,7 +2,7 @@ import type { AwsClient } from "../aws-client.js";
 import { UnreadableMessageError } from "../errors.js";
 import { UUID } from "../message-id.js";
 import { inboxId } from "../source.js";
-import { openCloudEvent } from "./cloud-event.js";
+import { readCloudEvent } from "./cloud-event.js";
 import { asObject, asString, type JsonObject, parse } from "./json.js";
 import { fetchBody } from "./pointer.js";
 import { unwrapRecord } from "./transport.js";
@@ -40,19 +40,21 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
   const sent = unwrapRecord(fields);
   const size = sent.attributes.ExtendedPayloadSize;
   if (size !== undefined) sent.body = await fetchBody(sent.body, size, bucket, s3);
-  const event = openCloudEvent(sent);
-  const contents = event ?? sent;
-  // These two describe the transport, and would be wrong on a message that the consumer enqueues with the same headers.
-  const { content_transfer_encoding: encoding, ExtendedPayloadSize: _, ...attributes } = contents.attributes;
-
-  const body = encoding === "base64" ? fromBase64(contents.body) : Buffer.from(contents.body);
+  const contents = readCloudEvent(sent);
+  const { attributes } = contents;
   const messageId = messageIdIn(attributes);
+  const isBase64 = attributes.content_transfer_encoding === "base64";
+  const body = decode(contents.body, isBase64 ? "base64" : "utf8");
+  // These two describe the transport, and would be wrong on a message that the consumer enqueues with the same headers.
+  delete attributes.ExtendedPayloadSize;
+  if (isBase64) delete attributes.content_transfer_encoding;
+
   return {
     messageId,
     source: attributes.outbox_source,
     inboxId: inboxId(attributes.outbox_source, messageId),
     messageType: attributes.message_type,
-    messageGroup: asString(asObject(fields.attributes ?? fields.Attributes)?.MessageGroupId) ?? event?.messageGroup,
+    messageGroup: contents.messageGroup ?? asString(asObject(fields.attributes ?? fields.Attributes)?.MessageGroupId),
     attributes,
     body,
     text: () => body.toString(),
@@ -64,10 +66,10 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
   };
 }
 
-function fromBase64(text: string): Buffer {
-  const bytes = Buffer.from(text, "base64");
-  // Buffer skips whatever it can't decode.
-  if (bytes.toString("base64") !== text) throw new UnreadableMessageError("body", "the message's body is marked as base64, but is not");
+function decode(text: string, encoding: "base64" | "utf8"): Buffer {
+  const bytes = Buffer.from(text, encoding);
+  // Buffer skips or replaces whatever it can't decode.
+  if (bytes.toString(encoding) !== text) throw new UnreadableMessageError("body", `the message's body is not valid ${encoding}`);
   return bytes;
 }
 
@@ -78,8 +80,10 @@ function messageIdIn({ message_id: messageId }: Record<string, string>): string 
       'the record has no message_id: pass one record at a time, and if you poll, request the message attributes "All"',
     );
   }
-  if (!UUID.test(messageId)) {
+  // A forwarder may write a UUID without hyphens, as a URN or in braces.
+  const uuid = messageId.replace(/^(\w{8})(\w{4})(\w{4})(\w{4})(\w{12})$/, "$1-$2-$3-$4-$5").replace(/^urn:uuid:|^\{(.*)\}$/, "$1");
+  if (!UUID.test(uuid)) {
     throw new UnreadableMessageError("message_id_not_uuid", "the message_id is not a UUID: check whether another sender uses this queue");
   }
-  return messageId.toLowerCase();
+  return uuid.toLowerCase();
 }

@@ -6,6 +6,8 @@ import { asObject, asString, type JsonObject, parse, rawMembers } from "./json.j
 export interface Contents {
   body: string;
   attributes: Record<string, string>;
+  messageGroup?: string | undefined;
+  isFromBus?: boolean;
 }
 
 export function unwrapRecord(record: JsonObject): Contents {
@@ -26,11 +28,13 @@ export function unwrapRecord(record: JsonObject): Contents {
 
 /** Lambda's records have names in lower case, and those of ReceiveMessage in upper case. */
 function fromSqs(record: JsonObject): Contents {
-  const attributes = Object.entries(asObject(record.messageAttributes ?? record.MessageAttributes) ?? {}).flatMap(([name, attribute]) => {
-    const value = asString(asObject(attribute)?.stringValue ?? asObject(attribute)?.StringValue);
+  const entries = entriesOf(record.messageAttributes ?? record.MessageAttributes);
+  if (!entries) throw new UnreadableMessageError("body", "the record's message attributes are malformed");
+  const attributes = entries.flatMap(([name, attribute]) => {
+    const value = asString(attribute.stringValue ?? attribute.StringValue);
     return value === undefined ? [] : [[name, value]];
   });
-  const body = record.body ?? record.Body;
+  const body = record.Body ?? record.body;
   // A record with neither is no SQS record at all, which is reported as a missing message id.
   if (typeof body !== "string" && (body !== undefined || attributes.length > 0)) {
     throw new UnreadableMessageError("body", "the record's body is not a string: read the message before any middleware parses it");
@@ -39,18 +43,21 @@ function fromSqs(record: JsonObject): Contents {
 }
 
 function fromNotification(notification: JsonObject): Contents {
-  const text = (value: unknown): string => {
-    if (typeof value === "string") return value;
+  const attributes = entriesOf(notification.MessageAttributes)?.map(([name, { Value }]) => [name, Value]);
+  if (typeof notification.Message !== "string" || !attributes?.every(([, value]) => typeof value === "string")) {
     throw new UnreadableMessageError(
       "malformed_notification",
       "malformed SNS notification: Message and every Value in MessageAttributes must be strings",
     );
-  };
-  const attributes = Object.entries(asObject(notification.MessageAttributes) ?? {});
-  return {
-    body: text(notification.Message),
-    attributes: Object.fromEntries(attributes.map(([name, attribute]) => [name, text(asObject(attribute)?.Value)])),
-  };
+  }
+  return { body: notification.Message, attributes: Object.fromEntries(attributes) };
+}
+
+/** Undefined if the attributes are malformed. */
+function entriesOf(attributes: unknown): [string, JsonObject][] | undefined {
+  const object = asObject(attributes ?? {});
+  const entries = object && Object.entries(object).filter(([, attribute]) => attribute !== undefined);
+  return entries?.every((entry): entry is [string, JsonObject] => asObject(entry[1]) !== undefined) ? entries : undefined;
 }
 
 function fromBusEvent(body: string): Contents | undefined {
@@ -60,7 +67,7 @@ function fromBusEvent(body: string): Contents | undefined {
   const data = detail.get("data");
   if (data === undefined) return undefined;
   // A number keeps its digits. The data is an object, or a string of base64.
-  const text = (json: string): string => (json.startsWith('"') ? JSON.parse(json) : json);
+  const text = (json: string): string => (json.trimStart().startsWith('"') ? JSON.parse(json) : json.trim());
   const metadata = [...rawMembers(detail.get("metadata") ?? "")];
-  return { body: text(data), attributes: Object.fromEntries(metadata.map(([name, value]) => [name, text(value)])) };
+  return { body: text(data), attributes: Object.fromEntries(metadata.map(([name, value]) => [name, text(value)])), isFromBus: true };
 }

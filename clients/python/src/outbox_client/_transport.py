@@ -1,0 +1,90 @@
+"""Finds the body and the attributes that the relay sent, whichever AWS services and libraries have wrapped them since."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from ._errors import UnreadableMessage
+from ._raw_json import as_string, as_text, members, parse
+
+
+@dataclass
+class Contents:
+    """A message while its wrappers are removed."""
+
+    body: str
+    attributes: dict[str, str]
+    group: str | None = None
+    is_from_bus: bool = False
+
+
+def unwrap_record(record: object) -> Contents:
+    contents = _open(_as_mapping(record))
+    # With a message_id, the body is the relay's own, even if it looks like a wrapper.
+    if "message_id" not in contents.attributes:
+        _unwrap_notification(contents)
+    if "message_id" not in contents.attributes:
+        _unwrap_bus_event(contents)
+    return contents
+
+
+def _as_mapping(record: Any) -> Any:
+    if hasattr(record, "raw_event"):  # Powertools' data classes
+        return record.raw_event
+    if hasattr(record, "model_dump"):  # Powertools' parser. Pydantic's warnings would quote the payload.
+        return record.model_dump(mode="json", by_alias=True, warnings=False)
+    return getattr(getattr(record, "meta", None), "data", record)  # boto3's resources
+
+
+def _open(record: Mapping[str, Any]) -> Contents:
+    match record:
+        case ({"body": _} | {"messageAttributes": _}) as sqs:  # Through Lambda
+            return _from_sqs(sqs.get("body"), sqs.get("messageAttributes"), "stringValue", sqs.get("attributes"))
+        case {"Body": body} as sqs:  # Polled
+            return _from_sqs(body, sqs.get("MessageAttributes"), "StringValue", sqs.get("Attributes"))
+        case {"Sns": {"Message": _} as notification}:
+            return Contents(*_from_notification(notification))
+        case {"detail-type": _} as event:
+            return Contents(json.dumps(event, ensure_ascii=False, separators=(",", ":")), {})
+    raise TypeError('expected an EventBridge event, or one record of SQS or SNS, such as event["Records"][0]')
+
+
+def _from_sqs(body: object, attributes: object, key: str, system_attributes: object) -> Contents:
+    if not isinstance(body, str):
+        raise UnreadableMessage("the record's body is not text; read the message before anything parses it", "body")
+    values = _values(attributes, key)
+    if values is None:
+        raise UnreadableMessage("the record's message attributes are malformed", "body")
+    group = system_attributes.get("MessageGroupId") if isinstance(system_attributes, Mapping) else None
+    return Contents(body, {name: value for name, value in values.items() if isinstance(value, str)}, group)
+
+
+def _from_notification(notification: Mapping[Any, Any]) -> tuple[str, dict[str, str]]:
+    body, values = notification.get("Message"), _values(notification.get("MessageAttributes"), "Value")
+    if not isinstance(body, str) or values is None or not all(isinstance(value, str) for value in values.values()):
+        raise UnreadableMessage("the SNS notification has a malformed Message or MessageAttributes", "malformed_notification")
+    return body, values
+
+
+def _values(attributes: object, key: str) -> dict[str, Any] | None:
+    """Returns None if the attributes are malformed."""
+    if attributes is None:
+        return {}
+    if not isinstance(attributes, Mapping) or not all(isinstance(attribute, Mapping) for attribute in attributes.values()):
+        return None
+    return {name: attribute.get(key) for name, attribute in attributes.items()}
+
+
+def _unwrap_notification(contents: Contents) -> None:
+    """SNS wraps a message for a subscription without raw message delivery."""
+    if as_string(members(contents.body).get("Type", "")) == "Notification":
+        contents.body, contents.attributes = _from_notification(parse(contents.body) or {})
+
+
+def _unwrap_bus_event(contents: Contents) -> None:
+    event = members(contents.body)
+    detail = members(event.get("detail", ""))
+    if "detail-type" in event and detail.get("metadata", "").lstrip().startswith("{") and "data" in detail:
+        contents.body, contents.is_from_bus = as_text(detail["data"]), True
+        contents.attributes = {name: as_text(value) for name, value in members(detail["metadata"]).items()}

@@ -1,0 +1,80 @@
+// Runs clients/records.json, as Python and Rust do. clients/README.md explains its format.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { after, test } from "node:test";
+import { S3 } from "@aws-sdk/client-s3";
+import { readMessage } from "outbox-relay-client";
+import { inCheckout, variable } from "./support/environment.js";
+
+type Attributes = Record<string, string>;
+
+interface Case {
+  name: string;
+  routes: string;
+  body: string;
+  attributes: Attributes;
+  record?: object;
+  in_s3?: string;
+  read?: { body?: string; bytes?: number[]; attributes?: Attributes; message_group?: string };
+  unreadable?: string;
+}
+
+const bucket = randomUUID();
+const text = readFileSync(inCheckout("clients/records.json"), "utf8");
+const ID: string = JSON.parse(text).message_id;
+const DEEP = "[".repeat(20_000) + "]".repeat(20_000);
+const table: { routes: Record<string, string[]>; cases: Case[] } = JSON.parse(
+  text.replaceAll("$ID", ID).replaceAll("$BUCKET", bucket).replaceAll("$DEEP", DEEP),
+);
+
+const s3 = new S3({ endpoint: variable("AWS_ENDPOINT_URL"), forcePathStyle: true });
+await s3.createBucket({ Bucket: bucket });
+after(async () => {
+  await s3.deleteObject({ Bucket: bucket, Key: "k" });
+  await s3.deleteBucket({ Bucket: bucket });
+});
+
+function wrapped(step: string | undefined, body: string, attributes: Attributes): object {
+  const under = (key: string) => Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, { [key]: value }]));
+  if (step === "sqs") return { body, messageAttributes: under("stringValue") };
+  if (step === "polled") return { Body: body, MessageAttributes: under("StringValue") };
+  if (step === "sns") return { Type: "Notification", Message: body, MessageAttributes: under("Value") };
+  assert.equal(step, "bus");
+  return { "detail-type": "t", detail: { metadata: attributes, data: body.startsWith("{") ? JSON.parse(body) : body } };
+}
+
+function recordAfter(route: string, { body, attributes }: Case): object {
+  const [first, ...later] = route.split(" ");
+  const record = later.reduce((inner, step) => wrapped(step, JSON.stringify(inner), {}), wrapped(first, body, attributes));
+  return route === "sns" ? { Sns: record } : record;
+}
+
+for (const given of table.cases) {
+  test(`shared record: ${given.name}`, async () => {
+    if (given.in_s3) await s3.putObject({ Bucket: bucket, Key: "k", Body: given.in_s3 });
+    const routes = given.record ? ["as written"] : table.routes[given.routes];
+    assert.ok(routes);
+    for (const route of routes) {
+      const read = readMessage(given.record ?? recordAfter(route, given), given.in_s3 ? { s3, bucket } : {});
+      if (given.unreadable) {
+        await assert.rejects(read, { name: "UnreadableMessageError", code: given.unreadable, message: /^(?!.*s3cret)/s }, route);
+        continue;
+      }
+      const message = await read;
+      const { body, bytes, attributes, message_group } = { ...given, ...given.read };
+      assert.deepEqual(
+        [route, message.messageId, message.messageType, message.messageGroup, message.attributes, message.body],
+        [route, ID, attributes.message_type, message_group, attributes, Buffer.from(bytes ?? body)],
+      );
+    }
+  });
+}
+
+test("an S3 object that is not UTF-8 is unreadable", async () => {
+  await s3.putObject({ Bucket: bucket, Key: "k", Body: Buffer.from([255]) });
+  const pointer = JSON.stringify(["Pointer", { s3BucketName: bucket, s3Key: "k" }]);
+  const record = wrapped("sqs", pointer, { message_id: ID, ExtendedPayloadSize: "1" });
+  await assert.rejects(readMessage(record, { s3, bucket }), { code: "body" });
+});

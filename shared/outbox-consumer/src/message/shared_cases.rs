@@ -1,0 +1,121 @@
+//! Runs `clients/records.json`, as the packages for Python and TypeScript do. `clients/README.md` explains its format.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+
+use futures_util::FutureExt;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Message;
+use crate::pointer::Fetch;
+
+type Attributes = BTreeMap<String, String>;
+
+/// The crate reads only Lambda's SQS records, so these routes don't reach it.
+const OTHER_ROUTES: [&str; 3] = ["polled", "sns", "bus"];
+
+/// [`Message`] keeps the body as it arrived, and with it the attributes that say how to read that body.
+const ABOUT_THE_BODY: [&str; 4] =
+    ["message_id", "content_type", "content_transfer_encoding", "ExtendedPayloadSize"];
+
+#[derive(Deserialize)]
+struct Table {
+    message_id: String,
+    routes: BTreeMap<String, Vec<String>>,
+    cases: Vec<Case>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Case {
+    name: String,
+    routes: String,
+    body: String,
+    attributes: Attributes,
+    record: Option<Value>,
+    in_s3: Option<String>,
+    read: Expected,
+    unreadable: Option<String>,
+    not_in_rust: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Expected {
+    body: Option<String>,
+    bytes: Option<Vec<u8>>,
+    attributes: Option<Attributes>,
+    message_group: Option<String>,
+}
+
+/// The record that arrives after each step of the route has wrapped the message.
+fn record(case: &Case, route: &str) -> Value {
+    let (mut body, mut attributes) = (case.body.clone(), case.attributes.clone());
+    for step in route.split(' ') {
+        let under = |key: &str| -> Value {
+            attributes.iter().map(|(name, value)| (name, json!({ key: value }))).collect()
+        };
+        body = match step {
+            "sqs" => json!({ "messageId": "1", "body": body, "messageAttributes": under("stringValue") })
+                .to_string(),
+            "sns" => json!({ "Type": "Notification", "Message": body, "MessageAttributes": under("Value") })
+                .to_string(),
+            "bus" => {
+                let metadata = json!(attributes);
+                let data = if body.starts_with('{') { body } else { json!(body).to_string() };
+                format!(r#"{{"detail-type":"t","detail":{{"metadata":{metadata},"data":{data}}}}}"#)
+            }
+            _ => panic!("unknown step {step}"),
+        };
+        attributes.clear();
+    }
+    serde_json::from_str(&body).unwrap()
+}
+
+/// The message and its payload, or the error's code.
+fn read(case: &Case, record: Value) -> Result<(Message, Vec<u8>), String> {
+    let record = serde_json::from_value(record).map_err(|_| "body")?;
+    let mut message = Message::read(&record).map_err(super::Unreadable::code)?;
+    let fetch = case.in_s3.clone().map(|body| Fetch::by(move |_| ready(Ok(body.clone()))));
+    message.fetch_body(fetch.as_ref()).now_or_never().unwrap().map_err(|error| error.code)?;
+    let payload = message.bytes().ok_or("body")?.into_owned();
+    Ok((message, payload))
+}
+
+fn check(case: &Case, route: &str, record: Value, message_id: &str) {
+    let name = format!("{} ({route})", case.name);
+    let result = read(case, record);
+    assert_eq!(result.as_ref().err(), case.unreadable.as_ref(), "{name}");
+    let Ok((message, payload)) = result else { return };
+    let Expected { body, bytes, attributes, message_group } = &case.read;
+    let text = body.as_ref().unwrap_or(&case.body);
+    assert_eq!(payload, bytes.as_deref().unwrap_or(text.as_bytes()), "{name}");
+    assert_eq!(message.message_id.to_string(), message_id, "{name}");
+    assert_eq!(&message.message_group, message_group, "{name}");
+    let compared = |mut attributes: Attributes| {
+        attributes.retain(|name, _| !ABOUT_THE_BODY.contains(&name.as_str()));
+        attributes
+    };
+    let expected = attributes.as_ref().unwrap_or(&case.attributes).clone();
+    assert_eq!(compared(message.attributes), compared(expected), "{name}");
+}
+
+#[test]
+fn each_shared_record_is_read_as_the_table_says() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/records.json");
+    let text = std::fs::read_to_string(path).unwrap();
+    let Table { message_id, .. } = serde_json::from_str(&text).unwrap();
+    let deep = "[".repeat(20_000) + &"]".repeat(20_000);
+    let text = text.replace("$ID", &message_id).replace("$DEEP", &deep);
+    let Table { routes, cases, .. } = serde_json::from_str(&text).unwrap();
+    for case in cases.iter().filter(|case| case.not_in_rust.is_none()) {
+        if let Some(record) = &case.record {
+            check(case, "as written", record.clone(), &message_id);
+            continue;
+        }
+        for route in routes[&case.routes].iter().filter(|it| !OTHER_ROUTES.contains(&it.as_str())) {
+            check(case, route, record(case, route), &message_id);
+        }
+    }
+}

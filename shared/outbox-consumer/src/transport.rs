@@ -1,0 +1,53 @@
+//! Finds the body and the attributes that the relay sent, whichever AWS services have wrapped them since.
+
+use std::collections::BTreeMap;
+
+use crate::event::SqsRecord;
+use crate::message::{MESSAGE_ID, Unreadable};
+use crate::raw_json::Object;
+
+pub(crate) struct Contents {
+    pub(crate) body: String,
+    pub(crate) attributes: BTreeMap<String, String>,
+}
+
+impl Contents {
+    pub(crate) fn of(record: &SqsRecord) -> Result<Self, Unreadable> {
+        let attributes = record.message_attributes.iter();
+        let attributes = attributes
+            .filter_map(|(name, it)| Some((name.clone(), it.string_value.clone()?)))
+            .collect();
+        let mut contents = Self { body: record.body.clone(), attributes };
+        let is_notification = |it: &Object<'_>| it.text("Type").as_deref() == Some("Notification");
+        if let Some(notification) = contents.wrapper().filter(is_notification) {
+            contents = Self::of_notification(&notification).ok_or(Unreadable::Notification)?;
+        }
+        Ok(contents.wrapper().and_then(|it| Self::of_bus_event(&it)).unwrap_or(contents))
+    }
+
+    /// With a `message_id`, the body is the relay's own, even if it looks like a wrapper.
+    fn wrapper(&self) -> Option<Object<'_>> {
+        if self.attributes.contains_key(MESSAGE_ID) { None } else { Object::parse(&self.body) }
+    }
+
+    /// SNS wraps a message for a subscription without raw message delivery.
+    fn of_notification(notification: &Object<'_>) -> Option<Self> {
+        let attributes = notification.raw("MessageAttributes").filter(|it| *it != "null");
+        let attributes = Object::parse(attributes.unwrap_or("{}"))?
+            .members()
+            .map(|(name, it)| Some((name.to_owned(), Object::parse(it)?.text("Value")?)))
+            .collect::<Option<_>>()?;
+        Some(Self { body: notification.text("Message")?, attributes })
+    }
+
+    /// An event that a bus delivered whole. The event's own `id` differs between copies.
+    fn of_bus_event(event: &Object<'_>) -> Option<Self> {
+        event.raw("detail-type")?;
+        let detail = Object::parse(event.raw("detail")?)?;
+        let metadata = Object::parse(detail.raw("metadata")?)?;
+        // A string loses its quotes. A number keeps its digits, as in an attribute of SQS.
+        let text = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
+        let attributes = metadata.members().map(|(name, value)| (name.to_owned(), text(value)));
+        Some(Self { body: text(detail.raw("data")?), attributes: attributes.collect() })
+    }
+}
