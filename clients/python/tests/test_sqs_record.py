@@ -1,0 +1,89 @@
+"""Compares sqs_record with what a real relay delivers."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from aws_lambda_powertools.utilities.batch import BatchProcessor, EventType, process_partial_response
+from aws_lambda_powertools.utilities.parser.models import SqsRecordModel
+from outbox_relay import Relay
+
+from outbox_client import Message, Outbox, read_message
+from outbox_client.testing import EnqueuedMessage, enqueued, sqs_record
+
+from .servers import scratch_name
+
+TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+TRACED = {"traceparent": TRACEPARENT, "tracestate": "acme=1", "correlation_id": 7}
+FROM_THE_RELAY = ["MessageGroupId", "MessageDeduplicationId", "AWSTraceHeader"]
+
+
+def headers(count: int) -> dict[str, str]:
+    return {f"h{n}": "x" for n in range(count)}
+
+
+MESSAGES: list[dict[str, Any]] = [
+    {"payload": ' {"name": "Zoë", "n": 1.10}\n', "message_group": "order-1"},
+    {"payload": b'{"bytes":"that are JSON"}'},
+    {"payload": bytes(range(256)), "headers": headers(7)},
+    {"payload": b"text", "content_type": "application/x-protobuf"},
+    {"headers": {"text": "7", "whole": -7, "fraction": 0.1, "tiny": 1.5e-7, "huge": 1e21}},
+    {**TRACED, "headers": {"tracestate": "mine"}},
+    {"tracestate": "alone=1"},
+    *({"traceparent": it} for it in ["broken", f"{TRACEPARENT}-more", f"01{TRACEPARENT[2:-2]}02-more", f"ff{TRACEPARENT[2:]}"]),
+    *({**TRACED, "headers": headers(count), "content_type": it} for count in range(4, 9) for it in (None, "text/plain")),
+]
+
+
+def enqueue(owner: Any, *messages: dict[str, Any]) -> list[EnqueuedMessage]:
+    outbox = Outbox()
+    defaults: dict[str, Any] = {"destination": "orders", "message_type": "t", "payload": "{}"}
+    with outbox.transaction(owner):
+        outbox.enqueue_many(owner, [Message(**(defaults | fields)) for fields in messages])
+    return enqueued(owner)
+
+
+@pytest.fixture(params=["standard", "fifo"])
+def queue_url(request: pytest.FixtureRequest, sqs: Any) -> Iterator[str]:
+    suffix, attributes = (".fifo", {"FifoQueue": "true"}) if request.param == "fifo" else ("", {})
+    url = sqs.create_queue(QueueName=scratch_name() + suffix, Attributes={"VisibilityTimeout": "3600", **attributes})["QueueUrl"]
+    yield url
+    sqs.delete_queue(QueueUrl=url)
+
+
+def test_a_record_has_what_the_relay_delivers(queue_url: str, sqs: Any, owner: Any, owner_url: str) -> None:
+    fifo = queue_url.endswith(".fifo")
+    records = {it.message_id: sqs_record(it, fifo=fifo) for it in enqueue(owner, *MESSAGES)}
+    assert len(records) == len(MESSAGES)
+    Relay(database_url=owner_url, endpoint_url=sqs.meta.endpoint_url, destinations={"orders": queue_url}).drain()
+    request = {"MaxNumberOfMessages": 10, "WaitTimeSeconds": 20, "MessageAttributeNames": ["All"], "AttributeNames": ["All"]}
+    while records:
+        for real in sqs.receive_message(QueueUrl=queue_url, **request)["Messages"]:
+            record = records.pop(read_message(real).message_id)
+            assert (record["body"], record["md5OfBody"]) == (real["Body"], real["MD5OfBody"])
+            typed = {
+                name: {"StringValue": it["stringValue"], "DataType": it["dataType"]} for name, it in record["messageAttributes"].items()
+            }
+            assert typed == real["MessageAttributes"]
+            assert record["attributes"].keys() == real["Attributes"].keys()
+            assert [record["attributes"].get(it) for it in FROM_THE_RELAY] == [real["Attributes"].get(it) for it in FROM_THE_RELAY]
+            assert record["eventSourceARN"].endswith(".fifo") == fifo
+            assert read_message(record) == read_message(real)
+
+
+@pytest.mark.parametrize("model", [None, SqsRecordModel])
+def test_powertools_handles_two_copies_of_a_message(model: Any, owner: Any) -> None:
+    (message,) = enqueue(owner, {"payload": b"\0\xff", "message_group": "g"})
+    records = [sqs_record(message, fifo=True), sqs_record(message, fifo=True)]
+    assert records[0]["messageId"] != records[1]["messageId"]
+    read = []
+    process_partial_response({"Records": records}, lambda record: read.append(read_message(record)), BatchProcessor(EventType.SQS, model))
+    assert [(it.message_id, it.message_group, it.body) for it in read] == [(message.message_id, "g", b"\0\xff")] * 2
+
+
+def test_a_list_or_a_group_that_a_fifo_queue_refuses_is_an_error(owner: Any) -> None:
+    messages: Any = enqueue(owner, {"message_group": "order 1"})
+    with pytest.raises(TypeError, match="one message"):
+        sqs_record(messages)
+    with pytest.raises(ValueError, match="FIFO queue refuses"):
+        sqs_record(messages[0], fifo=True)

@@ -1,0 +1,98 @@
+// Turns an enqueued message into the record that Lambda gives a consumer. docs/limits.md has the relay's rules for attributes.
+
+import { createHash, randomUUID } from "node:crypto";
+import type { EnqueuedMessage } from "./database.js";
+
+const MOST_ATTRIBUTES = 10;
+const REGION = "us-east-1";
+const ACCOUNT = "000000000000";
+const FIFO_GROUP = /^[!-~]{1,128}$/;
+const TRACEPARENT = /^(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
+
+/** Assignable to `SQSRecord` of aws-lambda. */
+export interface SqsRecord {
+  messageId: string;
+  receiptHandle: string;
+  body: string;
+  attributes: {
+    ApproximateReceiveCount: string;
+    SentTimestamp: string;
+    SenderId: string;
+    ApproximateFirstReceiveTimestamp: string;
+    AWSTraceHeader?: string;
+    MessageGroupId?: string;
+    MessageDeduplicationId?: string;
+    SequenceNumber?: string;
+  };
+  messageAttributes: Record<string, { stringValue: string; stringListValues: string[]; binaryListValues: string[]; dataType: string }>;
+  md5OfBody: string;
+  eventSource: "aws:sqs";
+  eventSourceARN: string;
+  awsRegion: string;
+}
+
+/**
+ * Returns the message as one of the `Records` of Lambda's SQS event. Each call makes a new copy, with its own SQS id.
+ *
+ * A standard queue doesn't deliver the message group. Pass `{ fifo: true }` if the destination is a FIFO queue.
+ */
+export function sqsRecord(message: EnqueuedMessage, { fifo = false }: { fifo?: boolean | undefined } = {}): SqsRecord {
+  if (!Buffer.isBuffer(message?.body)) throw new TypeError("sqsRecord takes one message, such as the awaited result of assertEnqueued");
+  const body = message.body.toString(message.headers.content_transfer_encoding === "base64" ? "base64" : "utf8");
+  const now = String(Date.now());
+  return {
+    messageId: randomUUID(),
+    receiptHandle: randomUUID(),
+    body,
+    attributes: {
+      ApproximateReceiveCount: "1",
+      SentTimestamp: now,
+      SenderId: ACCOUNT,
+      ApproximateFirstReceiveTimestamp: now,
+      ...traceHeader(message.traceparent ?? ""),
+      ...(fifo ? fifoAttributes(message) : {}),
+    },
+    messageAttributes: Object.fromEntries([...attributesOf(message)].map(([name, value]) => [name, typed(value)])),
+    md5OfBody: createHash("md5").update(body).digest("hex"),
+    eventSource: "aws:sqs",
+    eventSourceARN: `arn:aws:sqs:${REGION}:${ACCOUNT}:${message.destination.replace(/\.fifo$/, "")}${fifo ? ".fifo" : ""}`,
+    awsRegion: REGION,
+  };
+}
+
+function attributesOf(message: EnqueuedMessage): Map<string, string | number> {
+  const always = { message_id: message.messageId, message_type: message.messageType, ...message.headers };
+  const attributes = new Map<string, string | number>(Object.entries(always));
+  const mostNeededFirst = [
+    ["content_type", message.contentType === "application/json" ? null : message.contentType],
+    ["correlation_id", message.correlationId],
+    ["traceparent", message.traceparent],
+    ["content_type", message.contentType],
+    ["tracestate", message.traceparent ? message.tracestate : null],
+  ] as const;
+  for (const [name, value] of mostNeededFirst) {
+    if (value && attributes.size < MOST_ATTRIBUTES && !attributes.has(name)) attributes.set(name, value);
+  }
+  return attributes;
+}
+
+function typed(value: string | number): SqsRecord["messageAttributes"][string] {
+  const isText = typeof value === "string";
+  // Postgres writes a number without an exponent.
+  const stringValue = isText ? value : value.toLocaleString("en-US", { useGrouping: false, maximumSignificantDigits: 21 });
+  return { stringValue, stringListValues: [], binaryListValues: [], dataType: isText ? "String" : "Number" };
+}
+
+function fifoAttributes({ id, messageId, messageGroup }: EnqueuedMessage): Partial<SqsRecord["attributes"]> {
+  const group = messageGroup ?? messageId;
+  if (!FIFO_GROUP.test(group)) {
+    throw new RangeError("a FIFO queue refuses this messageGroup: use up to 128 printable ASCII characters, without spaces");
+  }
+  return { MessageGroupId: group, MessageDeduplicationId: messageId, SequenceNumber: id.padStart(20, "0") };
+}
+
+function traceHeader(traceparent: string): { AWSTraceHeader?: string } {
+  const [, version, trace, span, flags, rest] = TRACEPARENT.exec(traceparent) ?? [];
+  if (!trace || !flags || (version === "00" && rest)) return {};
+  return { AWSTraceHeader: `Root=1-${trace.slice(0, 8)}-${trace.slice(8)};Parent=${span};Sampled=${Number.parseInt(flags, 16) & 1}` };
+}
