@@ -1,12 +1,12 @@
 """Which commits wake the relay, with every library and a real queue."""
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, nullcontext, suppress
 from typing import Any
 
 import pytest
 
-from outbox_client import MessageRefused
+from outbox_client import MessageRefused, NotCommitted
 
 from .clients import Client, DjangoClient, Undo, wait
 from .queues import Queue
@@ -79,12 +79,13 @@ def test_a_failed_commit_does_not_wake(waking: Client, queue: Queue) -> None:
 
 
 def test_a_commit_that_postgres_turns_into_a_rollback_does_not_wake(waking: Client, queue: Queue) -> None:
-    with waking.transaction():
+    is_our_block = type(waking) is Client
+    with pytest.raises(NotCommitted) if is_our_block else nullcontext(), waking.transaction():
         enqueue(waking)
         with suppress(MessageRefused):
             enqueue(waking, payload="")
-    # asyncpg doesn't report that the transaction was aborted.
-    assert queue.bodies() == (["wake"] if waking.is_asyncpg else [])
+    # asyncpg doesn't report to SQLAlchemy that the transaction was aborted.
+    assert queue.bodies() == (["wake"] if waking.is_asyncpg and not is_our_block else [])
 
 
 def test_cancel_and_reschedule_wake_only_if_they_change_something(waking: Client, queue: Queue) -> None:
@@ -100,4 +101,19 @@ def test_cancel_and_reschedule_wake_only_if_they_change_something(waking: Client
     assert queue.bodies() == ["wake"]
     with waking.transaction():
         waking.call("cancel", id)
+    assert queue.bodies() == ["wake"]
+
+
+def test_an_earlier_commit_hook_that_raises_does_not_lose_the_wake(owner_url: str, owner: Any, queue: Queue) -> None:
+    def fail() -> None:
+        raise Undo
+
+    with (
+        closing(DjangoClient(owner_url, False)) as client,
+        client.configured(wake_queue_url=queue.url),
+        pytest.raises(Undo),
+        client.transaction(),
+    ):
+        client.connection.on_commit(fail)
+        enqueue(client)
     assert queue.bodies() == ["wake"]

@@ -4,20 +4,24 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
+from uuid import uuid4
 
 import asyncpg
 import psycopg
 import psycopg2
 import pytest
 from sqlalchemy import Engine, create_engine, event, exc, make_url
-from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker, create_async_engine
+from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
 from outbox_client import AsyncOutbox, NotInTransaction, Outbox, SetupError
 from outbox_client._adapters import block
 from outbox_client.testing import assert_enqueued, assert_not_enqueued, enqueued
 
+from .clients import Client
 from .queues import Queue
+from .servers import CHECKOUT
+from .test_guides import blocks
 
 
 class Base(DeclarativeBase):
@@ -108,7 +112,7 @@ def test_tasks_that_share_asyncpgs_pool_keep_their_transactions_apart(owner_url:
         async with asyncpg.create_pool(owner_url, min_size=2, max_size=2) as pool:
             await asyncio.gather(*(place(pool, n) for n in range(6)), return_exceptions=True)
             with pytest.raises(TypeError, match="got a Pool"):
-                await outbox.enqueue(pool, "orders", "t", {})
+                await outbox.enqueue(pool, "orders", "t", {})  # type: ignore[arg-type]
 
     asyncio.run(main())
     assert sorted(message.payload for message in enqueued(owner)) == [0, 2, 4]
@@ -117,7 +121,11 @@ def test_tasks_that_share_asyncpgs_pool_keep_their_transactions_apart(owner_url:
 
 def test_the_wrong_kind_of_connection_is_explained(outbox: Outbox, engine: Engine, owner: Any) -> None:
     with pytest.raises(TypeError, match="connection or session of your transaction"):
-        outbox.enqueue(engine, "orders", "t", {})
+        outbox.enqueue(engine, "orders", "t", {})  # type: ignore[arg-type]
+    with pytest.raises(TypeError, match="is async"):
+        outbox.enqueue(AsyncSession(), "orders", "t", {})  # type: ignore[arg-type]
+    with pytest.raises(TypeError, match="not async"):
+        asyncio.run(AsyncOutbox().enqueue(Session(), "orders", "t", {}))  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="not async"):
         asyncio.run(AsyncOutbox().enqueue(owner, "orders", "t", {}))
     with Session(engine) as session, pytest.raises(TypeError, match="commit hook"):
@@ -175,3 +183,36 @@ def test_a_flush_event_may_enqueue(outbox: Outbox, engine: Engine, owner: Any, q
         session.add(Order())
     assert_enqueued(owner)
     assert queue.bodies() == ["wake"]
+
+
+def test_the_readmes_only_example_sends_the_orders_id(engine: Engine, owner: Any) -> None:
+    ((_, code),) = blocks((CHECKOUT / "clients/python/README.md").read_text("utf-8"))
+    exec(code, {"engine": engine, "order": Order()})
+    assert assert_enqueued(owner).payload == owner.execute("SELECT max(id) AS order_id FROM shop_order").fetchone() != {"order_id": None}
+
+
+@pytest.mark.parametrize("sql", ["SELECT 1 / 0", "SELECT * FROM absent"])
+def test_the_applications_error_in_a_pipeline_stays_its_own(sql: str, outbox: Outbox, owner: Any) -> None:
+    with pytest.raises(psycopg.DatabaseError), owner.pipeline(), outbox.transaction(owner):
+        owner.execute(sql)
+        outbox.enqueue(owner, "orders", "t", {})
+
+
+@pytest.mark.parametrize("convert", [bytes, lambda data: bytes(data).decode().upper(), lambda _: None])
+def test_a_loader_that_alters_results_never_makes_a_duplicate(convert: Any, outbox: Outbox, engine: Engine, owner_url: str) -> None:
+    loader = type("Altering", (psycopg.adapt.Loader,), {"load": staticmethod(convert)})
+    with closing(psycopg.connect(owner_url)) as bare, engine.connect() as wrapped:
+        pairs: list[tuple[Any, Any]] = [(bare, bare), (wrapped, wrapped.connection.driver_connection)]
+        for connection, driver in pairs:
+            driver.adapters.register_loader("text", loader)
+            with pytest.raises(SetupError, match="unexpected"):
+                outbox.receive(connection, "billing", uuid4())
+
+
+def test_an_empty_schema_is_refused(owners_client: Client, owner: Any) -> None:
+    with pytest.raises(ValueError, match="schema"), owners_client.configured(schema=""), owners_client.transaction():
+        owners_client.call("enqueue", "orders", "t", {})
+    with pytest.raises(ValueError, match="schema"):
+        owners_client.outbox.for_source("acme", schema="")
+    with pytest.raises(ValueError, match="schema"):
+        assert_not_enqueued(owner, schema="")

@@ -2,7 +2,7 @@
 
 from ._calls import CancelOutcome, RescheduleOutcome
 from ._consumer import ReceivedMessage, read_message
-from ._errors import MessageIdConflict, MessageRefused, NotInTransaction, OutboxError, SetupError, UnreadableMessage
+from ._errors import MessageIdConflict, MessageRefused, NotCommitted, NotInTransaction, OutboxError, SetupError, UnreadableMessage
 from ._message import Message, message_id_for
 from ._outbox import AsyncOutbox, Outbox
 from ._schema import SCHEMA_VERSION, install_sql, roles_sql, upgrade_sql
@@ -15,6 +15,7 @@ __all__ = [
     "Message",
     "MessageIdConflict",
     "MessageRefused",
+    "NotCommitted",
     "NotInTransaction",
     "Outbox",
     "OutboxError",

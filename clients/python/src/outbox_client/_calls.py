@@ -1,13 +1,14 @@
 """What each call sends, and how its result is read. Nothing here touches a connection, so sync and async code share it."""
 
-from collections.abc import Callable, Iterable
+import re
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Generic, Literal, TypeVar, cast
 from uuid import UUID
 
 from ._consumer import ReceivedMessage
-from ._errors import MessageRefused
+from ._errors import MessageRefused, SetupError
 from ._json import to_json
 from ._message import Message, arguments_of, current_trace, message_id_text, storable, timestamp
 
@@ -19,38 +20,66 @@ RescheduleOutcome = Literal["rescheduled", "too_late", "not_found"]
 
 @dataclass(slots=True)
 class Call(Generic[T]):
-    """A statement in the folder `sql`. Each returns one text, from which `read` makes the result."""
+    """A statement in the folder `sql`. Each returns one text that matches `pattern`, from which `read` makes the result.
+
+    Arguments with a payload are a function, because a session must be flushed before its rows become JSON.
+    """
 
     name: str
-    arguments: dict[str, Any] = field(repr=False)
+    arguments: dict[str, Any] | Callable[[], dict[str, Any]] = field(repr=False)
     read: Callable[[str], T]
+    pattern: str = ".*"
     needs_wake: Callable[[T], bool] = lambda _: False
+    enqueued_ids: Callable[[T], list[int]] = lambda _: []
     needs_transaction: bool = True
     role: str = "outbox_producer"
 
+    def make_arguments(self) -> dict[str, Any]:
+        return self.arguments() if callable(self.arguments) else self.arguments
+
+    def result(self, value: object) -> T:
+        return self.read(checked_text(value, self.pattern))
+
+
+def checked_text(value: object, pattern: str) -> str:
+    if not isinstance(value, str) or not re.fullmatch(pattern, value, re.DOTALL):
+        raise SetupError(f"the outbox got an unexpected {type(value).__name__} as a result; the connection must return text unchanged")
+    return value
+
+
+def only_value(row: object) -> object:
+    """Unwraps a tuple or dict with one value. Any other row is left for `checked_text` to refuse."""
+    values = list(row.values()) if isinstance(row, Mapping) else row
+    return values[0] if isinstance(values, list | tuple) and len(values) == 1 else row
+
 
 def enqueue(message: Message) -> Call[int]:
-    arguments = arguments_of(message, current_trace())
-    if "headers" in arguments:
-        arguments["headers"] = to_json(arguments["headers"], "headers")
-    return Call("enqueue", arguments, int, _always)
+    trace = current_trace()
 
+    def make_arguments() -> dict[str, Any]:
+        arguments = arguments_of(message, trace)
+        if "headers" in arguments:
+            arguments["headers"] = to_json(arguments["headers"], "headers")
+        return arguments
 
-def _always(_: object) -> bool:
-    return True
+    return Call("enqueue", make_arguments, int, r"\d+", needs_wake=lambda _: True, enqueued_ids=lambda id: [id])
 
 
 def enqueue_many(messages: Iterable[Message]) -> Call[list[int]]:
     trace = current_trace()
-    array = []
-    for index, message in enumerate(messages):
-        if not isinstance(message, Message):
-            raise TypeError(f"messages[{index}] must be a Message, but is a {type(message).__name__}")
-        try:
-            array.append(arguments_of(message, trace))
-        except MessageRefused as error:
-            raise MessageRefused(f"messages[{index}].{error}", error.field) from None
-    return Call("enqueue_many", {"messages": to_json(array, "messages")}, _read_ids, needs_wake=lambda ids: len(ids) > 0)
+
+    def make_arguments() -> dict[str, Any]:
+        array = []
+        for index, message in enumerate(messages):
+            if not isinstance(message, Message):
+                raise TypeError(f"messages[{index}] must be a Message, but is a {type(message).__name__}")
+            try:
+                array.append(arguments_of(message, trace))
+            except MessageRefused as error:
+                raise MessageRefused(f"messages[{index}].{error}", error.field) from None
+        return {"messages": to_json(array, "messages")}
+
+    return Call("enqueue_many", make_arguments, _read_ids, r"[\d,]*", needs_wake=bool, enqueued_ids=list)
 
 
 def _read_ids(text: str) -> list[int]:
@@ -60,7 +89,9 @@ def _read_ids(text: str) -> list[int]:
 def cancel(id: int | None, destination: str | None, message_id: UUID | str | None) -> Call[CancelOutcome]:
     arguments = _selection(id, destination, message_id)
     # The rest of the message's group may be free now.
-    return Call("cancel", arguments, lambda text: cast(CancelOutcome, text), needs_wake=lambda it: it == "cancelled")
+    return Call(
+        "cancel", arguments, lambda text: cast(CancelOutcome, text), "cancelled|too_late|not_found", needs_wake=lambda it: it == "cancelled"
+    )
 
 
 def reschedule(
@@ -68,7 +99,13 @@ def reschedule(
 ) -> Call[RescheduleOutcome]:
     arguments = _selection(id, destination, message_id)
     arguments["available_at"] = None if available_at is None else timestamp(available_at)
-    return Call("reschedule", arguments, lambda text: cast(RescheduleOutcome, text), needs_wake=lambda it: it == "rescheduled")
+    return Call(
+        "reschedule",
+        arguments,
+        lambda text: cast(RescheduleOutcome, text),
+        "rescheduled|too_late|not_found",
+        needs_wake=lambda it: it == "rescheduled",
+    )
 
 
 def _selection(id: int | None, destination: str | None, message_id: UUID | str | None) -> dict[str, Any]:
@@ -82,4 +119,4 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
 def receive(consumer: str, message: ReceivedMessage | UUID | str) -> Call[bool]:
     message_id = message.inbox_id if isinstance(message, ReceivedMessage) else message
     arguments = {"consumer": storable(consumer, "consumer"), "message_id": message_id_text(message_id)}
-    return Call("receive", arguments, lambda text: text == "true", role="outbox_consumer")
+    return Call("receive", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")

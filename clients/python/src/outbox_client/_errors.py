@@ -8,11 +8,15 @@ class OutboxError(Exception):
 
 
 class NotInTransaction(OutboxError):
-    """The call would have been committed on its own, apart from your other changes."""
+    """The call would have run outside the transaction that holds your other changes."""
+
+
+class NotCommitted(OutboxError):
+    """The block's code ran to its end, but the block could not commit its work."""
 
 
 class SetupError(OutboxError):
-    """The outbox's schema is missing or too old, or the login may not use it."""
+    """The outbox's schema is missing or too old, the login may not use it, or the connection alters results."""
 
 
 class MessageRefused(OutboxError):
@@ -36,6 +40,15 @@ class UnreadableMessage(OutboxError):
 
     def __str__(self) -> str:
         return str(self.args[0])
+
+
+class NotJson(Exception):
+    """Internal: why a value can't become JSON. It reaches the application as MessageRefused."""
+
+
+def is_aborted(error: BaseException) -> bool:
+    """Whether a statement failed only because an earlier one had aborted the transaction."""
+    return _diagnose(error)[0] == "25P02"
 
 
 def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:

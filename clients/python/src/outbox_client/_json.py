@@ -3,6 +3,7 @@
 import dataclasses
 import json
 import sys
+import traceback
 from collections.abc import Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
@@ -10,10 +11,12 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
-from ._errors import MessageRefused
+from ._errors import MessageRefused, NotJson
+from ._models import dump_dataclass, dump_model
 
 
-def _plain(value: Any) -> object:
+def plain(value: Any) -> object:
+    """Converts one level of an object that the `json` module doesn't know."""
     if isinstance(value, UUID | Decimal) or _is_lazy_text(value):
         return str(value)
     if isinstance(value, date | time):
@@ -24,11 +27,13 @@ def _plain(value: Any) -> object:
         return value.value
     if isinstance(value, Mapping):
         return dict(value)
+    if isinstance(value, type):
+        raise NotJson(f"it contains the class {value.__name__}")
     if dataclasses.is_dataclass(value):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+        return dump_dataclass(value)
     if hasattr(value, "model_dump"):  # Pydantic
-        return value.model_dump(mode="json")
-    raise TypeError(f"it contains a {type(value).__name__}")
+        return dump_model(value)
+    raise NotJson(f"it contains a {type(value).__name__}")
 
 
 def _is_lazy_text(value: object) -> bool:
@@ -45,13 +50,21 @@ def _iso_duration(duration: timedelta) -> str:
     return f"{sign}P{length.days}DT{length.seconds // 3600:02}H{length.seconds // 60 % 60:02}M{length.seconds % 60:02}{fraction}S"
 
 
-_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
+_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=plain)
 
 
 def to_json(value: object, field: str) -> str:
     try:
         text = _encoder.encode(value)
-    except (TypeError, ValueError, RecursionError) as error:
+    except (NotJson, TypeError, ValueError, RecursionError) as error:
+        if isinstance(error, TypeError | ValueError) and not _is_from_encoder(error):
+            raise
         raise MessageRefused(f"{field} can't become JSON: {error}", field) from None
     # SQS carries these two characters only as escapes.
     return text.replace("\ufffe", "\\ufffe").replace("\uffff", "\\uffff")
+
+
+def _is_from_encoder(error: Exception) -> bool:
+    """Otherwise the application's own code raised it, such as a property."""
+    *_, (frame, _line) = traceback.walk_tb(error.__traceback__)
+    return frame.f_globals.get("__name__", "").partition(".")[0] in ("json", "pydantic")

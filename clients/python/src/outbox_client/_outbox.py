@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from copy import copy
 from datetime import datetime
@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from . import _calls
-from ._adapters import async_adapter_for, sync_adapter_for
+from ._adapters import async_adapter_for, follow_async_transactions, sync_adapter_for
 from ._calls import CancelOutcome, RescheduleOutcome
+from ._connections import AsyncConnection, SyncConnection
 from ._consumer import ReceivedMessage
+from ._coroutines import returns_coroutine
 from ._message import Key, Message, Options
 from ._schema import schema_name
 from ._wake import Waker, sender_for
@@ -57,18 +59,18 @@ class Outbox(_Base):
     Each method takes your connection or session, and raises NotInTransaction unless that is in a transaction.
     """
 
-    def enqueue(self, connection: object, destination: str, message_type: str, payload: object, **options: Unpack[Options]) -> int:
+    def enqueue(self, connection: SyncConnection, destination: str, message_type: str, payload: object, **options: Unpack[Options]) -> int:
         """Enqueues a message and returns its row id. A `str` or `bytes` payload arrives as it is, and any other becomes JSON."""
         call = _calls.enqueue(Message(destination, message_type, payload, **options))
         return sync_adapter_for(connection).run(call, self._schema, self._waker)
 
-    def enqueue_many(self, connection: object, messages: Iterable[Message]) -> list[int]:
+    def enqueue_many(self, connection: SyncConnection, messages: Iterable[Message]) -> list[int]:
         """Enqueues all messages in one statement, and returns their row ids in the same order."""
         call = _calls.enqueue_many(messages)
         return sync_adapter_for(connection).run(call, self._schema, self._waker)
 
     def cancel(
-        self, connection: object, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
+        self, connection: SyncConnection, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
     ) -> CancelOutcome:
         """Deletes a message, unless a relay has claimed it. Pass its row id, or its destination and message id."""
         call = _calls.cancel(id, destination, message_id)
@@ -76,7 +78,7 @@ class Outbox(_Base):
 
     def reschedule(
         self,
-        connection: object,
+        connection: SyncConnection,
         id: int | None = None,
         *,
         destination: str | None = None,
@@ -87,7 +89,7 @@ class Outbox(_Base):
         call = _calls.reschedule(id, destination, message_id, available_at)
         return sync_adapter_for(connection).run(call, self._schema, self._waker)
 
-    def receive(self, connection: object, consumer: str, message: ReceivedMessage | UUID | str) -> bool:
+    def receive(self, connection: SyncConnection, consumer: str, message: ReceivedMessage | UUID | str) -> bool:
         """Returns True the first time that this consumer sees the message. Do the work in the same transaction.
 
         Pass what `read_message` returned, or its `inbox_id`.
@@ -95,52 +97,64 @@ class Outbox(_Base):
         call = _calls.receive(consumer, message)
         return sync_adapter_for(connection).run(call, self._schema, self._waker)
 
-    def transaction(self, connection: object, **options: Any) -> AbstractContextManager[None]:
-        """The driver's own transaction block, followed by a wake. It is for psycopg 3 and 2, which have no commit hook."""
+    def transaction(self, connection: SyncConnection, **options: Any) -> AbstractContextManager[None]:
+        """A transaction block for psycopg 3 and 2. It commits and wakes the relay, or else raises. A nested one is a savepoint."""
         return sync_adapter_for(connection).transaction(**options)
 
 
 class AsyncOutbox(_Base):
-    """`Outbox` for asyncpg, and for the async classes of psycopg 3 and SQLAlchemy."""
+    """`Outbox` for asyncpg, and for the async classes of psycopg 3 and SQLAlchemy.
 
-    async def enqueue(self, connection: object, destination: str, message_type: str, payload: object, **options: Unpack[Options]) -> int:
+    A call belongs to the transaction that is open when you make it, so await it before that transaction ends.
+    """
+
+    def __init__(self, *, schema: str | None = None, source: str | None = None, wake_queue_url: str | None = None, sqs: Any = None) -> None:
+        super().__init__(schema=schema, source=source, wake_queue_url=wake_queue_url, sqs=sqs)
+        follow_async_transactions()
+
+    @returns_coroutine
+    def enqueue(
+        self, connection: AsyncConnection, destination: str, message_type: str, payload: object, **options: Unpack[Options]
+    ) -> Coroutine[Any, Any, int]:
         """Enqueues a message and returns its row id. A `str` or `bytes` payload arrives as it is, and any other becomes JSON."""
-        call = _calls.enqueue(Message(destination, message_type, payload, **options))
-        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+        return self._start(connection, lambda: _calls.enqueue(Message(destination, message_type, payload, **options)))
 
-    async def enqueue_many(self, connection: object, messages: Iterable[Message]) -> list[int]:
+    @returns_coroutine
+    def enqueue_many(self, connection: AsyncConnection, messages: Iterable[Message]) -> Coroutine[Any, Any, list[int]]:
         """Enqueues all messages in one statement, and returns their row ids in the same order."""
-        call = _calls.enqueue_many(messages)
-        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+        return self._start(connection, lambda: _calls.enqueue_many(messages))
 
-    async def cancel(
-        self, connection: object, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
-    ) -> CancelOutcome:
+    @returns_coroutine
+    def cancel(
+        self, connection: AsyncConnection, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
+    ) -> Coroutine[Any, Any, CancelOutcome]:
         """Deletes a message, unless a relay has claimed it. Pass its row id, or its destination and message id."""
-        call = _calls.cancel(id, destination, message_id)
-        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+        return self._start(connection, lambda: _calls.cancel(id, destination, message_id))
 
-    async def reschedule(
+    @returns_coroutine
+    def reschedule(
         self,
-        connection: object,
+        connection: AsyncConnection,
         id: int | None = None,
         *,
         destination: str | None = None,
         message_id: UUID | str | None = None,
         available_at: datetime | None,
-    ) -> RescheduleOutcome:
+    ) -> Coroutine[Any, Any, RescheduleOutcome]:
         """Changes when a message is due, unless a relay has claimed it. `None` means now."""
-        call = _calls.reschedule(id, destination, message_id, available_at)
-        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+        return self._start(connection, lambda: _calls.reschedule(id, destination, message_id, available_at))
 
-    async def receive(self, connection: object, consumer: str, message: ReceivedMessage | UUID | str) -> bool:
+    @returns_coroutine
+    def receive(self, connection: AsyncConnection, consumer: str, message: ReceivedMessage | UUID | str) -> Coroutine[Any, Any, bool]:
         """Returns True the first time that this consumer sees the message. Do the work in the same transaction.
 
         Pass what `read_message` returned, or its `inbox_id`.
         """
-        call = _calls.receive(consumer, message)
-        return await async_adapter_for(connection).run(call, self._schema, self._waker)
+        return self._start(connection, lambda: _calls.receive(consumer, message))
 
-    def transaction(self, connection: object, **options: Any) -> AbstractAsyncContextManager[None]:
-        """The driver's own transaction block, followed by a wake. It is for asyncpg and psycopg 3, which have no commit hook."""
+    def transaction(self, connection: AsyncConnection, **options: Any) -> AbstractAsyncContextManager[None]:
+        """A transaction block for asyncpg and psycopg 3. It commits and wakes the relay, or else raises. A nested one is a savepoint."""
         return async_adapter_for(connection).transaction(**options)
+
+    def _start(self, connection: AsyncConnection, make_call: Callable[[], _calls.Call[_calls.T]]) -> Coroutine[Any, Any, _calls.T]:
+        return async_adapter_for(connection).start(make_call, self._schema, self._waker)

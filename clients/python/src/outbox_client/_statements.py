@@ -21,6 +21,11 @@ def statement(name: str, parameters: tuple[str, ...], schema: str, style: Style)
     return render(_with_placeholders(name, parameters, style), _escaped(schema, style))
 
 
+@lru_cache(maxsize=1024)
+def guarded_statement(name: str, parameters: tuple[str, ...], schema: str, style: Style) -> str:
+    return _with_placeholders("guarded", parameters, style).replace("<call>", statement(name, parameters, schema, style))
+
+
 @cache
 def _with_placeholders(name: str, parameters: tuple[str, ...], style: Style) -> str:
     lines = (files("outbox_client") / "sql" / f"{name}.sql").read_text("utf-8").splitlines()

@@ -1,5 +1,7 @@
 """Finds the adapter for a connection. A library is imported only when one of its connections is used."""
 
+import sys
+from contextlib import suppress
 from functools import lru_cache
 from importlib import import_module
 from typing import Any
@@ -22,6 +24,19 @@ def async_adapter_for(connection: Any) -> AsyncAdapter:
     if not issubclass(adapter, AsyncAdapter):
         raise TypeError("this connection is not async, so use Outbox, or outbox_client.testing in a test")
     return adapter(connection)
+
+
+def follow_async_transactions() -> None:
+    """Starts before the first call, because that call may already be a late one."""
+    if "sqlalchemy" in sys.modules:
+        with suppress(ImportError):  # SQLAlchemy 1 is not supported.
+            import_module(".sqlalchemy_scopes", __name__).listen()
+
+
+def watch_for_stray_messages() -> None:
+    """For the test helpers, which a test may import before it imports SQLAlchemy."""
+    with suppress(ImportError):
+        import_module(".sqlalchemy_strays", __name__).listen()
 
 
 @lru_cache  # Bounded, because each sessionmaker() creates a class.

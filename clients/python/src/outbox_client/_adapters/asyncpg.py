@@ -1,37 +1,36 @@
 """asyncpg."""
 
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
 from typing import Any
 
-from asyncpg import Connection
+from asyncpg import Connection, InterfaceError
 from asyncpg.pool import PoolConnectionProxy
 
-from .._wake import Waker
-from .base import AsyncAdapter
-from .block import Block, wake_after_block
+from .block import Block
+from .driver import AsyncDriver
 
 
-class Asyncpg(AsyncAdapter):
+class Asyncpg(AsyncDriver):
     style = "dollar"
-    how_to_begin = "async with outbox.transaction(connection)"
 
-    def is_in_transaction(self) -> bool:
-        # A closed connection goes on to raise asyncpg's own error.
-        return bool(self.connection.is_in_transaction() or self.connection.is_closed())
+    def has_begun(self) -> bool:
+        # A connection that is closed, or back in its pool, goes on to raise asyncpg's own error.
+        try:
+            return bool(self.connection.is_in_transaction() or self.connection.is_closed())
+        except InterfaceError:
+            return True
 
-    def wake_after_commit(self, waker: Waker) -> None:
-        wake_after_block(self.connection, waker)
+    def may_commit_alone(self) -> bool:
+        return False  # asyncpg refuses a statement while another one runs.
 
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
-        return str(await self.connection.fetchval(sql, *arguments.values()))
+    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+        return await self.connection.fetchval(sql, *arguments.values())
 
-    @asynccontextmanager
-    async def transaction(self, **options: Any) -> AsyncGenerator[None]:
-        with Block(self.connection, commits=not self.is_in_transaction()) as block:
-            async with self.connection.transaction(**options):
-                yield
-                block.succeeded = True
+    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
+        block.commits = not self.has_begun()
+        return self.connection.transaction(**options)
+
+    async def disconnect(self) -> None:
+        self.connection.terminate()
 
 
 ADAPTERS = {Connection: Asyncpg, PoolConnectionProxy: Asyncpg}

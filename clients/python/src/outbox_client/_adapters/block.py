@@ -1,50 +1,170 @@
-"""Remembers the wakes that an `outbox.transaction()` block owes, for drivers without a commit hook."""
+"""An `outbox.transaction()` block. It wraps the driver's own block, confirms the commit, and then wakes the relay."""
 
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Generator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from functools import cache
+from typing import TYPE_CHECKING, Any, cast
 
+from .._errors import NotCommitted, NotInTransaction, is_aborted
+from .._scopes import SHARED, Scope, Stack, current_caller
 from .._wake import Waker, log
 
-# The innermost open block, by the id() of its connection.
-_open_blocks: dict[int, "Block"] = {}
+if TYPE_CHECKING:
+    from .driver import Driver
+
+ABORTED = "Postgres rolled this block back, because a statement in it failed; to go on after an error, put that statement in a nested block"
+_ENDED_INSIDE = "code in this block ended its transaction; leave the commit and the rollback to the block"
+_OUT_OF_ORDER = "a block ended while another task or thread had a nested block open, so both were rolled back"
 
 
-class Block:
-    """Enter it around the driver's own block, and set `succeeded` last inside that one.
+@dataclass
+class Transaction:
+    """What nested blocks share. The first call reads the id, because a query right after BEGIN would rule out SET TRANSACTION."""
 
-    `commits` is False if the driver's block is only a savepoint.
-    """
+    seems_open: Callable[[], bool]
+    id: str | None = None
 
-    def __init__(self, connection: object, *, commits: bool) -> None:
-        self.succeeded = False
+    def has_ended_before_first_call(self) -> bool:
+        return self.id is None and not self.seems_open()
+
+
+class Block(Scope):
+    def __init__(self, driver: Driver) -> None:
+        super().__init__(is_exclusive=not _is_opened_by_framework())
+        self.commits = False  # A savepoint doesn't.
+        self.is_dry_run = False
+        self.transaction = Transaction(driver.has_begun)
         self.wakers: set[Waker] = set()
-        self._connection = connection
-        self._commits = commits
-        self._outer = _open_blocks.get(id(connection))
+        self._driver = driver
+        self._stack = driver.stack
+        self._own_block: Any = None
 
-    def __enter__(self) -> "Block":
-        _open_blocks[id(self._connection)] = self
-        return self
+    async def begin(self, options: dict[str, Any]) -> None:
+        caller = self.opener()
+        assert caller
+        async with self._driver.locked():
+            self._stack.check(caller, has_transaction=True)
+            if outer := innermost_block(self._stack):
+                if outer.is_held_against(caller) and self._stack.inherited(caller) is not outer:
+                    raise NotInTransaction(SHARED)
+                self.transaction = outer.transaction
+            await self._driver.settle()
+            own_block = self._driver.own_block(self, options)
+            try:
+                await self._driver.enter(own_block)
+            except BaseException as error:
+                if not isinstance(error, Exception):  # After an interruption, BEGIN may still arrive.
+                    await self._disconnect()
+                raise
+            self._own_block = own_block
+            self._stack.push(self)
 
-    def __exit__(self, error_type: object, *_: object) -> None:
-        if self._outer:
-            _open_blocks[id(self._connection)] = self._outer
-        else:
-            del _open_blocks[id(self._connection)]
-        if error_type or not self.succeeded:
-            return
-        for waker in self.wakers:
-            if self._commits:
+    @contextmanager
+    def remembered(self) -> Generator[None]:
+        before = self._stack.remembered()
+        self._stack.remember(self)
+        try:
+            yield
+        finally:
+            if self._stack.remembered() is self:
+                self._stack.remember(before)
+            self.was_ended_for_opener = current_caller() is not self.opener()
+
+    async def end(self, error: BaseException | None) -> bool:
+        """Commits, or rolls back if there is an error. Returns True if the driver swallows that error."""
+        try:
+            if self._is_open():
+                async with self._driver.locked():
+                    if self._is_open():
+                        return await self._end(error)
+        finally:
+            if self._is_open():  # It was interrupted.
+                while self._is_open():
+                    self._stack.pop(is_kept=False)
+                await self._disconnect()
+        if error is None:
+            raise NotCommitted(_OUT_OF_ORDER)
+        return False
+
+    def _is_open(self) -> bool:
+        return self._own_block is not None and self.state == "open"
+
+    async def _end(self, error: BaseException | None) -> bool:
+        while (inner := innermost_block(self._stack)) and inner is not self:
+            self.failure = _OUT_OF_ORDER
+            await inner._leave(NotCommitted(_OUT_OF_ORDER))
+        if error is None and not self.is_dry_run:
+            try:
+                await self._confirm()
+            except BaseException as failure:
+                await self._leave(failure)
+                if is_aborted(failure):
+                    raise NotCommitted(ABORTED) from None
+                raise
+        return await self._leave(error)
+
+    async def _confirm(self) -> None:
+        """Postgres answers the COMMIT of an aborted transaction with a rollback, and no driver reports that."""
+        await self._driver.settle()
+        arguments = {"transaction_id": self.transaction.id}
+        if self.transaction.has_ended_before_first_call() or await self._driver.query("is_intact", arguments, "true|false") != "true":
+            raise NotCommitted(_ENDED_INSIDE)
+        self.check_complete()
+
+    async def _leave(self, error: BaseException | None) -> bool:
+        try:
+            is_swallowed = await self._driver.exit(self._own_block, error)
+        except Exception as failure:
+            self._stack.pop(is_kept=False)
+            if self.parent:
+                self.parent.failure = "a nested block could not be ended, so this block was rolled back"
+            elif self.commits and self._driver.has_begun():
+                await self._disconnect()
+            # The application's own error goes first, unless it would hide a savepoint that can still be committed.
+            if error is None or not (self.parent or self.commits):
+                raise
+            log.warning("could not roll back: %s", type(failure).__name__)
+            return False
+        self._stack.pop(is_kept=error is None and not self.is_dry_run)
+        for waker in self.wakers if self.state == "kept" else ():
+            if self.commits:
                 waker.wake()
             else:
-                wake_after_block(self._connection, waker)
+                wake_after(innermost_block(self._stack), waker)
+        return is_swallowed
+
+    async def _disconnect(self) -> None:
+        """The last way to roll back. Otherwise the connection's next user could commit this block's work."""
+        with suppress(Exception):
+            await self._driver.disconnect()
 
 
-def is_in_block(connection: object) -> bool:
-    return id(connection) in _open_blocks
+def innermost_block(stack: Stack) -> Block | None:
+    return cast(Block | None, stack.top)  # A driver's connection has no other scopes.
 
 
-def wake_after_block(connection: object, waker: Waker) -> None:
-    if block := _open_blocks.get(id(connection)):
+def _is_opened_by_framework() -> bool:
+    """Recognises a block in a FastAPI dependency or a pytest fixture. It is meant for code that may run in another thread."""
+    frame = inspect.currentframe()
+    while frame:
+        package = frame.f_globals.get("__name__", "").partition(".")[0]
+        is_wrapper = frame.f_code.co_flags & inspect.CO_GENERATOR or frame.f_code.co_name == "__enter__"
+        if package in ("anyio", "asgiref", "concurrent", "_pytest"):
+            return True
+        if package not in ("outbox_client", "contextlib") and not is_wrapper:
+            return False
+        if package == "contextlib" and frame.f_code.co_name == "inner":  # The block decorates a function.
+            return False
+        frame = frame.f_back
+    return False
+
+
+def wake_after(block: Block | None, waker: Waker) -> None:
+    if block:
         block.wakers.add(waker)
     else:
         _warn_once()

@@ -1,44 +1,79 @@
 """Django's database connections."""
 
+from collections.abc import Collection
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from django.conf import settings
 from django.db import transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.connection import ConnectionProxy
 
+from .._calls import Call, only_value
 from .._errors import SetupError
+from .._statements import statement
 from .._wake import Waker
-from .base import SyncAdapter
+from .base import SyncAdapter, T
+
+# The schema and id of each message that had no atomic block but a TestCase's own.
+_strays_by_block: WeakKeyDictionary[object, set[tuple[str, int]]] = WeakKeyDictionary()
 
 
 class Django(SyncAdapter):
     style = "percent"
-    how_to_begin = "with transaction.atomic()"
+    how_to_begin = (
+        "put one transaction.atomic() around both the change and this call. "
+        "For a signal's receiver, it goes around the code that saves and sends the signal. A block around this call alone protects nothing"
+    )
 
-    def is_in_transaction(self) -> bool:
+    def has_begun(self) -> bool:
         return bool(self.connection.in_atomic_block)
-
-    def wake_after_commit(self, waker: Waker) -> None:
-        self.connection.on_commit(waker.wake)
 
     def how_to_install(self) -> str:
         if any(app.startswith("outbox_client.django") for app in settings.INSTALLED_APPS):
             return super().how_to_install()
         return 'add "outbox_client.django" to INSTALLED_APPS and run the migrations'
 
-    def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
+    def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
+        ids = {id for block in self.connection.atomic_blocks for its_schema, id in _strays_by_block.get(block, ()) if its_schema == schema}
+        return ids, f"only the test's own transaction was open, so production would raise NotInTransaction; {self.how_to_begin}"
+
+    def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
+        arguments = call.make_arguments()
+        self.require_transaction(call)
+        with self.translating_errors(call):
+            result = call.result(self._fetch(statement(call.name, tuple(arguments), schema, self.style), arguments))
+        blocks = self.connection.atomic_blocks
+        if blocks and _is_from_test(blocks[-1]):
+            _strays_by_block.setdefault(blocks[-1], set()).update((schema, id) for id in call.enqueued_ids(result))
+        if waker and call.needs_wake(result):
+            self._wake_after_commit(waker)
+        return result
+
+    def _wake_after_commit(self, waker: Waker) -> None:
+        self.connection.on_commit(waker.wake)
+        # A hook that raises drops all later ones, so the wake goes first. A TestCase finds new hooks by position, so it keeps the order.
+        hooks = self.connection.run_on_commit
+        if hooks and not any(map(_is_from_test, self.connection.atomic_blocks)):
+            hooks.insert(0, hooks.pop())
+
+    def _fetch(self, sql: str, arguments: dict[str, Any]) -> object:
         if self.connection.vendor != "postgresql":
             raise SetupError(f"the outbox needs PostgreSQL, but the database {self.connection.alias!r} is {self.connection.display_name}")
         try:
             with self.connection.cursor() as cursor:
                 cursor.execute(sql, arguments)
-                return str(cursor.fetchone()[0])
+                return only_value(cursor.fetchone())
         except Exception:
             # Postgres has aborted the transaction. Django must know, or it would run the commit hooks if the error is caught.
             if self.connection.in_atomic_block:
                 transaction.set_rollback(True, using=self.connection.alias)
             raise
+
+
+def _is_from_test(block: object) -> bool:
+    """Django sets this flag for its own `atomic(durable=True)`, and has no public way to read it."""
+    return getattr(block, "_from_testcase", False)
 
 
 ADAPTERS = {BaseDatabaseWrapper: Django, ConnectionProxy: Django}

@@ -8,59 +8,80 @@ from psycopg import AsyncConnection, AsyncRawCursor, Connection, RawCursor
 from psycopg.pq import TransactionStatus
 from psycopg.rows import scalar_row
 
-from .._wake import Waker
-from .base import Adapter, AsyncAdapter, SyncAdapter, has_failed
-from .block import Block, wake_after_block
+from .._errors import NotCommitted
+from .block import ABORTED, Block
+from .driver import AsyncDriver, Driver, SyncDriver
 
 
-class _Shared(Adapter):
-    how_to_begin = "with outbox.transaction(connection)"
-
+class _Shared(Driver):
     def __init__(self, connection: Any) -> None:
-        self.connection = connection
+        super().__init__(connection)
         self.style = "dollar" if issubclass(connection.cursor_factory, (RawCursor, AsyncRawCursor)) else "percent"
 
+    def has_begun(self) -> bool:
+        # A running statement hides the status. It counts as a transaction here, and Postgres then decides.
+        return bool(self.connection.pgconn.transaction_status != TransactionStatus.IDLE)
+
     def is_in_transaction(self) -> bool:
-        return not (self.connection.autocommit and self._is_idle())
+        return self.has_begun() or not self.connection.autocommit
 
-    def wake_after_commit(self, waker: Waker) -> None:
-        wake_after_block(self.connection, waker)
-
-    def _is_idle(self) -> bool:
-        status = self.connection.pgconn.transaction_status
-        if status == TransactionStatus.ACTIVE and self.connection.autocommit:
-            # A pipeline or another task has a statement running, which hides the status. psycopg counts its open blocks.
-            return not getattr(self.connection, "_num_transactions", 0)
-        return bool(status == TransactionStatus.IDLE)
+    def _is_in_pipeline(self) -> bool:
+        return not self.connection.closed and bool(self.connection.pgconn.pipeline_status)
 
     def _parameters(self, arguments: dict[str, Any]) -> object:
         return list(arguments.values()) if self.style == "dollar" else arguments
 
 
-class Psycopg(_Shared, SyncAdapter):
-    def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
+class Psycopg(_Shared, SyncDriver):
+    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
         with self.connection.cursor(row_factory=scalar_row) as cursor:
-            return str(cursor.execute(sql, self._parameters(arguments)).fetchone())
+            return cursor.execute(sql, self._parameters(arguments)).fetchone()
+
+    async def settle(self) -> None:
+        if self._is_in_pipeline():
+            with self.connection.pipeline():  # A nested pipeline syncs.
+                pass
 
     @contextmanager
-    def transaction(self, **options: Any) -> Generator[None]:
-        with Block(self.connection, commits=self._is_idle()) as block, self.connection.transaction(**options) as transaction:
+    def own_block(self, block: Block, options: dict[str, Any]) -> Generator[None]:
+        was_idle = not self.has_begun()
+        with self.connection.transaction(**options) as transaction:
+            block.commits, block.is_dry_run = was_idle or not transaction.savepoint_name, transaction.force_rollback
             yield
-            block.succeeded = not (transaction.force_rollback or has_failed(self.connection))
 
 
-class AsyncPsycopg(_Shared, AsyncAdapter):
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
+class AsyncPsycopg(_Shared, AsyncDriver):
+    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
         async with self.connection.cursor(row_factory=scalar_row) as cursor:
             await cursor.execute(sql, self._parameters(arguments))
-            return str(await cursor.fetchone())
+            return await cursor.fetchone()
+
+    async def settle(self) -> None:
+        if self._is_in_pipeline():
+            async with self.connection.pipeline():  # A nested pipeline syncs.
+                pass
 
     @asynccontextmanager
-    async def transaction(self, **options: Any) -> AsyncGenerator[None]:
-        with Block(self.connection, commits=self._is_idle()) as block:
-            async with self.connection.transaction(**options) as transaction:
-                yield
-                block.succeeded = not (transaction.force_rollback or has_failed(self.connection))
+    async def own_block(self, block: Block, options: dict[str, Any]) -> AsyncGenerator[None]:
+        was_idle = not self.has_begun()
+        async with self.connection.transaction(**options) as transaction:
+            block.commits, block.is_dry_run = was_idle or not transaction.savepoint_name, transaction.force_rollback
+            yield
+            if block.commits and not block.is_dry_run and self.has_begun():
+                await self._commit()
+
+    async def _commit(self) -> None:
+        """Another task's statement can still queue ahead of the COMMIT and fail, so read the answer, which psycopg's block discards.
+
+        AND CHAIN leaves an empty transaction for that block to end.
+        """
+        cursor = await self.connection.execute("COMMIT AND CHAIN", prepare=False)
+        await self.settle()
+        if cursor.statusmessage != "COMMIT":
+            raise NotCommitted(ABORTED)
+
+    async def disconnect(self) -> None:
+        await self.connection.close()
 
 
 ADAPTERS = {Connection: Psycopg, AsyncConnection: AsyncPsycopg}

@@ -1,45 +1,59 @@
 """psycopg2."""
 
-from collections.abc import Generator
-from contextlib import contextmanager
+from collections.abc import Callable, Generator
+from contextlib import contextmanager, suppress
 from typing import Any
 
-from psycopg2 import extensions
+from psycopg2 import ProgrammingError, extensions
 
-from .._wake import Waker
-from .base import SyncAdapter, has_failed
-from .block import Block, is_in_block, wake_after_block
+from .._calls import only_value
+from .block import Block
+from .driver import SyncDriver
 
 
-class Psycopg2(SyncAdapter):
+class Psycopg2(SyncDriver):
     style = "percent"
-    how_to_begin = "with outbox.transaction(connection)"
+
+    def has_begun(self) -> bool:
+        return bool(self.connection.info.transaction_status != extensions.TRANSACTION_STATUS_IDLE)
 
     def is_in_transaction(self) -> bool:
         # In a block, psycopg2 sends BEGIN only with the first statement.
-        if not self.connection.autocommit or is_in_block(self.connection):
-            return True
-        return bool(self.connection.info.transaction_status != extensions.TRANSACTION_STATUS_IDLE)
+        return self.has_begun() or not self.connection.autocommit or self.stack.top is not None
 
-    def wake_after_commit(self, waker: Waker) -> None:
-        wake_after_block(self.connection, waker)
-
-    def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
+    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
         with self.connection.cursor() as cursor:
             cursor.execute(sql, arguments)
-            row = cursor.fetchone()
-        # The connection's cursors may return dicts.
-        (value,) = row.values() if isinstance(row, dict) else row
-        return str(value)
+            return only_value(cursor.fetchone())
 
-    @contextmanager
-    def transaction(self, **options: Any) -> Generator[None]:
+    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
         if options:
             raise TypeError("a transaction of psycopg2 has no options; use connection.set_session()")
-        is_outermost = not is_in_block(self.connection)
-        with Block(self.connection, commits=is_outermost) as block, self.connection if is_outermost else self._savepoint():
-            yield
-            block.succeeded = not has_failed(self.connection)
+        block.commits = self.stack.top is None
+        if not block.commits:
+            return self._savepoint()
+        block.transaction.seems_open = self._watch_transaction()
+        return self.connection
+
+    def _watch_transaction(self) -> Callable[[], bool]:
+        """psycopg2 allows commit() and rollback() in a block, and then silently begins another transaction.
+
+        A named cursor becomes invalid at that moment. This one never reaches Postgres, because its statement is not even text.
+        """
+        if self.connection.autocommit:  # It allows no named cursor.
+            return lambda: True
+        cursor = extensions.cursor(self.connection, "outbox_client")
+        no_statement: Any = object()
+
+        def is_valid() -> bool:
+            try:
+                with suppress(TypeError):
+                    cursor.execute(no_statement)
+            except ProgrammingError:
+                return False
+            return True
+
+        return is_valid
 
     @contextmanager
     def _savepoint(self) -> Generator[None]:

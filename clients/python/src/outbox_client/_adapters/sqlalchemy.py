@@ -1,5 +1,6 @@
 """SQLAlchemy 2's sessions and connections, sync and async."""
 
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any
@@ -10,7 +11,10 @@ from sqlalchemy.orm import Session, scoped_session
 
 from .._calls import Call
 from .._errors import SetupError
+from .._scopes import stack_of
+from .._statements import statement
 from .._wake import Waker
+from . import sqlalchemy_scopes, sqlalchemy_strays
 from .base import AsyncAdapter, SyncAdapter, T
 from .sqlalchemy_commit import wake_after_commit
 
@@ -22,27 +26,52 @@ def _clause(sql: str) -> TextClause:
 
 class SqlAlchemy(SyncAdapter):
     style = "colon"
-    how_to_begin = "use a connection whose isolation level is not AUTOCOMMIT"
+    how_to_begin = "make both the change and this call on one connection whose isolation level is not AUTOCOMMIT"
 
     def __init__(self, connection: Any) -> None:
-        given = connection() if isinstance(connection, scoped_session) else connection
-        self.connection = given if isinstance(given, Connection) else given.connection()
-        if self.connection.dialect.name != "postgresql":
-            raise SetupError(f"the outbox needs PostgreSQL, but this database is {self.connection.dialect.name}")
-        # Pending changes go first, because their row locks keep a group's messages in order. A flush event must not flush again.
-        if isinstance(given, Session) and given.autoflush and not getattr(given, "_flushing", False) and self.is_in_transaction():
-            given.flush()
+        self._given = connection() if isinstance(connection, scoped_session) else connection
+
+    def has_begun(self) -> bool:
+        return bool(self._given.in_transaction())
 
     def is_in_transaction(self) -> bool:
         # SQLAlchemy begins a transaction by itself. With AUTOCOMMIT it only pretends to, even in a begin() block.
         return not getattr(self.connection.connection.dbapi_connection, "autocommit", False)
 
-    def wake_after_commit(self, waker: Waker) -> None:
-        wake_after_commit(self.connection, waker)
+    def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
+        return sqlalchemy_strays.stray_ids(self._given, schema), sqlalchemy_strays.EXPLANATION
 
-    def fetch(self, sql: str, arguments: dict[str, Any]) -> str:
+    def run(self, call: Call[T], schema: str, waker: Waker | None = None, check: Callable[[], None] = lambda: None) -> T:
+        check()
+        self._connect()
+        self.require_transaction(call)
+        self._flush()
+        arguments = call.make_arguments()
+        self._flush()  # A generator of messages may have changed more rows.
+        check()  # Other tasks may have run during the flush.
+        with self.translating_errors(call):
+            result = call.result(self._fetch(statement(call.name, tuple(arguments), schema, self.style), arguments))
+        sqlalchemy_strays.note(self._given, schema, call.enqueued_ids(result))
+        if waker and call.needs_wake(result):
+            wake_after_commit(self.connection, waker)
+        return result
+
+    def _connect(self) -> None:
+        given = self._given
+        self.connection = given if isinstance(given, Connection) else given.connection()
+        if self.connection.dialect.name != "postgresql":
+            raise SetupError(f"the outbox needs PostgreSQL, but this database is {self.connection.dialect.name}")
+
+    def _flush(self) -> None:
+        given = self._given
+        # Pending changes go first: new rows get their ids, and row locks keep a group's messages in order.
+        # A flush event must not flush again, and only a private field shows that one is running.
+        if isinstance(given, Session) and given.autoflush and not getattr(given, "_flushing", False) and self.is_in_transaction():
+            given.flush()
+
+    def _fetch(self, sql: str, arguments: dict[str, Any]) -> object:
         try:
-            return str(self.connection.scalar(_clause(sql), arguments))
+            return self.connection.scalar(_clause(sql), arguments)
         except StatementError as error:
             error.hide_parameters = True  # Its text would list the payload.
             raise
@@ -51,9 +80,22 @@ class SqlAlchemy(SyncAdapter):
 class AsyncSqlAlchemy(AsyncAdapter):
     """Each async object wraps a sync one, and `run_sync` runs the sync adapter on that."""
 
-    async def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
-        given = self.connection() if callable(self.connection) else self.connection  # An async_scoped_session returns its session.
-        result: T = await given.run_sync(lambda sync: SqlAlchemy(sync).run(call, schema, waker))
+    def __init__(self, connection: Any) -> None:
+        sqlalchemy_scopes.listen()
+        self.connection = connection() if callable(connection) else connection  # An async_scoped_session returns its session.
+        wrapped = self.connection.sync_session if hasattr(self.connection, "sync_session") else self.connection.sync_connection
+        self.stack = stack_of(wrapped)
+        self._sync = SqlAlchemy(wrapped)
+
+    def has_begun(self) -> bool:
+        return bool(self.connection.in_transaction())
+
+    def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
+        return self._sync.stray_messages(schema)
+
+    async def run_checked(self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
+        async with self.stack.task_lock:
+            result: T = await self.connection.run_sync(lambda _: self._sync.run(call, schema, waker, check))
         return result
 
 

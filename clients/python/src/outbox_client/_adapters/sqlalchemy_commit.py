@@ -12,7 +12,6 @@ from weakref import WeakKeyDictionary, WeakSet, ref
 from sqlalchemy import Connection, Dialect, RootTransaction
 
 from .._wake import Waker
-from .base import has_failed
 
 
 @dataclass
@@ -49,12 +48,18 @@ def _owed_by(pooled_connection: object) -> _Owed | None:
     return owed if transaction and transaction.is_active else None
 
 
+def _has_failed(driver_connection: Any) -> bool:
+    """Whether an error has aborted the transaction, so that COMMIT will roll it back. asyncpg doesn't say."""
+    in_error = 3  # libpq's PQTRANS_INERROR
+    return hasattr(driver_connection, "info") and driver_connection.info.transaction_status == in_error
+
+
 def _wrap(dialect: Any) -> None:
     commit, savepoint, rollback_to_savepoint = dialect.do_commit, dialect.do_savepoint, dialect.do_rollback_to_savepoint
 
     def do_commit(pooled_connection: Any) -> None:
         owed = _owed_by(pooled_connection)
-        wakers = owed.wakers if owed and not has_failed(pooled_connection.driver_connection) else ()
+        wakers = owed.wakers if owed and not _has_failed(pooled_connection.driver_connection) else ()
         commit(pooled_connection)
         for waker in wakers:
             waker.wake()

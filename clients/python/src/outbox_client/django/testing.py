@@ -9,12 +9,13 @@ from django.db import DEFAULT_DB_ALIAS, connections
 
 from .. import testing
 from ..testing._matching import EnqueuedMessage, Fields
+from ..testing._record import sqs_record
 from . import _settings
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["assert_enqueued", "assert_not_enqueued", "clear", "database_url", "enqueued"]
+__all__ = ["assert_enqueued", "assert_not_enqueued", "clear", "database_url", "enqueued", "sqs_record"]
 __tracebackhide__ = True  # pytest shows the test's own line.
 
 

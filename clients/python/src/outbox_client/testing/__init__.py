@@ -7,19 +7,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .._adapters import sync_adapter_for
+from .._adapters import sync_adapter_for, watch_for_stray_messages
+from .._connections import SyncConnection
 from .._schema import schema_name
-from ._matching import EnqueuedMessage, Fields, Search, delete_all, may_read_all, read_all
+from ._matching import Contents, EnqueuedMessage, Fields, Search, delete_all, may_read_all, read_all
+from ._record import sqs_record
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["EnqueuedMessage", "assert_enqueued", "assert_not_enqueued", "clear", "enqueued"]
+__all__ = ["EnqueuedMessage", "assert_enqueued", "assert_not_enqueued", "clear", "enqueued", "sqs_record"]
 __tracebackhide__ = True  # pytest shows the test's own line.
+
+watch_for_stray_messages()
 
 
 def enqueued(
-    connection: object,
+    connection: SyncConnection,
     destination: str | None = None,
     message_type: str | None = None,
     *,
@@ -27,11 +31,11 @@ def enqueued(
     **fields: Unpack[Fields],
 ) -> list[EnqueuedMessage]:
     """Returns the matching messages in order, sent or not. A dict as `payload` or `headers` needs only the keys that matter."""
-    return Search(_messages(connection, schema), destination, message_type, fields).matches
+    return Search(_contents(connection, schema), destination, message_type, fields).matches
 
 
 def assert_enqueued(
-    connection: object,
+    connection: SyncConnection,
     destination: str | None = None,
     message_type: str | None = None,
     *,
@@ -39,11 +43,11 @@ def assert_enqueued(
     **fields: Unpack[Fields],
 ) -> EnqueuedMessage:
     """Fails unless exactly one message matches, and returns it."""
-    return Search(_messages(connection, schema), destination, message_type, fields).assert_one()
+    return Search(_contents(connection, schema), destination, message_type, fields).assert_one()
 
 
 def assert_not_enqueued(
-    connection: object,
+    connection: SyncConnection,
     destination: str | None = None,
     message_type: str | None = None,
     *,
@@ -51,15 +55,16 @@ def assert_not_enqueued(
     **fields: Unpack[Fields],
 ) -> None:
     """Fails if a message matches."""
-    Search(_messages(connection, schema), destination, message_type, fields).assert_none()
+    Search(_contents(connection, schema), destination, message_type, fields).assert_none()
 
 
-def clear(connection: object, *, schema: str | None = None) -> None:
+def clear(connection: SyncConnection, *, schema: str | None = None) -> None:
     """Deletes all messages and inbox rows, such as those that earlier tests committed. Only the outbox's owner may."""
     sync_adapter_for(connection).run(delete_all(), schema_name(schema))
 
 
-def _messages(connection: object, schema: str | None) -> list[EnqueuedMessage]:
-    adapter = sync_adapter_for(connection)
-    is_allowed = adapter.run(may_read_all(), schema_name(schema))
-    return adapter.run(read_all(is_allowed=is_allowed), schema_name(schema))
+def _contents(connection: SyncConnection, schema: str | None) -> Contents:
+    adapter, name = sync_adapter_for(connection), schema_name(schema)
+    had_begun = adapter.has_begun()
+    is_allowed = adapter.run(may_read_all(), name)
+    return Contents(adapter.run(read_all(is_allowed=is_allowed, had_begun=had_begun), name), *adapter.stray_messages(name))

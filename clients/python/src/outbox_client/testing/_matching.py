@@ -2,18 +2,18 @@
 
 import json
 from base64 import b64decode
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
-from enum import Enum
 from typing import Any
 from uuid import UUID
 
 from .._calls import Call
-from .._errors import MessageRefused
-from .._json import to_json
-from .._message import Options, key_text
+from .._errors import NotInTransaction
+from .._message import Options
+from ._expected import check_for
 
 __tracebackhide__ = True  # pytest shows the test's own line.
 
@@ -47,13 +47,17 @@ class Fields(Options, total=False):
 
 
 def may_read_all() -> Call[bool]:
-    return Call("may_read", {}, lambda text: text == "true", needs_transaction=False)
+    return Call("may_read", {}, lambda text: text == "true", "true|false", needs_transaction=False)
 
 
-def read_all(*, is_allowed: bool) -> Call[list[EnqueuedMessage]]:
+def read_all(*, is_allowed: bool, had_begun: bool) -> Call[list[EnqueuedMessage]]:
     if is_allowed:
         return Call("enqueued", {}, _read_rows, needs_transaction=False)
     # A producer's login sees only the messages of its open transaction. Without one, the outbox would always look empty.
+    if not had_begun:
+        raise NotInTransaction(
+            "this login sees only the messages of its open transaction; check before the commit, or use the owner's login"
+        )
     return Call("enqueued_in_transaction", {}, _read_rows)
 
 
@@ -80,17 +84,30 @@ def _read(row: dict[str, Any]) -> EnqueuedMessage:
     return EnqueuedMessage(**row)
 
 
+@dataclass
+class Contents:
+    """The messages that a test can see. The strays among them were enqueued outside their data's transaction."""
+
+    messages: list[EnqueuedMessage]
+    stray_ids: Collection[int]
+    why_stray: str
+
+
 class Search:
     """Compares the messages with what a test asks for."""
 
-    def __init__(self, messages: list[EnqueuedMessage], destination: str | None, message_type: str | None, fields: Fields) -> None:
+    def __init__(self, contents: Contents, destination: str | None, message_type: str | None, fields: Fields) -> None:
         # A misspelt field would match nothing, and so satisfy assert_not_enqueued.
         if unknown := set(fields) - Fields.__optional_keys__:
             raise TypeError(f"a message has no field {', '.join(sorted(unknown))}")
         named = {"destination": destination, "message_type": message_type}
         self._wanted = {name: value for name, value in named.items() if value is not None} | dict(fields)
-        self._messages = messages
-        self.matches = [it for it in messages if all(_has(it, name, value) for name, value in self._wanted.items())]
+        self._messages = contents.messages
+        checks = [check_for(name, value) for name, value in self._wanted.items()]
+        self.matches = [it for it in self._messages if all(check(it) for check in checks)]
+        for it in self.matches:
+            if it.id in contents.stray_ids:
+                raise AssertionError(f"{it.destination} {it.message_type} was enqueued, but {contents.why_stray}.")
 
     def assert_one(self) -> EnqueuedMessage:
         if len(self.matches) != 1:
@@ -110,29 +127,3 @@ class Search:
             fields = [f"{name}={getattr(it, name)!r}" for name in others]
             lines.append(" ".join([f"  {it.destination} {it.message_type} {it.payload!r:.300}", *fields]))
         return "\n".join(lines)
-
-
-def _has(message: EnqueuedMessage, name: str, wanted: object) -> bool:
-    actual = getattr(message, name)
-    if name == "payload" and isinstance(wanted, str | bytes):
-        return message.body == (wanted.encode() if isinstance(wanted, str) else wanted)
-    if name in ("payload", "headers"):
-        return _contains(actual, wanted)
-    if name in ("message_id", "message_group", "correlation_id") and isinstance(wanted, str | int | UUID | Enum):
-        return actual is not None and str(actual) == key_text(wanted, name)
-    return bool(wanted == actual)
-
-
-def _contains(actual: object, wanted: object) -> bool:
-    """A dict may have more keys than the test names. Other objects are compared as they would be enqueued."""
-    if isinstance(wanted, dict):
-        return isinstance(actual, dict) and all(str(key) in actual and _contains(actual[str(key)], value) for key, value in wanted.items())
-    if isinstance(wanted, list | tuple):
-        return isinstance(actual, list) and len(actual) == len(wanted) and all(map(_contains, actual, wanted))
-    # The first comparison lets matchers such as unittest.mock.ANY work.
-    if wanted == actual:
-        return True
-    try:
-        return bool(json.loads(to_json(wanted, "payload")) == actual)
-    except MessageRefused:
-        return False

@@ -1,0 +1,155 @@
+"""Runs calls and blocks on the bare drivers. The logic is async, and a sync driver's methods just never suspend."""
+
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from typing import Any
+
+from .._calls import Call, checked_text
+from .._coroutines import run_now, uninterrupted
+from .._errors import NotInTransaction
+from .._scopes import ENDED, current_caller, stack_of
+from .._statements import guarded_statement, statement
+from .._wake import Waker
+from .base import Adapter, AsyncAdapter, SyncAdapter, T
+from .block import Block, innermost_block, wake_after
+
+
+class Driver(Adapter):
+    how_to_begin = "put both the change and this call in one outbox.transaction(connection)"
+
+    def __init__(self, connection: Any) -> None:
+        self.connection = connection
+        self.stack = stack_of(connection)
+
+    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+        """Runs the statement, and returns its only value."""
+        raise NotImplementedError
+
+    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
+        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
+        raise NotImplementedError
+
+    async def enter(self, own_block: Any) -> None:
+        raise NotImplementedError
+
+    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
+        raise NotImplementedError
+
+    def locked(self) -> AbstractAsyncContextManager[Any]:
+        """Keeps a block from beginning or ending between a call's check and its statement."""
+        raise NotImplementedError
+
+    async def disconnect(self) -> None:
+        self.connection.close()
+
+    async def settle(self) -> None:
+        """Waits for statements that the application has sent ahead, and raises their errors."""
+
+    def may_commit_alone(self) -> bool:
+        """Whether a statement can queue behind another caller's ROLLBACK, and then commit by itself."""
+        return bool(self.connection.autocommit)
+
+    async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
+        return checked_text(await self.fetch(statement(name, tuple(arguments), "", self.style), arguments), pattern)
+
+    async def run_checked(self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
+        arguments = call.make_arguments()
+        async with self.locked():
+            await self.settle()
+            if not call.needs_transaction:
+                with self.translating_errors(call):
+                    return call.result(await self.fetch(statement(call.name, tuple(arguments), schema, self.style), arguments))
+            check()
+            self.require_transaction(call)
+            block = innermost_block(self.stack)
+            result = await self._run_guarded(call, arguments, schema, block)
+            if waker and call.needs_wake(result):
+                wake_after(block, waker)
+            return result
+
+    async def _run_guarded(self, call: Call[T], arguments: dict[str, Any], schema: str, block: Block | None) -> T:
+        """Lets Postgres confirm the transaction in the call's own statement."""
+        expected = None
+        if block:
+            if block.transaction.has_ended_before_first_call():
+                raise NotInTransaction(ENDED)
+            expected = block.transaction.id
+        elif self.may_commit_alone():
+            expected = await self.query("transaction_id", {}, r"\d+")
+        arguments = arguments | {"transaction_id": expected}
+        with self.translating_errors(call):
+            value = await self.fetch(guarded_statement(call.name, tuple(arguments), schema, self.style), arguments)
+        if value == "ended":
+            raise NotInTransaction(ENDED)
+        transaction_id, _, text = checked_text(value, r"\d+:.*").partition(":")
+        if block:
+            block.transaction.id = transaction_id
+        return call.result(text)
+
+
+class SyncDriver(Driver, SyncAdapter):
+    def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
+        return run_now(self.run_checked(call, schema, waker, lambda: self.stack.check(current_caller(), has_transaction=self.has_begun())))
+
+    @contextmanager
+    def transaction(self, **options: Any) -> Generator[None]:
+        block = Block(self)
+        try:
+            run_now(block.begin(options))
+            with block.remembered():
+                yield
+        except BaseException as error:
+            if not run_now(block.end(error)):
+                raise
+        else:
+            run_now(block.end(None))
+
+    async def enter(self, own_block: Any) -> None:
+        own_block.__enter__()
+
+    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
+        return bool(own_block.__exit__(*_exit_arguments(error)))
+
+    def locked(self) -> AbstractAsyncContextManager[Any]:
+        return _Holding(self.stack.thread_lock)
+
+
+class AsyncDriver(Driver, AsyncAdapter):
+    @asynccontextmanager
+    async def transaction(self, **options: Any) -> AsyncGenerator[None]:
+        block = Block(self)
+        try:
+            await uninterrupted(block.begin(options))
+            with block.remembered():
+                yield
+        except BaseException as error:
+            if not await uninterrupted(block.end(error)):
+                raise
+        else:
+            await uninterrupted(block.end(None))
+
+    async def enter(self, own_block: Any) -> None:
+        await own_block.__aenter__()
+
+    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
+        return bool(await own_block.__aexit__(*_exit_arguments(error)))
+
+    def locked(self) -> AbstractAsyncContextManager[Any]:
+        return self.stack.task_lock
+
+
+def _exit_arguments(error: BaseException | None) -> tuple[object, object, object]:
+    return (None, None, None) if error is None else (type(error), error, error.__traceback__)
+
+
+class _Holding:
+    """A thread's lock for `async with`."""
+
+    def __init__(self, lock: Any) -> None:
+        self._lock = lock
+
+    async def __aenter__(self) -> None:
+        self._lock.acquire()
+
+    async def __aexit__(self, *_: object) -> None:
+        self._lock.release()

@@ -1,0 +1,47 @@
+"""Tools for code that serves both sync and async callers."""
+
+import asyncio
+import inspect
+import sys
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
+
+_SECONDS_AFTER_CANCEL = 5
+
+
+def run_now(steps: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine that never suspends, without an event loop. Sync drivers share the async drivers' logic in this way."""
+    try:
+        steps.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise AssertionError("a sync adapter suspended")
+
+
+async def uninterrupted(steps: Coroutine[Any, Any, T]) -> T:
+    """Delays a cancellation until the steps are done, for a few seconds at most. An interrupted BEGIN would leave a transaction open."""
+    task = asyncio.create_task(steps)
+    cancellation, deadline = None, None
+    while not task.done():
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError as error:
+            cancellation = error
+            deadline = deadline or task.get_loop().call_later(_SECONDS_AFTER_CANCEL, task.cancel)
+    if cancellation and deadline:
+        deadline.cancel()
+        raise cancellation from (None if task.cancelled() else task.exception())
+    return task.result()
+
+
+def returns_coroutine(function: F) -> F:
+    """Makes `unittest.mock` and `asgiref` treat a plain function as an `async def`."""
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(function)
+    else:
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return function

@@ -1,0 +1,158 @@
+"""Turns dataclasses and Pydantic models into dicts: with every field but the excluded ones, and under names that the class can read."""
+
+import dataclasses
+import sys
+from collections import deque
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, get_type_hints
+
+from ._errors import NotJson
+from ._rows import load_row
+
+_COLLECTIONS = (list, tuple, set, frozenset, deque)
+_SCALARS = (str, int, float, type(None))
+
+
+@dataclasses.dataclass(frozen=True)
+class _Field:
+    name: str
+    key: str  # Its name in the payload.
+    alias: str | None = None
+    is_excluded: bool = False
+    exclude_if: Any = None
+
+
+def dump_dataclass(value: Any) -> dict[str, object]:
+    """Leaves the fields' values to the caller, which writes times and decimals in another form than Pydantic does."""
+    fields = [field for field in _fields_of(value.__class__) if not field.is_excluded]
+    load_row(value, [field.name for field in fields])
+    members = {field.name: getattr(value, field.name) for field in fields}
+    fields = [field for field in fields if not (field.exclude_if and field.exclude_if(members[field.name]))]
+    if _has_excluded_key(value.__class__):
+        # A TypedDict is a plain dict at run time, so only Pydantic can find its excluded keys.
+        _load_rows(value)
+        return dict(_corrected(value, value.__pydantic_serializer__.to_python(value, mode="json")))
+    dumped = {field.key: members[field.name] for field in fields}
+    if _config_of(value.__class__).get("extra") == "allow":
+        declared = {field.name for field in dataclasses.fields(value)}
+        dumped |= {name: it for name, it in getattr(value, "__dict__", {}).items() if name not in declared and not name.startswith("_")}
+    return dumped
+
+
+def dump_model(model: Any) -> object:
+    _load_rows(model)
+    try:
+        dumped = model.model_dump(mode="json")
+    except ValueError as error:
+        if type(error).__name__ != "PydanticSerializationError" and not isinstance(error, UnicodeError):
+            raise
+        if error.__cause__:  # The application's own serializer raised it.
+            raise error.__cause__ from None
+        raise NotJson(str(error)) from None
+    return _corrected(model, dumped)
+
+
+def _load_rows(model: object) -> None:
+    waiting: list[Any] = [model] if "sqlalchemy.orm" in sys.modules else []
+    seen = {}  # It keeps the objects alive, so that their ids stay unique.
+    while waiting:
+        value = waiting.pop()
+        if isinstance(value, _SCALARS) or id(value) in seen:
+            continue
+        seen[id(value)] = value
+        if isinstance(value, (Mapping, *_COLLECTIONS)):
+            waiting += value.values() if isinstance(value, Mapping) else value
+        elif fields := _fields_of(value.__class__):
+            names = [field.name for field in fields if not field.is_excluded]
+            load_row(value, names)
+            if "sqlmodel" in sys.modules:  # A computed field may return a row too.
+                names += getattr(value.__class__, "model_computed_fields", ())
+            waiting += [getattr(value, name, None) for name in names]
+        if hasattr(value.__class__, "model_extra"):
+            waiting.append(getattr(value, "__pydantic_extra__", None))
+
+
+def _corrected(value: Any, dumped: Any) -> Any:
+    """Applies each object's own aliases and exclusions to Pydantic's output. Pydantic goes by the declared class, not by a subclass."""
+    if isinstance(dumped, _SCALARS):
+        return dumped
+    if getattr(value.__class__, "__pydantic_root_model__", False):
+        return _corrected(value.root, dumped)
+    if isinstance(dumped, list) and isinstance(value, _COLLECTIONS) and len(value) == len(dumped):
+        return list(map(_corrected, value, dumped))
+    if not isinstance(dumped, dict):
+        return dumped
+    if isinstance(value, Mapping):
+        by_position = dict(zip(dumped, value.values(), strict=True)) if len(value) == len(dumped) else {}
+        return {key: _corrected(value.get(key, by_position.get(key)), it) for key, it in dumped.items()}
+    fields, corrected = _fields_by_key(value.__class__), {}
+    for key, it in dumped.items():
+        field = fields.get(key) or _Field(key, key)
+        if not field.is_excluded:
+            member = it if isinstance(it, _SCALARS) else _corrected(getattr(value, str(field.name), None), it)
+            corrected[field.key if key == field.name else key] = member
+    return corrected
+
+
+@lru_cache(maxsize=1024)
+def _fields_by_key(model: Any) -> dict[str, _Field]:
+    """Finds the field for a key in Pydantic's output. A field that is sent may use the name of an excluded one as its alias."""
+    computed = [_Field(name, name, info.alias) for name, info in getattr(model, "model_computed_fields", {}).items()]
+    fields = sorted([*_fields_of(model), *computed], key=lambda field: not field.is_excluded)
+    return {field.name: field for field in fields if field.is_excluded} | {
+        **{field.alias: field for field in fields if field.alias},
+        **{field.name: field for field in fields if not field.is_excluded},
+    }
+
+
+@lru_cache(maxsize=1024)
+def _fields_of(model: Any) -> list[_Field]:
+    if dataclasses.is_dataclass(model):
+        known = getattr(model, "__pydantic_fields__", {})
+        infos = {field.name: known.get(field.name) or _declared_info(model, field) for field in dataclasses.fields(model)}
+    else:
+        infos = getattr(model, "model_fields", {})
+    return [
+        _Field(name, _key(name, info, _config_of(model)), info.serialization_alias, info.exclude is True, getattr(info, "exclude_if", None))
+        if hasattr(info, "serialization_alias")
+        else _Field(name, name)
+        for name, info in infos.items()
+    ]
+
+
+def _declared_info(model: Any, field: dataclasses.Field[Any]) -> Any:
+    """Finds a Pydantic `Field(...)` in a plain dataclass."""
+    hint = field.type
+    if isinstance(hint, str) and "pydantic" in sys.modules:
+        owner = next(parent for parent in model.__mro__ if field.name in getattr(parent, "__annotations__", ()))
+        alone = type("Alone", (), {"__annotations__": {"it": hint}, "__module__": owner.__module__})
+        with suppress(NameError, TypeError, AttributeError, SyntaxError):  # The hint may be only for type checkers.
+            hint = get_type_hints(alone, include_extras=True)["it"]
+    infos: list[Any] = [it for it in (field.default, *getattr(hint, "__metadata__", ())) if hasattr(it, "serialization_alias")]
+    return max(infos, key=lambda info: info.exclude is True, default=None)
+
+
+def _config_of(model: type) -> Mapping[str, Any]:
+    config = getattr(model, "__pydantic_config__", None) or getattr(model, "model_config", None)
+    return config if isinstance(config, Mapping) else {}
+
+
+def _key(name: str, info: Any, config: Mapping[str, Any]) -> str:
+    """Uses the alias only if the class can read the alias and can't read the name."""
+    accepted = getattr(info.validation_alias, "choices", [info.validation_alias or name])
+    if name in accepted or config.get("populate_by_name") or config.get("validate_by_name") or config.get("serialize_by_alias") is False:
+        return name
+    return str(info.serialization_alias) if info.serialization_alias in accepted else name
+
+
+@lru_cache(maxsize=1024)
+def _has_excluded_key(model: Any) -> bool:
+    def search(schema: object) -> bool:
+        if not isinstance(schema, dict):
+            return isinstance(schema, list | tuple) and any(map(search, schema))
+        excludes = schema.get("serialization_exclude") or schema.get("serialization_exclude_if")
+        return bool(schema.get("type") == "typed-dict-field" and excludes) or any(map(search, schema.values()))
+
+    return search(getattr(model, "__pydantic_core_schema__", None))

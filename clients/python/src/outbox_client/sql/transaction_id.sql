@@ -1,0 +1,2 @@
+-- Returns the id of the current transaction.
+SELECT pg_current_xact_id()::text

@@ -1,0 +1,225 @@
+"""Which transaction a call runs in: the cases that the random programs don't reach, and correct programs that must not be refused."""
+
+import asyncio
+from collections.abc import Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from typing import Any
+from unittest import mock
+
+import psycopg
+import psycopg2
+import pytest
+from sqlalchemy import text
+from sqlalchemy.ext.asyncio import async_sessionmaker
+
+from outbox_client import AsyncOutbox, NotCommitted, NotInTransaction, Outbox
+from outbox_client.testing import enqueued
+
+from .clients import CLIENTS, Client, SqlAlchemyClient, Undo, wait
+
+outbox = Outbox()
+
+
+@pytest.fixture(params=[name for name in CLIENTS if "async" in name])
+def library(request: pytest.FixtureRequest, owner_url: str, owner: Any) -> Iterator[Client]:
+    with closing(CLIENTS[request.param](owner_url, False)) as client:
+        yield client
+
+
+def only(*names: str) -> pytest.MarkDecorator:
+    return pytest.mark.parametrize("library", names, indirect=True)
+
+
+def begin(client: Client, *, nested: bool = False) -> Any:
+    if isinstance(client, SqlAlchemyClient):
+        return client.connection.begin_nested() if nested else client.connection.begin()
+    return client.outbox.transaction(client.connection)
+
+
+def call(client: Client, n: int = 1) -> Any:
+    return client.outbox.enqueue(client.connection, "orders", "t", n)
+
+
+async def call_after(gate: asyncio.Event, client: Client, n: int = 1) -> None:
+    await gate.wait()
+    await call(client, n)
+
+
+def stored(owner: Any) -> list[int]:
+    return sorted(message.payload for message in enqueued(owner))
+
+
+def test_tasks_and_coroutines_that_finish_inside_the_transaction_work(library: Client, owner: Any) -> None:
+    async def in_savepoint(coroutine: Any) -> None:
+        async with begin(library, nested=True):
+            await coroutine
+
+    async def main() -> None:
+        gate, early = asyncio.Event(), call(library, 1)
+        async with begin(library):
+            await asyncio.gather(early, call(library, 2))
+            await asyncio.create_task(in_savepoint(call(library, 3)))
+            async with begin(library, nested=True):
+                task = asyncio.create_task(call_after(gate, library, 4))
+            gate.set()
+            await task
+
+    wait(main())
+    assert stored(owner) == [1, 2, 3, 4]
+
+
+def test_a_background_task_may_open_its_own_transaction_after_the_commit(library: Client, owner: Any) -> None:
+    async def background(gate: asyncio.Event) -> None:
+        with pytest.raises(NotInTransaction, match="has ended"):
+            await call_after(gate, library)
+        async with begin(library):
+            await call(library, 2)
+
+    async def main() -> None:
+        async with begin(library):
+            task = asyncio.create_task(background(gate := asyncio.Event()))
+        gate.set()
+        await task
+
+    wait(main())
+    assert stored(owner) == [2]
+
+
+def test_a_missing_await_fails_the_commit(library: Client, owner: Any) -> None:
+    async def main() -> None:
+        with pytest.raises(NotCommitted, match="not awaited"):
+            async with begin(library):
+                await call(library)
+                forgotten = call(library)
+        async with begin(library):
+            with pytest.raises(NotInTransaction):
+                await forgotten
+            await call(library, 2)
+
+    wait(main())
+    assert stored(owner) == [2]
+
+
+@only("sqlalchemy_async_session", "sqlalchemy_async_connection")
+def test_a_branch_cannot_enqueue_after_the_rollback_of_an_implicit_transaction(library: Client, owner: Any) -> None:
+    async def branch() -> None:
+        await gate.wait()
+        await library.connection.execute(text("SELECT 1"))
+        await call(library)
+
+    async def main() -> None:
+        await call(library)
+        task = asyncio.create_task(branch())
+        await library.connection.rollback()
+        gate.set()
+        with pytest.raises(NotInTransaction):
+            await task
+        for end in (library.connection.rollback, library.connection.commit) * 2:
+            await call(library, 2)
+            await asyncio.shield(end())
+            await asyncio.create_task(call_after(gate, library, 3))
+
+    gate = asyncio.Event()
+    wait(main())
+    assert stored(owner) == [2, 2, 3, 3]
+
+
+@only("sqlalchemy_async_session")
+def test_a_branch_cannot_enqueue_in_the_session_of_a_finished_request(library: SqlAlchemyClient) -> None:
+    async def request() -> list[Any]:
+        async with async_sessionmaker(library.engine).begin() as library.connection:
+            return [asyncio.create_task(call_after(gate, library))]
+
+    gate = asyncio.Event()
+    (task,) = wait(request())
+    gate.set()
+    with pytest.raises(NotInTransaction):
+        wait(task)
+
+
+@only("psycopg_async")
+def test_a_call_that_queues_behind_the_drivers_rollback_does_not_commit_alone(library: Client, owner: Any) -> None:
+    async def main() -> None:
+        block = library.connection.transaction(force_rollback=True)
+        await block.__aenter__()
+        async with library.connection.lock:  # As if a statement were running.
+            both = asyncio.gather(block.__aexit__(None, None, None), call(library))
+            await asyncio.sleep(0)
+        await both
+
+    with pytest.raises(NotInTransaction):
+        wait(main())
+    assert stored(owner) == []
+
+
+@only("asyncpg")
+def test_a_block_that_cannot_roll_back_disconnects_and_keeps_the_applications_error(library: Client) -> None:
+    async def main() -> None:
+        with pytest.raises(Undo):
+            async with begin(library):
+                task = asyncio.create_task(library.connection.execute("SELECT pg_sleep(30)"))
+                raise Undo
+        await asyncio.gather(task, return_exceptions=True)
+
+    wait(main())
+    assert library.connection.is_closed()
+
+
+@only("psycopg", "psycopg_async", "psycopg2", "asyncpg")
+def test_a_block_notices_a_rollback_inside_it_and_allows_set_transaction(library: Client, owner: Any) -> None:
+    with pytest.raises(NotCommitted, match="ended its transaction"), library.transaction():
+        library.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        wait(call(library))
+        library.execute("ROLLBACK; BEGIN")
+        with pytest.raises(NotInTransaction):
+            wait(call(library))
+    assert stored(owner) == []
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_psycopg2_may_end_the_transaction_only_with_a_commit_after_the_last_call(end: str, owner_url: str, owner: Any) -> None:
+    with closing(psycopg2.connect(owner_url)) as connection:
+        with pytest.raises(NotInTransaction), outbox.transaction(connection):
+            connection.cursor().execute("SELECT 1")
+            getattr(connection, end)()
+            outbox.enqueue(connection, "orders", "t", 1)
+        with outbox.transaction(connection):
+            outbox.enqueue(connection, "orders", "t", 2)
+            connection.commit()
+    assert stored(owner) == [2]
+
+
+def test_a_block_on_a_closed_connection_does_not_end_normally(owner_url: str) -> None:
+    with pytest.raises(psycopg.OperationalError), outbox.transaction(connection := psycopg.connect(owner_url)):
+        connection.close()
+
+
+def test_another_thread_may_enqueue_in_a_block_but_not_open_its_own(owner: Any) -> None:
+    with ThreadPoolExecutor() as threads, outbox.transaction(owner):
+        threads.submit(outbox.enqueue, owner, "orders", "t", 1).result()
+        with pytest.raises(NotInTransaction, match="its own connection"):
+            threads.submit(outbox.transaction(owner).__enter__).result()
+    assert stored(owner) == [1]
+
+
+def test_a_framework_may_enter_use_and_leave_a_block_in_different_threads(owner: Any) -> None:
+    @contextmanager
+    def dependency() -> Generator[None]:
+        with outbox.transaction(owner):
+            yield
+
+    with ThreadPoolExecutor(1) as thread:
+        for error in (Undo(), None):
+            thread.submit((block := dependency()).__enter__).result()
+            with outbox.transaction(owner):
+                outbox.enqueue(owner, "orders", "t", 1)
+            with suppress(Undo):
+                block.__exit__(Undo if error else None, error, None)
+    assert stored(owner) == [1]
+
+
+def test_a_mock_of_the_async_outbox_can_be_awaited() -> None:
+    for double in (mock.create_autospec(AsyncOutbox, instance=True), mock.AsyncMock(spec=AsyncOutbox)):
+        wait(double.enqueue(None, "orders", "t", {}))
+        double.enqueue.assert_awaited_once()
