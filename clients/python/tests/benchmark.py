@@ -1,4 +1,4 @@
-"""Measures each library against the same SQL written by hand, and 10,000 messages at once against one by one."""
+"""Measures each library against the same SQL written by hand, for a call and a whole transaction. Also 10,000 messages at once."""
 
 import json
 import statistics
@@ -17,7 +17,7 @@ import outbox_client.django
 from outbox_client import Message, install_sql
 
 from . import servers
-from .clients import CLIENTS, Client, DjangoClient, Undo, wait
+from .clients import CLIENTS, Client, DjangoClient, SqlAlchemyClient, Undo, wait
 
 N_MESSAGES = 10_000
 N_SAMPLES = 1_000
@@ -86,11 +86,33 @@ def seconds_of_each(client: Client, calls: list[tuple[Callable[[int], Any], int]
     return seconds
 
 
-def single_calls(name: str, client: Client) -> tuple[float, float]:
-    """Returns the median seconds by package and by hand. They take turns with every call, so that the machine's load affects both."""
-    ways = by_package(client), by_hand(name, client)
+def compare(client: Client, *ways: Callable[[int], Any]) -> tuple[float, float]:
+    """Returns the median seconds of two ways. They take turns with every call, so that the machine's load affects both."""
     seconds = seconds_of_each(client, [(way, n) for n in range(N_SAMPLES) for way in ways])
     return statistics.median(seconds[0::2]), statistics.median(seconds[1::2])
+
+
+def whole_transactions(name: str, client: Client) -> tuple[float, float]:
+    """Returns the median seconds from BEGIN to COMMIT with one message, by package and by hand."""
+    connection = client.connection
+    if isinstance(client, DjangoClient | SqlAlchemyClient):
+        ours = theirs = client.transaction if isinstance(client, DjangoClient) else connection.begin
+    else:
+        ours = partial(client.outbox.transaction, connection)
+        theirs = (lambda: connection) if name == "psycopg2" else connection.transaction
+
+    def within(begin: Callable[[], Any], enqueue: Callable[[int], Any]) -> Callable[[int], Any]:
+        def run(n: int) -> None:
+            with begin():
+                enqueue(n)
+
+        async def run_async(n: int) -> None:
+            async with begin():
+                await enqueue(n)
+
+        return run_async if client.is_async else run
+
+    return compare(client, within(ours, by_package(client)), within(theirs, by_hand(name, client)))
 
 
 def seconds_one_by_one(client: Client) -> float:
@@ -115,12 +137,20 @@ def on_empty_outbox(url: str, client: Client) -> Generator[None]:
 def one_round(url: str, name: str) -> dict[str, float]:
     with closing(CLIENTS[name](url, False)) as client, client.configured(wake_queue_url="https://sqs.invalid/1/wake"):
         with on_empty_outbox(url, client):
-            ours, theirs = single_calls(name, client)
+            ours, theirs = compare(client, by_package(client), by_hand(name, client))
         with on_empty_outbox(url, client):
             one_by_one = seconds_one_by_one(client)
         with on_empty_outbox(url, client):
             at_once = seconds_at_once(client)
-    return {"call_microseconds": ours * 1e6, "call_vs_by_hand": ours / theirs, "many_vs_one_by_one": one_by_one / at_once}
+        with client.configured(wake_queue_url=""):  # These commit, and a wake would go to the network.
+            whole, whole_by_hand = whole_transactions(name, client)
+    return {
+        "call_microseconds": ours * 1e6,
+        "call_vs_by_hand": ours / theirs,
+        "transaction_microseconds": whole * 1e6,
+        "transaction_vs_by_hand": whole / whole_by_hand,
+        "many_vs_one_by_one": one_by_one / at_once,
+    }
 
 
 def medians(rounds: list[dict[str, float]]) -> dict[str, float]:
@@ -137,6 +167,7 @@ def main() -> None:
     results = {name: medians([it[name] for it in rounds]) for name in CLIENTS}
     worst = {
         "call_vs_by_hand": max(result["call_vs_by_hand"] for result in results.values()),
+        "transaction_vs_by_hand": max(result["transaction_vs_by_hand"] for result in results.values()),
         "many_vs_one_by_one": min(result["many_vs_one_by_one"] for result in results.values()),
     }
     print(json.dumps(worst | {"libraries": results}, indent=2))
