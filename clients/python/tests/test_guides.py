@@ -63,6 +63,7 @@ def test_the_django_guide_works_and_its_tests_pass_again_on_the_reused_database(
 
 def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:
     follow(project, page("sqlalchemy.md"))
+    project.run("alembic downgrade -1")
     assert queue.bodies() == ["wake"]
 
 
