@@ -222,7 +222,7 @@ def test_on_lambda_a_django_request_ends_only_after_its_wake(
 def test_django_loads_boto3_before_the_first_transaction_unless_gevent_is_installed(queue: Queue) -> None:
     script = """
 import sys, django, django.conf
-sys.modules["gevent"] = None
+sys.modules["gevent"] = sys.modules["eventlet"] = None
 django.conf.settings.configure(INSTALLED_APPS=["outbox_client.django"])
 django.setup()
 print("boto3" in sys.modules)

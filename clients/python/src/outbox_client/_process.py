@@ -10,6 +10,8 @@ from collections.abc import Callable
 from importlib.util import find_spec
 from typing import NoReturn
 
+_is_exiting = False
+
 
 def is_on_lambda() -> bool:
     return "AWS_LAMBDA_FUNCTION_NAME" in os.environ
@@ -39,8 +41,14 @@ def may_stop_without_notice() -> bool:
 
 
 def _is_in_exit_handler() -> bool:
+    """Checks the main thread too, because our exit handler never runs if another exit handler registers it."""
     main = threading.main_thread()
-    return threading.get_ident() == main.ident and not main.is_alive()
+    return _is_exiting or (threading.get_ident() == main.ident and not main.is_alive())
+
+
+def _note_exit() -> None:
+    global _is_exiting
+    _is_exiting = True
 
 
 def _is_uwsgi_master() -> bool:
@@ -82,6 +90,7 @@ def call_before_fork(action: Callable[[], None]) -> None:
 def call_before_exit(action: Callable[[], None]) -> None:
     """The workers of RQ, Celery and multiprocessing end with `os._exit`. It has no hook, so this wraps it."""
     atexit.register(action)
+    atexit.register(_note_exit)
     exit_now = os._exit
 
     @functools.wraps(exit_now)
