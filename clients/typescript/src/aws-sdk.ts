@@ -1,10 +1,10 @@
-// Loads AWS's SDK, which is optional. Bundlers accept a missing package only if it is imported directly in a `try`.
+// Loads AWS's SDK, which is optional.
 
-import { SetupError } from "./errors.js";
+import { explain, exportsOf } from "./optional.js";
 
 export async function loadSqs() {
   try {
-    return await import("@aws-sdk/client-sqs");
+    return exportsOf(await import("@aws-sdk/client-sqs"), "SendMessageCommand");
   } catch (error) {
     throw explain(error, "install @aws-sdk/client-sqs");
   }
@@ -12,12 +12,8 @@ export async function loadSqs() {
 
 export async function loadS3() {
   try {
-    return await import("@aws-sdk/client-s3");
+    return exportsOf(await import("@aws-sdk/client-s3"), "GetObjectCommand");
   } catch (error) {
     throw explain(error, "install @aws-sdk/client-s3 to read bodies from S3");
   }
-}
-
-function explain(cause: unknown, advice: string): unknown {
-  return (cause as NodeJS.ErrnoException).code?.endsWith("MODULE_NOT_FOUND") ? new SetupError(advice, { cause }) : cause;
 }

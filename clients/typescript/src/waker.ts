@@ -1,16 +1,14 @@
 // Sends wakes in the background. After a failure, the relay's timer sends the messages instead.
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { AwsClient } from "./aws-client.js";
 import { loadSqs } from "./aws-sdk.js";
 import { SetupError } from "./errors.js";
 import { regionOf } from "./region.js";
+import { deadline, until } from "./timer.js";
 
-/** At most twenty rounds a second. */
+/** At most twenty rounds a second, unless a caller waits for them. */
 const PAUSE_MS = 50;
 const TIMEOUT_MS = 2000;
-/** A longer timer would fire at once. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
 /** The limit of SQS. */
 const MAX_BATCH = 10;
 /** How many requests a round has open at once. */
@@ -42,7 +40,9 @@ export class Waker {
   #last = Promise.resolve();
   #isFailing = false;
   #hasWarnedOfName = false;
-  #nextSendAt = 0;
+  /** Aborts when the pause after the last round is over. */
+  #pause = AbortSignal.abort();
+  #skipPause = () => {};
 
   /** Outboxes with the same options share one, so that a thousand databases don't need a thousand SQS clients. */
   static shared(queueUrl: string, sqs: AwsClient | undefined, logger: Logger): Waker {
@@ -66,25 +66,30 @@ export class Waker {
       this.#warnOfInvalidName();
       return;
     }
-    if (this.#pending.size === 0) this.#last = this.#last.then(() => this.#sendRound()).catch((error) => this.#failed(error));
+    if (this.#pending.size === 0) {
+      const flushed = new Promise<void>((resolve) => {
+        this.#skipPause = resolve;
+      });
+      this.#last = this.#last.then(() => this.#sendRound(flushed)).catch((error) => this.#failed(error));
+    }
     this.#pending.add(body);
   }
 
   /** Resolves when the pending wakes have been sent or have failed, or after the timeout. */
   async flush(timeoutMs: number): Promise<void> {
-    await within(Math.min(timeoutMs, LONGEST_TIMER_MS), () => this.#last).catch(() => {});
+    this.#skipPause();
+    await until(deadline(timeoutMs), this.#last).catch(() => {});
   }
 
-  async #sendRound(): Promise<void> {
-    const pause = this.#nextSendAt - performance.now();
-    if (pause > 0) await sleep(pause);
-    this.#nextSendAt = performance.now() + PAUSE_MS;
+  async #sendRound(flushed: Promise<void>): Promise<void> {
+    await until(this.#pause, flushed).catch(() => {});
+    this.#pause = deadline(PAUSE_MS);
     const bodies = [...this.#pending];
     this.#pending.clear();
     const send = await this.#send;
     // Each loop ends at its first failure. So an outage ends the round early, and doesn't delay the process's exit for long.
     const sendBatches = async () => {
-      while (bodies.length > 0) await within(TIMEOUT_MS, (signal) => send(bodies.splice(0, MAX_BATCH), signal));
+      while (bodies.length > 0) await sendInTime(send, bodies.splice(0, MAX_BATCH));
     };
     for (const result of await Promise.allSettled(Array.from({ length: MAX_REQUESTS }, sendBatches))) {
       if (result.status === "rejected") throw result.reason;
@@ -138,15 +143,13 @@ async function connect(queueUrl: string, given: AwsClient | undefined): Promise<
   };
 }
 
-/** Rejects at the timeout even if the work ignores the signal, as the SDK does while it looks for credentials. */
-function within(timeoutMs: number, work: (signal: AbortSignal) => Promise<unknown>): Promise<unknown> {
-  const controller = new AbortController();
-  let timer: NodeJS.Timeout;
-  return new Promise((resolve, reject) => {
-    timer = setTimeout(() => {
-      reject(new DOMException("no answer in time", "TimeoutError"));
-      controller.abort();
-    }, timeoutMs);
-    work(controller.signal).then(resolve, reject);
-  }).finally(() => clearTimeout(timer));
+/** Rejects at the timeout even if the SDK ignores the signal, as it does while it looks for credentials. */
+async function sendInTime(send: Send, bodies: string[]): Promise<void> {
+  const request = new AbortController();
+  try {
+    await until(deadline(TIMEOUT_MS), send(bodies, request.signal));
+  } catch (error) {
+    request.abort();
+    throw error;
+  }
 }

@@ -1,0 +1,25 @@
+// Timers that run in real time, even while a test has fake timers.
+
+const { setTimeout, clearTimeout } = globalThis;
+/** A longer timer would fire at once. */
+const LONGEST_MS = 2 ** 31 - 1;
+
+/** Aborts after this time. Fake timers leave `AbortSignal.timeout` alone. It doesn't keep the process alive. */
+export function deadline(ms: number): AbortSignal {
+  return AbortSignal.timeout(ms > 0 ? Math.min(Math.ceil(ms), LONGEST_MS) : 0);
+}
+
+/** Settles as the work does, or rejects when the signal aborts. The process stays alive until then. */
+export function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+  const keepAlive = setTimeout(() => {}, LONGEST_MS);
+  let onAbort: () => void;
+  return new Promise<T>((resolve, reject) => {
+    onAbort = () => reject(signal.reason);
+    signal.addEventListener("abort", onAbort);
+    if (signal.aborted) onAbort();
+    work.then(resolve, reject);
+  }).finally(() => {
+    clearTimeout(keepAlive);
+    signal.removeEventListener("abort", onAbort);
+  });
+}
