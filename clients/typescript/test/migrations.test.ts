@@ -100,3 +100,21 @@ test("--prisma refuses the folder of schema.prisma, and reports a folder that it
   assert.deepEqual(readdirSync(folder), ["schema.prisma"]);
   assert.match(await cli("--prisma", join(folder, "migration")), /^created the folder .*\/migration: .*\nwrote /);
 });
+
+test("--drizzle fills only the newest migration, and only an empty one for the outbox", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "outbox-migrations-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  // The layout of drizzle-kit 1.0. The guide's test covers the older one.
+  const generate = (name: string) => {
+    mkdirSync(join(folder, name));
+    writeFileSync(join(folder, name, "migration.sql"), "-- A custom migration\r\n");
+  };
+  await assert.rejects(cli("--drizzle", folder), /has no migrations/);
+  generate("20990101000000_outbox");
+  generate("20990102000000_users");
+  await assert.rejects(cli("--drizzle", folder), /_users.* is not an empty one for the outbox/);
+  generate("20990103000000_outbox");
+  assert.match(await cli("--drizzle", folder), /^wrote .*20990103000000_outbox/);
+  await assert.rejects(cli("--drizzle", folder, "--from", "15"), /is not an empty one/);
+  assert.equal(readFileSync(join(folder, "20990103000000_outbox/migration.sql"), "utf8"), installSql());
+});
