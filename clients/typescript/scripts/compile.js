@@ -45,7 +45,9 @@ rmSync("dist", { recursive: true, force: true });
 // The script `check` checks the types. Doing that here would make every install from git download all the database libraries.
 execSync("tsc --noCheck", { stdio: "inherit" });
 execSync("tsc --noCheck --module commonjs --outDir dist/cjs", { stdio: "inherit" });
-// tsc turns `await import` into a `require` in a callback. That is outside the `try`, so bundlers would insist on the optional SDK.
+// tsc turns `await import` into a `require` in a callback. That is outside the `try`, so bundlers would insist on optional packages.
 const DEFERRED_REQUIRE = /await Promise\.resolve\(\)\.then\(\(\) => __importStar\((require\("[^"]+"\))\)\)/g;
-writeFileSync("dist/cjs/aws-sdk.js", read("dist/cjs/aws-sdk.js").replace(DEFERRED_REQUIRE, "$1"));
+for (const file of ["dist/cjs/aws-sdk.js", "dist/cjs/adapters/typeorm-transactional.js"]) {
+  writeFileSync(file, read(file).replace(DEFERRED_REQUIRE, "$1"));
+}
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');

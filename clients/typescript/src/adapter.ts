@@ -5,7 +5,7 @@ export type Row = Record<string, unknown>;
 export interface Adapter<Tx, Options = never> {
   /** The client or pool that the outbox was created with. */
   readonly db: unknown;
-  /** Runs the work in a new transaction. Resolves only after a commit. */
+  /** Runs the work in a new transaction. It commits if the work resolves, and rolls back if the work rejects. */
   transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T>;
   /** Whether this is an open transaction. It gets whatever the caller passed, and must not query the database. */
   inTransaction(tx: Tx): boolean;

@@ -6,7 +6,9 @@ import { MessageIdConflictError, MessageRefusedError, SetupError } from "./error
 interface DriverError {
   code?: unknown;
   message?: string;
+  errno?: unknown;
   cause?: DriverError;
+  original?: DriverError;
   meta?: DriverError & { driverAdapterError?: { cause?: { originalCode?: string; originalMessage?: string } } };
 }
 
@@ -35,9 +37,14 @@ export function translate(error: unknown, schema: string): unknown {
   return error;
 }
 
+export function sqlState(error: unknown): unknown {
+  return unwrap(error ?? {}).code;
+}
+
 function unwrap(error: DriverError): DriverError {
   const prisma = error.meta?.driverAdapterError?.cause;
   if (prisma) return { code: prisma.originalCode, message: prisma.originalMessage ?? "" };
-  // Prisma before version 7 uses `meta`, and Drizzle uses `cause`.
-  return error.meta ?? error.cause ?? error;
+  // Prisma before version 7 uses `meta`, Drizzle uses `cause`, and Sequelize uses `original`.
+  const { code, errno, message = "" } = error.meta ?? error.cause ?? error.original ?? error;
+  return { code: typeof errno === "string" ? errno : code, message }; // Bun has the SQLSTATE in `errno`.
 }

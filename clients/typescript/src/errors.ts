@@ -8,6 +8,13 @@ export class NotInTransactionError extends OutboxError {
   override name = "NotInTransactionError";
 }
 
+/** The advice names no way to begin a transaction. A new one around the call alone would part the message from its data. */
+export function notInTransaction(): NotInTransactionError {
+  return new NotInTransactionError(
+    "tx is not an open transaction: pass the transaction that writes your data, and await the call before that transaction ends",
+  );
+}
+
 /** The message breaks a limit, so trying again won't help. Roll the transaction back. */
 export class MessageRefusedError extends OutboxError {
   override name = "MessageRefusedError";
@@ -26,7 +33,7 @@ export class MessageIdConflictError extends MessageRefusedError {
   override name = "MessageIdConflictError";
 }
 
-/** The database has no outbox or an old one, or the login lacks a right. */
+/** The database has no outbox or an old one, the login lacks a right, or the library's results can't be read. */
 export class SetupError extends OutboxError {
   override name = "SetupError";
 }

@@ -8,7 +8,7 @@ export {
   SetupError,
   UnreadableMessageError,
 } from "./errors.js";
-export type { Message } from "./message.js";
+export type { Message, MessageOf } from "./message.js";
 export { messageIdFor } from "./message-id.js";
 export { Outbox, type OutboxOptions } from "./outbox.js";
 export type { MessageRef } from "./statements.js";

@@ -3,15 +3,16 @@
 import { types } from "node:util";
 import { MessageRefusedError } from "./errors.js";
 import { UUID } from "./message-id.js";
+import { bytesOf, isThenable, kindOf, toJson } from "./payload.js";
 import type { TraceContext } from "./trace.js";
 
-export interface Message {
+export interface Message<Type extends string = string, Payload = unknown> {
   /** The name of a destination in the relay's settings. */
   destination: string;
   /** For example `order.placed.v1`. */
-  messageType: string;
+  messageType: Type;
   /** A string is sent as it is, and bytes arrive as the same bytes. Anything else becomes JSON, with a `bigint` as a string. */
-  payload: unknown;
+  payload: Payload;
   /** On FIFO targets, the messages of a group are sent in order. */
   messageGroup?: string | number | bigint | null | undefined;
   /** A UUID, usually from `messageIdFor`. The default is a new one. */
@@ -28,6 +29,14 @@ export interface Message {
   traceparent?: string | null | undefined;
   tracestate?: string | null | undefined;
 }
+
+/** `Events` is the map from message type to payload type. It is `unknown` for an outbox that has none. */
+export type TypeIn<Events> = unknown extends Events ? string : keyof Events & string;
+
+export type PayloadIn<Events, Type> = unknown extends Events ? unknown : Events[Type & keyof Events];
+
+/** A message of any type in the map, with that type's payload. */
+export type MessageOf<Events> = { [Type in TypeIn<Events>]: Message<Type, PayloadIn<Events, Type>> }[TypeIn<Events>];
 
 export const FIELDS = new Set<string>([
   "destination",
@@ -126,55 +135,7 @@ function headers(field: string, value: unknown): object | undefined {
   return entries.length > 0 ? Object.fromEntries(entries) : undefined;
 }
 
-export function bytesOf(payload: unknown): Buffer | undefined {
-  if (ArrayBuffer.isView(payload)) return Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
-  return types.isAnyArrayBuffer(payload) ? Buffer.from(payload) : undefined;
-}
-
 function payloadText(payload: unknown): string {
-  if (typeof payload === "string") return text("payload", payload);
   if (payload === undefined) refuse("payload", "is missing");
-  const json = toJson(payload);
-  // Only a payload that became JSON is free of cycles, and safe to search.
-  if (json === undefined ? isThenable(payload) : holdsThenable(payload))
-    refuse("payload", "is or contains a promise: add the missing await");
-  if (json === undefined) refuse("payload", "can't be turned into JSON: it is circular or a function, or its toJSON fails");
-  if (json === "null" && payload !== null) refuse("payload", "must not be NaN, Infinity or an invalid Date");
-  if (json === "{}" && kindOf(payload) !== "Object") refuse("payload", `would be empty as JSON, because its type is ${kindOf(payload)}`);
-  return json;
-}
-
-/** The queries of Prisma and other libraries are not real Promises. */
-function isThenable(value: unknown): boolean {
-  return typeof (value as PromiseLike<unknown> | null)?.then === "function";
-}
-
-/** Searches the values that `JSON.stringify` visits. */
-function holdsThenable(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  if (isThenable(value)) return true;
-  const shown: unknown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
-  return typeof shown === "object" && shown !== null && (isThenable(shown) || Object.values(shown).some(holdsThenable));
-}
-
-/** For example "Object", "Map" or "Promise". */
-function kindOf(value: unknown): string {
-  return Object.prototype.toString.call(value).slice("[object ".length, -1);
-}
-
-export function toJson(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    // A replacer is much slower, so only values that need one get it.
-    return toJsonWithBigints(value);
-  }
-}
-
-function toJsonWithBigints(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value, (_, member) => (typeof member === "bigint" ? String(member) : member));
-  } catch {
-    return undefined;
-  }
+  return typeof payload === "string" ? text("payload", payload) : toJson(payload);
 }

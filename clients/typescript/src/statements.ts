@@ -1,5 +1,4 @@
 // Binds the statements in the folder sql. Parameters and results are all text, which every driver treats alike.
-// The one column is named `result`, which no camel-case plugin changes.
 
 import { STATEMENTS } from "./generated/statements.js";
 import { type Arguments, text, time, uuid } from "./message.js";
@@ -11,6 +10,8 @@ export type MessageRef = string | bigint | { destination: string; messageId: str
 export interface Statement {
   sql: string;
   values: (string | null)[];
+  /** Any other result is an error. */
+  expected: RegExp;
 }
 
 export class Statements {
@@ -37,30 +38,32 @@ export class Statements {
         message.tracestate,
         message.content_type,
       ].map((value) => value ?? null),
+      expected: /^\d+$/,
     };
   }
 
   enqueueMany(messages: Arguments[]): Statement {
-    return { sql: this.#sql.enqueue_many, values: [JSON.stringify(messages)] };
+    return { sql: this.#sql.enqueue_many, values: [JSON.stringify(messages)], expected: /^[\d,]+$/ };
   }
 
   cancel(message: MessageRef): Statement {
-    return { sql: typeof message === "object" ? this.#sql.cancel : this.#sql.cancel_by_id, values: identify(message) };
+    return {
+      sql: typeof message === "object" ? this.#sql.cancel : this.#sql.cancel_by_id,
+      values: identify(message),
+      expected: /^(cancelled|too_late|not_found)$/,
+    };
   }
 
   reschedule(message: MessageRef, availableAt: Date): Statement {
     return {
       sql: typeof message === "object" ? this.#sql.reschedule : this.#sql.reschedule_by_id,
       values: [...identify(message), time("availableAt", availableAt)],
+      expected: /^(rescheduled|too_late|not_found)$/,
     };
   }
 
   receive(consumer: string, messageId: string): Statement {
-    return { sql: this.#sql.receive, values: [text("consumer", consumer), uuid("messageId", messageId)] };
-  }
-
-  probe(): Statement {
-    return { sql: this.#sql.probe, values: [] };
+    return { sql: this.#sql.receive, values: [text("consumer", consumer), uuid("messageId", messageId)], expected: /^(true|false)$/ };
   }
 }
 

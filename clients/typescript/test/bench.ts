@@ -1,5 +1,6 @@
 // Prints the speed ratios of each library. Its arguments select libraries by name, and --calls and --many shorten a trial run.
 
+import { randomUUID } from "node:crypto";
 import { parseArgs } from "node:util";
 import { createDatabase, type Database } from "./support/database.js";
 import { type Library, libraries } from "./support/libraries.js";
@@ -44,19 +45,41 @@ async function measure(library: Library, database: Database) {
   // With a wake queue, so that the cost of tracking the commit is included.
   const outbox = library.createOutbox({ wakeQueueUrl: "http://127.0.0.1/unused", sqs: { send: async () => {} } });
 
+  const json = (n: number) => JSON.stringify(payloadOf(n));
+  function sameSql(tx: unknown, n: number) {
+    const sql = library.byHand.bind(null, tx);
+    return sql`SELECT outbox.enqueue_strict(${"orders"}::text, ${"order.placed.v1"}::text, ${json(n)}::text,
+        ${null}::text, ${null}::text::uuid, ${null}::text::jsonb, ${null}::text::timestamptz, ${null}::text, ${null}::text, ${null}::text,
+        ${null}::text)::text AS result`;
+  }
+
   const call = await outbox.transaction(async (tx) => {
     const sql = library.byHand.bind(null, tx);
-    const json = (n: number) => JSON.stringify(payloadOf(n));
     const ways = {
       ours: (n: number) => outbox.enqueue(tx, messageOf(n)),
-      sameSql: (n: number) => sql`SELECT outbox.enqueue_strict(${"orders"}::text, ${"order.placed.v1"}::text, ${json(n)}::text,
-        ${null}::text, ${null}::text::uuid, ${null}::text::jsonb, ${null}::text::timestamptz, ${null}::text, ${null}::text, ${null}::text,
-        ${null}::text)::text AS result`,
+      sameSql: (n: number) => sameSql(tx, n),
       shortestSql: (n: number) => sql`SELECT outbox.enqueue(${"orders"}, ${"order.placed.v1"}, ${json(n)}::text)`,
     };
     await medians(WARM_UP, ways);
     return medians(CALLS, ways);
   });
+
+  // A row of the application's and its message, from BEGIN to the confirmed commit.
+  const insert = (tx: unknown) => library.byHand.bind(null, tx)`INSERT INTO note VALUES (${randomUUID()}) RETURNING text`;
+  const transactions = {
+    ours: (n: number) =>
+      outbox.transaction(async (tx) => {
+        await insert(tx);
+        await outbox.enqueue(tx, messageOf(n));
+      }),
+    byHand: (n: number) =>
+      library.ownTransaction(async (tx) => {
+        await insert(tx);
+        await sameSql(tx, n);
+      }),
+  };
+  await medians(WARM_UP, transactions);
+  const whole = await medians(CALLS, transactions);
 
   const messages = Array.from({ length: MANY }, (_, n) => messageOf(n));
   const ways = {
@@ -72,6 +95,8 @@ async function measure(library: Library, database: Database) {
     call_microseconds: Math.round(call.ours * 1000),
     call_vs_by_hand: rounded(call.ours / call.sameSql),
     call_vs_shortest_sql: rounded(call.ours / call.shortestSql),
+    transaction_microseconds: Math.round(whole.ours * 1000),
+    transaction_vs_by_hand: rounded(whole.ours / whole.byHand),
     at_once_milliseconds: Math.round(many.atOnce),
     many_vs_one_by_one: rounded(many.oneByOne / many.atOnce),
   };
@@ -91,6 +116,7 @@ for (const [name, connect] of Object.entries(libraries)) {
 }
 const worst = {
   call_vs_by_hand: Math.max(...Object.values(results).map((result) => result.call_vs_by_hand)),
+  transaction_vs_by_hand: Math.max(...Object.values(results).map((result) => result.transaction_vs_by_hand)),
   many_vs_one_by_one: Math.min(...Object.values(results).map((result) => result.many_vs_one_by_one)),
 };
 console.log(JSON.stringify({ ...worst, libraries: results }, null, 2));

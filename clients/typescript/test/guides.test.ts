@@ -1,7 +1,7 @@
 // Runs the code of the guides, straight from their pages. A block that starts with "// PATH" is a file, and an sh block has commands.
 
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createQueue } from "./support/aws.js";
@@ -16,8 +16,15 @@ const SUBSTITUTES: [RegExp, string][] = [
 
 const TSCONFIG = { compilerOptions: { strict: true, module: "nodenext", types: ["node"], skipLibCheck: true, noEmit: true } };
 
+interface Project {
+  files?: Record<string, string>;
+  /** Commands to run before the page's own, and after them. */
+  before?: string[];
+  after?: string[];
+}
+
 /** Follows a page in a new folder, which finds the tests' packages above it. `ownTables` stands for the service's earlier migrations. */
-async function follow(t: TestContext, page: string, ownTables: string, ownFiles: Record<string, string> = {}) {
+async function follow(t: TestContext, page: string, ownTables: string, { files: ownFiles, before = [], after = ["tsc"] }: Project = {}) {
   const database = await createDatabase({ isEmpty: true });
   t.after(() => database.drop());
   await database.owner.query(ownTables);
@@ -39,7 +46,7 @@ async function follow(t: TestContext, page: string, ownTables: string, ownFiles:
 
   // With NODE_TEST_CONTEXT set, the guide's own test run would skip its files.
   const script = commands.map((command) => SUBSTITUTES.find(([pattern]) => pattern.test(command))?.[1] ?? command);
-  const output = await run("bash", ["-euc", ["unset NODE_TEST_CONTEXT", ...script, "tsc"].join("\n")], {
+  const output = await run("bash", ["-euc", ["unset NODE_TEST_CONTEXT", ...before, ...script, ...after].join("\n")], {
     cwd,
     env: { DATABASE_URL: database.ownerUrl, OUTBOX_WAKE_QUEUE_URL: wakes.url },
   });
@@ -58,12 +65,36 @@ test("the guide for Prisma works, in at most 15 lines of the service's own", asy
   writeFileSync(join(cwd, "src/service.ts"), service);
   await run("tsx", ["src/service.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl, OUTBOX_WAKE_QUEUE_URL: wakes.url } });
   assert.equal((await wakes.receive())[0]?.Body, "wake");
+
+  for (const readme of ["README.md", "clients/typescript/README.md"]) {
+    await t.test(`the example of ${readme} sends its order`, async () => {
+      const examples = [...readFileSync(inCheckout(readme), "utf8").matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? "");
+      assert.equal(examples.length, 1);
+      const setUp = 'import { prisma } from "./db.js"; const customer = "Ada";';
+      const outbox = examples[0]?.includes("createOutbox") ? "" : 'import { outbox } from "./orders.js";';
+      writeFileSync(join(cwd, "src/readme.ts"), `${setUp}${outbox}\n${examples[0]}await prisma.$disconnect();`);
+      await database.owner.query('DELETE FROM outbox.message; TRUNCATE "Order" RESTART IDENTITY');
+      await run("tsx", ["src/readme.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl } });
+      assert.deepEqual((await database.owner.query("SELECT payload FROM outbox.message")).rows, [{ payload: '{"id":1,"customer":"Ada"}' }]);
+    });
+  }
 });
 
-test("the guide for TypeScript works with Drizzle", async (t) => {
+test("the guide for TypeScript works with Drizzle, after an earlier migration", async (t) => {
   const config = 'export default { dialect: "postgresql", schema: "src/orders.ts", dbCredentials: { url: process.env.DATABASE_URL } };';
-  const { wakes } = await follow(t, "typescript", "CREATE TABLE orders (id uuid PRIMARY KEY, customer text NOT NULL)", {
-    "drizzle.config.ts": config,
+  const { wakes } = await follow(t, "typescript", "CREATE TABLE receipts (order_id uuid)", {
+    files: { "drizzle.config.ts": config },
+    before: ["drizzle-kit generate --name orders", "drizzle-kit migrate"],
+  });
+  assert.equal((await wakes.receive())[0]?.Body, "wake");
+});
+
+test("the guide for NestJS works with both @Transactional packages", async (t) => {
+  const folder = inCheckout("clients/typescript/test/nestjs");
+  const files = Object.fromEntries(readdirSync(folder).map((name) => [`src/${name}`, readFileSync(join(folder, name), "utf8")]));
+  const { wakes } = await follow(t, "nestjs", "CREATE TABLE orders (id serial PRIMARY KEY, customer text NOT NULL)", {
+    files: { ...files, "package.json": '{ "type": "commonjs" }' },
+    after: ["tsc --noEmit false --experimentalDecorators --emitDecoratorMetadata", "node --test src/app.test.js"],
   });
   assert.equal((await wakes.receive())[0]?.Body, "wake");
 });

@@ -39,11 +39,12 @@ main();
 const NPM = ["--yes", "--prefer-offline", "npm@11.19.1"];
 const npm = (cwd: string, ...args: string[]) => run("npx", [...NPM, ...args, "--prefer-offline", "--no-audit", "--no-fund"], { cwd });
 
-async function install(name: string, source: string): Promise<string> {
+const OTHER_PACKAGES = ["pg@8.23.1", "@types/pg@8.23.1", "@types/node@20.19.25"];
+
+function createProject(name: string): string {
   const project = join(work, name);
   mkdirSync(project);
   writeFileSync(join(project, "package.json"), "{}");
-  await npm(project, "install", source, "pg@8.23.1", "@types/pg@8.23.1", "@types/node@20.19.25");
   return project;
 }
 
@@ -67,9 +68,11 @@ async function assertDelivers(t: TestContext, cwd: string): Promise<void> {
   }
 }
 
-test("the packed file installs and delivers", async (t) => {
+// npm installs the packed file for all other tests.
+test("the packed file installs with pnpm and delivers", async (t) => {
   const file = (await run(inCheckout("clients/typescript/build"), [work])).trim();
-  const cwd = await install("from-file", join(work, file));
+  const cwd = createProject("from-file");
+  await run("pnpm", ["add", "--prefer-offline", "--config.strict-dep-builds=true", join(work, file), ...OTHER_PACKAGES], { cwd });
   await assertDelivers(t, cwd);
 });
 
@@ -85,7 +88,8 @@ test("a git URL installs and delivers, also from the lock file", async (t) => {
   await git("commit", "--message", "A copy");
   const url = `git+file://${repository}#${(await git("rev-parse", "HEAD")).trim()}::path:clients/typescript`;
 
-  const cwd = await install("from-git", url);
+  const cwd = createProject("from-git");
+  await npm(cwd, "install", url, ...OTHER_PACKAGES);
   await npm(cwd, "ci");
   await assertDelivers(t, cwd);
 });

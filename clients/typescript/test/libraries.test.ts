@@ -6,16 +6,23 @@ import { createRequire } from "node:module";
 import { after, type TestContext, test } from "node:test";
 import { inspect } from "node:util";
 import { PrismaPg } from "@prisma/adapter-pg";
+import { drizzle as drizzleOnPg } from "drizzle-orm/node-postgres";
 import createKnex from "knex";
-import { NotInTransactionError } from "outbox-relay-client";
+import { Kysely, ParseJSONResultsPlugin, PostgresDialect } from "kysely";
+import { NotInTransactionError, Outbox, SetupError } from "outbox-relay-client";
 import { createOutbox as forDrizzle } from "outbox-relay-client/drizzle";
 import { createOutbox as forKnex } from "outbox-relay-client/knex";
+import { createOutbox as forKysely } from "outbox-relay-client/kysely";
 import { createOutbox as forPg } from "outbox-relay-client/pg";
+import { createOutbox as forPostgres } from "outbox-relay-client/postgres";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
+import { assertEnqueued, assertNotEnqueued } from "outbox-relay-client/testing";
 import pg from "pg";
+import postgres from "postgres";
 import { PrismaClient } from "./generated/client.js";
 import { messageOf } from "./support/cases.js";
 import { createDatabase } from "./support/database.js";
+import { run } from "./support/environment.js";
 import { libraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
 
@@ -49,8 +56,8 @@ async function roundTrips(t: TestContext, connect: (typeof libraries)[string], i
 
 for (const [name, connect] of Object.entries(libraries)) {
   for (const isPooled of [false, true]) {
-    // With `prepare: false`, postgres.js 3 asks for the parameters' types before every query.
-    const expected = name === "postgres.js 3" && isPooled ? 2 : 1;
+    // With `prepare: false`, postgres.js 3 asks for the parameters' types before every query. Through Drizzle, so does version 4.
+    const expected = (name === "postgres.js 3" && isPooled) || name === "Drizzle on postgres.js" ? 2 : 1;
     test(`${name}${isPooled ? " with a pooler's settings" : ""}: round trips of each call: ${expected}`, async (t) => {
       assert.deepEqual(await roundTrips(t, connect, isPooled), Array(5).fill(expected));
     });
@@ -132,3 +139,106 @@ test("Prisma: an extended client keeps its types, and is no transaction", async 
   assert.equal(loud, "HELLO");
   await assert.rejects(outbox.enqueue(prisma, messageOf()), NotInTransactionError);
 });
+
+test("a single client refuses a second transaction while the first one's work runs", async (t) => {
+  const client = new pg.Client(database.applicationUrl);
+  await client.connect();
+  t.after(() => client.end());
+  const outboxes = [forPg(client), forDrizzle(drizzleOnPg(client))] as Outbox<unknown>[];
+  for (const first of outboxes) {
+    for (const second of outboxes)
+      await first.transaction(() =>
+        assert.rejects(
+          second.transaction(async () => {}),
+          /pass a Pool/,
+        ),
+      );
+  }
+});
+
+test("hooks that change results don't make a new message a duplicate", async (t) => {
+  const sql = postgres(database.ownerUrl, { transform: postgres.pascal });
+  const knex = createKnex({ client: "pg", connection: database.ownerUrl, postProcessResponse: (result) => result.rows });
+  const kysely = new Kysely({ dialect: new PostgresDialect({ pool: database.owner }), plugins: [new ParseJSONResultsPlugin()] });
+  t.after(() => Promise.all([sql.end(), knex.destroy()]));
+  for (const outbox of [forPostgres(sql), forKnex(knex), forKysely(kysely)] as Outbox<unknown>[]) {
+    assert.equal(await outbox.transaction((tx) => outbox.receive(tx, "revenue", randomUUID())), true);
+    await assertEnqueued(outbox, { id: await outbox.transaction((tx) => outbox.enqueue(tx, messageOf())) });
+  }
+});
+
+test("an own adapter's unexpected result rolls back, even if the error is caught", async () => {
+  const { db, transaction, inTransaction, query } = forPg(database.owner).adapter;
+  const messageId = randomUUID();
+  for (const shape of [undefined, [], [[], {}], [{ result: true }], [{ result: "TRUE" }], [{ a: "false", b: "true" }]]) {
+    const odd: typeof query = (tx, sql, values) =>
+      query(tx, sql, values).then((rows) => (sql.includes("receive") ? (shape as never) : rows));
+    const outbox = new Outbox({ db, transaction, inTransaction, query: odd });
+    await assert.rejects(
+      outbox.transaction((tx) => outbox.receive(tx, "revenue", messageId).catch(() => {})),
+      SetupError,
+    );
+  }
+  const outbox = new Outbox({ db, transaction, inTransaction, query });
+  assert.equal(await outbox.transaction((tx) => outbox.receive(tx, "revenue", messageId)), true);
+});
+
+test("Drizzle: a statement that fails just before the COMMIT doesn't look like a commit", async () => {
+  let failLate = () => {};
+  const logQuery = (sql: string) => sql === "commit" && failLate();
+  database.owner.once("acquire", (client) => {
+    failLate = () => void client.query("SELECT 1 / 0").catch(() => {});
+  });
+  const outbox = forDrizzle(drizzleOnPg(database.owner, { logger: { logQuery } }));
+  await assert.rejects(
+    outbox.transaction((tx) => outbox.enqueue(tx, messageOf())),
+    /rolled back/,
+  );
+});
+
+test("Drizzle: a commit resolves although the pool is closing", async () => {
+  const pool = new pg.Pool({ connectionString: database.applicationUrl });
+  const outbox = forDrizzle(drizzleOnPg(pool));
+  const id = await outbox.transaction((tx) => {
+    void pool.end();
+    return outbox.enqueue(tx, messageOf());
+  });
+  await assertEnqueued(forPg(database.owner), { id });
+});
+
+test("postgres.js: the work may return an array of queries", async (t) => {
+  const sql = postgres(database.applicationUrl);
+  t.after(() => sql.end());
+  const outbox = forPostgres(sql);
+  await outbox.transaction((tx) => [tx`INSERT INTO note VALUES ('array')`, outbox.enqueue(tx, messageOf())] as never);
+  assert.equal((await sql`SELECT FROM note WHERE text = 'array'`).length, 1);
+});
+
+test("knex: a transaction and a savepoint may commit by hand", async (t) => {
+  const knex = createKnex({ client: "pg", connection: database.ownerUrl });
+  t.after(() => knex.destroy());
+  const outbox = forKnex(knex);
+  await outbox.transaction(async (trx) => {
+    await trx.transaction((inner) => void outbox.enqueue(inner, messageOf({ payload: "by hand" })).then(inner.commit, inner.rollback));
+    await trx.commit();
+  });
+  await assertEnqueued(outbox, { payload: "by hand" });
+});
+
+for (const event of ["unhandledRejection", "uncaughtException"]) {
+  test(`a refusal in a function that nobody awaits rolls back, in a process that survives an ${event}`, async () => {
+    const program = `
+      import { createOutbox } from "outbox-relay-client/pg";
+      import pg from "pg";
+      process.on("${event}", () => {});
+      const outbox = createOutbox(new pg.Pool({ connectionString: process.env.DATABASE_URL, allowExitOnIdle: true }));
+      const announce = async (tx, payload) => { await outbox.enqueue(tx, { destination: "orders", messageType: "half", payload }); };
+      await outbox.transaction(async (tx) => {
+        announce(tx, undefined);
+        await announce(tx, {});
+      }).catch((error) => console.log(error.name, process.listenerCount("${event}")));`;
+    const output = await run("node", ["--input-type=module", "--eval", program], { env: { DATABASE_URL: database.applicationUrl } });
+    assert.equal(output, "MessageRefusedError 1\n");
+    await assertNotEnqueued(forPg(database.owner), { messageType: "half" });
+  });
+}

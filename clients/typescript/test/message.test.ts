@@ -38,6 +38,42 @@ test("a view on a larger buffer sends only its own bytes", async () => {
   assert.deepEqual((await stored({ payload: buffer })).body, Buffer.from([1, 255, 254, 4]));
 });
 
+class Money {
+  readonly #cents = 5;
+  get cents() {
+    return this.#cents;
+  }
+}
+
+test("payloads have the same bytes as in release 0.3.0", async () => {
+  class Order {
+    id = 7;
+    password = "s3cret";
+    toJSON() {
+      return { id: this.id };
+    }
+  }
+  const twice = { a: 1 };
+  const expected: [unknown, string][] = [
+    [{ z: "Zoë\n", a: [1.5, -0, 1e21, null, undefined], left: undefined, method() {} }, '{"z":"Zoë\\n","a":[1.5,0,1e+21,null,null]}'],
+    [[new Order(), new (class {})(), Object.create(null), twice, twice], '[{"id":7},{},{},{"a":1},{"a":1}]'],
+    [[1n, new Date(0), new URL("http://localhost")], '["1","1970-01-01T00:00:00.000Z","http://localhost/"]'],
+    [[Buffer.from([1]), new Uint8Array([1])], '[{"type":"Buffer","data":[1]},{"0":1}]'],
+    [null, "null"],
+    [false, "false"],
+  ];
+  for (const [payload, bytes] of expected) assert.equal((await stored({ payload })).body.toString(), bytes);
+});
+
+test("an error in the application's toJSON stays its own", async () => {
+  const own = new RangeError("no price yet");
+  await assert.rejects(stored({ payload: { toJSON: () => assert.fail(own) } }), (error) => error === own);
+});
+
+test("a tenant without a schema's name doesn't get the default outbox", () => {
+  for (const schema of ["", null as never]) assert.throws(() => outbox.forSource("acme", { schema }), /schema name "" is not allowed/);
+});
+
 test("a value that would be changed or lost is refused", async () => {
   const circular: Record<string, unknown> = {};
   circular.self = circular;
@@ -50,6 +86,11 @@ test("a value that would be changed or lost is refused", async () => {
       { toJSON: () => ({ price: Promise.resolve(1) }) },
       new Map([[1, 2]]),
       new Blob(["a"]),
+      ...[new Map([[1, 2]]), new Set([1]), /a/, new ArrayBuffer(1), new URLSearchParams("a=b"), new Money()].map((value) => ({
+        a: [value],
+      })),
+      ...[Number.NaN, Number.POSITIVE_INFINITY, new Date(Number.NaN)].map((value) => ({ value })),
+      { error: Object.assign(new Error("a"), { code: 1 }) },
       new Error("a"),
       () => {},
       "\ud83d",

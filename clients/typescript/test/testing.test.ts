@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, beforeEach, test } from "node:test";
+import { expect } from "expect";
 import type { Message } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/pg";
 import { assertEnqueued, assertNotEnqueued, clear, enqueued, type Filter, Relay, withRollback } from "outbox-relay-client/testing";
@@ -108,4 +109,78 @@ test("a client in place of the outbox is named in the error", async () => {
   for (const call of [() => assertEnqueued(client, {}), () => clear(client), () => withRollback(client, async () => {})]) {
     await assert.rejects(call, /must be the outbox that createOutbox returned/);
   }
+});
+
+test("a filter takes Jest's matchers in any place", async () => {
+  const messageId = "0190a0b0-0000-7000-8000-00000000000a";
+  await enqueue(messageOf({ payload: { id: "a", lines: [{ sku: "x", n: 2 }] }, messageId }));
+  const matching: Filter[] = [
+    { payload: expect.objectContaining({ id: "a" }) },
+    { payload: { id: expect.any(String) } },
+    { payload: { lines: [{ sku: expect.anything(), n: 2 }] } },
+    { payload: { lines: expect.arrayContaining([expect.objectContaining({ n: 2 })]) } },
+    { destination: expect.stringMatching(/^ord/), headers: null, messageId: messageId.toUpperCase() },
+  ];
+  for (const filter of matching) {
+    await assertEnqueued(outbox, filter);
+    await assert.rejects(assertNotEnqueued(outbox, filter), /found 1/);
+  }
+  await assertNotEnqueued(outbox, { payload: { id: expect.any(Number) } });
+  await assertNotEnqueued(outbox, { payload: expect.not.objectContaining({ id: "a" }) });
+});
+
+test("a filter that can never match is refused, even by an empty outbox", async () => {
+  const sinonMatcher = { test: () => true, message: "any" };
+  const onlyBeforeJson = [expect.any(Date), expect.objectContaining({ id: 1n })];
+  for (const value of [/a/, () => true, String, Symbol(), new Set(), Promise.resolve(), Number.NaN, sinonMatcher, ...onlyBeforeJson]) {
+    for (const filter of [{ payload: value }, { payload: { a: [value] } }, { messageType: value }, value]) {
+      await assert.rejects(assertNotEnqueued(outbox, filter as Filter), TypeError);
+    }
+  }
+});
+
+test("inside withRollback, the helpers see its messages without tx", () =>
+  withRollback(outbox, async (tx) => {
+    await outbox.enqueue(tx, messageOf());
+    await assert.rejects(assertNotEnqueued(outbox), /found 1/);
+  }));
+
+test("withRollback fails for a refused call that lacks an await", async () => {
+  const forgetful = withRollback(outbox, async (tx) => void outbox.enqueue(tx, messageOf({ payload: "" })));
+  await assert.rejects(forgetful, { name: "MessageRefusedError" });
+});
+
+test("code that has a transaction only because of withRollback fails", async (t) => {
+  const client = new pg.Client(database.ownerUrl);
+  await client.connect();
+  t.after(() => client.end());
+  await withRollback(createOutbox(client), async (testTx) => {
+    for (const db of [client, testTx]) {
+      const service = createOutbox(db);
+      await assert.rejects(service.enqueue(db, messageOf()), /a transaction only in this test/);
+      await assertEnqueued(service, { id: await service.transaction((tx) => service.enqueue(tx, messageOf())) });
+    }
+  });
+  await assertNotEnqueued(outbox);
+});
+
+test("a map of events checks the calls and the helpers", async () => {
+  interface Events {
+    placed: { id: bigint; at: Date };
+    paid: { cents: number };
+  }
+  const typed = outbox.typed<Events>().forSource("acme");
+  await withRollback(typed, async (tx) => {
+    await typed.enqueue(tx, { destination: "orders", messageType: "placed", payload: { id: 1n, at: new Date(0) } });
+    const { payload } = await assertEnqueued(typed, { messageType: "placed", payload: { id: 1n, at: expect.any(String) } });
+    assert.deepEqual(payload satisfies { id: string; at: string }, { id: "1", at: "1970-01-01T00:00:00.000Z" });
+    // @ts-expect-error The type is misspelt.
+    await assertNotEnqueued(typed, { messageType: "payed" });
+    // @ts-expect-error The field belongs to another type.
+    await assertNotEnqueued(typed, { messageType: "paid", payload: { id: 1n } });
+    // @ts-expect-error The payload belongs to another type.
+    await typed.enqueue(tx, { destination: "orders", messageType: "placed", payload: { cents: 5 } });
+    // @ts-expect-error The type is misspelt.
+    await typed.enqueueMany(tx, [{ destination: "orders", messageType: "payed", payload: { cents: 5 } }]);
+  });
 });

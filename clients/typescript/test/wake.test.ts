@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, type TestContext, test } from "node:test";
 import { SQS } from "@aws-sdk/client-sqs";
+import type { APIGatewayProxyHandlerV2 } from "aws-lambda";
 import type { OutboxOptions } from "outbox-relay-client";
 import { installSql } from "outbox-relay-client/migrations";
 import { createOutbox } from "outbox-relay-client/pg";
@@ -212,7 +213,45 @@ test("a bundled handler sends its wake before Lambda freezes it", async (t) => {
     const handler = outbox.flushAfter(() => outbox.transaction((tx) => outbox.enqueue(tx, message)));
     handler().then(() => process.exit());`;
   writeFileSync("dist/handler.js", program);
-  await run("esbuild", ["dist/handler.js", "--bundle", "--minify", "--platform=node", "--outfile=dist/bundle.cjs"]);
-  await run("node", ["dist/bundle.cjs"], { env: { DATABASE_URL: database.applicationUrl, OUTBOX_WAKE_QUEUE_URL: queue.url } });
-  assert.deepEqual(bodies(await queue.receive()), ["wake"]);
+  const banner = '--banner:js=import { createRequire } from "node:module"; const require = createRequire(import.meta.url);';
+  const formats = { cjs: [], mjs: ["--format=esm", "--splitting", banner] };
+  for (const [extension, flags] of Object.entries(formats)) {
+    const output = ["--outdir=dist/bundle", `--out-extension:.js=.${extension}`];
+    await run("esbuild", ["dist/handler.js", "--bundle", "--minify", "--platform=node", ...output, ...flags]);
+    await run("node", [`dist/bundle/handler.${extension}`], {
+      env: { DATABASE_URL: database.applicationUrl, OUTBOX_WAKE_QUEUE_URL: queue.url },
+    });
+    assert.deepEqual(bodies(await queue.receive()), ["wake"], extension);
+  }
+});
+
+test("a handler keeps its type, and doesn't wait for the pause between wakes", async () => {
+  let sent = 0;
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: `${endpoint}/unused`, sqs: { send: async () => sent++ } });
+  const plain: APIGatewayProxyHandlerV2 = async () => String(outbox.wake());
+  const handler: APIGatewayProxyHandlerV2 = outbox.flushAfter(plain);
+  const invoke = () => handler({} as never, {} as never, () => {});
+  await invoke();
+  void invoke();
+  await new Promise(setImmediate);
+  assert.equal(sent, 2);
+});
+
+test("wakes go out under fake timers and after them, and the process exits", async () => {
+  const program = `
+    import timers from "@sinonjs/fake-timers";
+    import { createOutbox } from "outbox-relay-client/pg";
+    let onSend;
+    const outbox = createOutbox({}, { wakeQueueUrl: "http://127.0.0.1/unused", sqs: { send: async () => onSend() } });
+    const wake = () => new Promise((resolve) => { onSend = resolve; outbox.wake(); });
+    await wake();
+    const clock = timers.install();
+    await wake();
+    clock.tick(3_600_000);
+    await wake();
+    await outbox.flush();
+    clock.uninstall();
+    await wake();
+    console.log("sent");`;
+  assert.equal(await run("node", ["--input-type=module", "--eval", program]), "sent\n");
 });

@@ -1,7 +1,7 @@
 import { CompiledQuery, type IsolationLevel, type Kysely, type Transaction } from "kysely";
-import type { Adapter, Row } from "../adapter.js";
+import type { Row } from "../adapter.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
-import { hasEnded, notingEnd } from "./ended.js";
+import type { Library } from "../transaction/traits.js";
 
 export interface TransactionOptions {
   isolationLevel?: IsolationLevel;
@@ -9,14 +9,28 @@ export interface TransactionOptions {
 
 /** The outbox for Kysely. */
 export function createOutbox<Tables>(db: Kysely<Tables>, options?: OutboxOptions): Outbox<Transaction<Tables>, TransactionOptions> {
-  const adapter: Adapter<Transaction<Tables>, TransactionOptions> = {
+  const adapter: Library<Transaction<Tables>, TransactionOptions> = {
     db,
     transaction(work, { isolationLevel } = {}) {
       const builder = isolationLevel ? db.transaction().setIsolationLevel(isolationLevel) : db.transaction();
-      return builder.execute(notingEnd(work));
+      return builder.execute(work);
     },
-    inTransaction: (tx) => tx.isTransaction === true && !hasEnded(tx),
-    query: async (tx, sql, values) => (await tx.executeQuery<Row>(CompiledQuery.raw(sql, values))).rows,
+    inTransaction: (tx) => tx.isTransaction === true,
+    query: async (tx, sql, values) => (await tx.withoutPlugins().executeQuery<Row>(CompiledQuery.raw(sql, values))).rows,
+    traits: {
+      roles: {
+        executeQuery: "query",
+        getExecutor: "builder",
+        insertInto: "builder",
+        updateTable: "builder",
+        deleteFrom: "builder",
+        mergeInto: "builder",
+        with: "builder",
+      },
+      queuesStatements: true,
+      hasObjectPerTransaction: true,
+      hidesRollback: true,
+    },
   };
   return new Outbox(adapter, options);
 }

@@ -1,7 +1,7 @@
 import type { ClientBase, Pool } from "pg";
-import type { Adapter } from "../adapter.js";
 import { OutboxError } from "../errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
+import type { Library } from "../transaction/traits.js";
 
 const ISOLATION_LEVELS = ["read committed", "repeatable read", "serializable"] as const;
 
@@ -9,19 +9,24 @@ export interface TransactionOptions {
   isolationLevel?: (typeof ISOLATION_LEVELS)[number];
 }
 
-/** For a client in `outbox.transaction`: whether its work is still running. pg's own status changes only after the commit's answer. */
-const ours = new WeakMap<ClientBase, boolean>();
+/** The clients on which this module has begun a transaction. Before version 8.21, pg doesn't report a client's status. */
+const ours = new WeakSet<ClientBase>();
 
 /** The outbox for pg (node-postgres). With a `Client` in place of a `Pool`, run only one transaction at a time. */
 export function createOutbox(db: Pool | ClientBase, options?: OutboxOptions): Outbox<ClientBase, TransactionOptions> {
-  const adapter: Adapter<ClientBase, TransactionOptions> = {
+  const adapter: Library<ClientBase, TransactionOptions> = {
     db,
     transaction: (work, settings) => ("totalCount" in db ? onPool(db, work, settings) : onClient(db, work, settings)),
     inTransaction(client: ClientBase & { getTransactionStatus?(): string | null }) {
       const status = client.getTransactionStatus?.();
-      return ours.get(client) ?? (status === "T" || status === "E");
+      return ours.has(client) || status === "T" || status === "E";
     },
     query: async (client, sql, values) => (await client.query(sql, values)).rows,
+    traits: {
+      roles: { query: "query" },
+      queuesStatements: true,
+      onlyConnection: db && !("totalCount" in db) ? db : undefined,
+    },
   };
   return new Outbox(adapter, options);
 }
@@ -51,19 +56,15 @@ async function onClient<T>(
   if (isolationLevel && !ISOLATION_LEVELS.includes(isolationLevel)) {
     throw new TypeError(`isolationLevel must be one of: ${ISOLATION_LEVELS.join(", ")}`);
   }
-  if (ours.has(client)) throw new OutboxError("a Client runs one transaction at a time: pass a Pool to createOutbox");
-  ours.set(client, false);
   try {
     await client.query(isolationLevel ? `BEGIN ISOLATION LEVEL ${isolationLevel}` : "BEGIN");
-    ours.set(client, true);
+    ours.add(client);
     const result = await work(client);
-    ours.set(client, false);
     // Postgres answers COMMIT with ROLLBACK, and no error, if a statement has failed.
     const { command } = await client.query("COMMIT");
     if (command !== "COMMIT") throw new OutboxError("the transaction was rolled back, because one of its statements failed");
     return result;
   } catch (error) {
-    ours.set(client, false);
     await client.query("ROLLBACK").catch(onFailedRollback);
     throw error;
   } finally {

@@ -1,19 +1,30 @@
 import type { Sql, TransactionSql } from "postgres";
-import type { Adapter } from "../adapter.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
-import { hasEnded, notingEnd } from "./ended.js";
-import { queryPostgresJs } from "./postgres-query.js";
+import type { Library } from "../transaction/traits.js";
+
+const TEXT_OID = 25;
 
 /** The outbox for postgres.js. A transaction's options are those of `sql.begin`, such as `"isolation level serializable"`. */
 export function createOutbox<Types extends Record<string, unknown>>(
   sql: Sql<Types>,
   options?: OutboxOptions,
 ): Outbox<TransactionSql<Types>, string> {
-  const adapter: Adapter<TransactionSql<Types>, string> = {
+  const adapter: Library<TransactionSql<Types>, string> = {
     db: sql,
-    transaction: <T>(work: (tx: TransactionSql<Types>) => Promise<T>, mode = "") => sql.begin(mode, notingEnd(work)) as Promise<T>,
-    inTransaction: (tx) => typeof tx.savepoint === "function" && !hasEnded(tx),
-    query: queryPostgresJs,
+    transaction: <T>(work: (tx: TransactionSql<Types>) => Promise<T>, mode = "") => sql.begin(mode, work) as Promise<T>,
+    inTransaction: (tx) => typeof tx.savepoint === "function",
+    query(tx, statement, values) {
+      // By default, postgres.js first asks the server for the parameters' types. Version 4 doesn't if the types are given.
+      // Version 3 asks unless the statement is prepared, which `prepare: false` forbids.
+      const typed = values.map((value) => tx.typed(value, TEXT_OID));
+      return tx.unsafe(statement, typed as never[], { prepare: true }).execute();
+    },
+    traits: {
+      roles: { savepoint: "savepoint", begin: "savepoint", rollback: "rollback", "()": "query", unsafe: "query", file: "query" },
+      queuesStatements: true,
+      hasObjectPerTransaction: true,
+      hidesRollback: true,
+    },
   };
   return new Outbox(adapter, options);
 }

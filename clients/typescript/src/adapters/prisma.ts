@@ -1,6 +1,6 @@
-import type { Adapter, Row } from "../adapter.js";
+import type { Row } from "../adapter.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
-import { hasEnded, notingEnd } from "./ended.js";
+import type { Library } from "../transaction/traits.js";
 
 interface PrismaTransaction {
   $queryRawUnsafe(sql: string, ...values: unknown[]): PromiseLike<unknown>;
@@ -15,12 +15,17 @@ export function createOutbox<Tx extends PrismaTransaction, Options>(
   prisma: PrismaClient<Tx, Options>,
   options?: OutboxOptions,
 ): Outbox<Tx, Options> {
-  const adapter: Adapter<Tx, Options> = {
+  const adapter: Library<Tx, Options> = {
     db: prisma,
-    transaction: (work, settings) => prisma.$transaction(notingEnd(work), settings),
+    transaction: (work, settings) => prisma.$transaction(work, settings),
     // Prisma removes `$connect` from the client of a transaction.
-    inTransaction: (tx) => typeof tx.$queryRawUnsafe === "function" && !Reflect.get(tx, "$connect") && !hasEnded(tx),
+    inTransaction: (tx) => typeof tx.$queryRawUnsafe === "function" && !Reflect.get(tx, "$connect"),
     query: async (tx, sql, values) => (await tx.$queryRawUnsafe(sql, ...values)) as Row[],
+    traits: {
+      roles: { $transaction: "savepoint", $executeRaw: "query", $executeRawUnsafe: "query", $queryRaw: "query", $queryRawUnsafe: "query" },
+      queuesStatements: true,
+      hidesRollback: true,
+    },
   };
   return new Outbox(adapter, options);
 }

@@ -1,22 +1,22 @@
-import type { DataSource, EntityManager } from "typeorm";
-import type { Adapter } from "../adapter.js";
+import type { DataSource, EntityManager, EntitySubscriberInterface, QueryRunner } from "typeorm";
 import { Outbox, type OutboxOptions } from "../outbox.js";
-import { hasEnded, notingEnd } from "./ended.js";
+import type { Library } from "../transaction/traits.js";
+import { typeormTransactional } from "./typeorm-transactional.js";
 
 export interface TransactionOptions {
   isolationLevel?: "READ COMMITTED" | "REPEATABLE READ" | "SERIALIZABLE";
 }
 
+const WRITES = "query sql save insert upsert update increment decrement delete remove softDelete softRemove restore recover".split(" ");
+
 /** The outbox for TypeORM. A transaction is its `EntityManager`, so with a query runner pass `queryRunner.manager`. */
 export function createOutbox(db: DataSource | EntityManager, options?: OutboxOptions): Outbox<EntityManager, TransactionOptions> {
-  const adapter: Adapter<EntityManager, TransactionOptions> = {
+  const runner = (db as EntityManager | undefined)?.queryRunner;
+  const adapter: Library<EntityManager, TransactionOptions> = {
     db,
-    transaction(work, { isolationLevel } = {}) {
-      // A query runner's manager serves all of that runner's transactions, so it never ends.
-      const body = "queryRunner" in db && db.queryRunner ? work : notingEnd(work);
-      return isolationLevel ? db.transaction(isolationLevel, body) : db.transaction(body);
-    },
-    inTransaction: (manager) => manager.queryRunner?.isTransactionActive === true && !hasEnded(manager),
+    transaction: (work, { isolationLevel } = {}) => (isolationLevel ? db.transaction(isolationLevel, work) : db.transaction(work)),
+    // A query builder has the query runner too, but can't run our SQL.
+    inTransaction: (manager) => manager.queryRunner?.isTransactionActive === true && typeof manager.query === "function",
     async query(manager, sql, values) {
       try {
         return await manager.query(sql, values);
@@ -26,6 +26,37 @@ export function createOutbox(db: DataSource | EntityManager, options?: OutboxOpt
         throw error;
       }
     },
+    traits: {
+      roles: { transaction: "savepoint", ...Object.fromEntries(WRITES.map((method) => [method, "query"])) },
+      queuesStatements: true,
+      hidesRollback: true,
+      rollsBackIfSavepointFails: true,
+      onlyConnection: runner,
+      afterCommit,
+      framework: () => (runner ? undefined : typeormTransactional("connection" in db ? db.connection : db)),
+    },
   };
   return new Outbox(adapter, options);
+}
+
+const callbacks = new WeakMap<QueryRunner, Set<() => void>>();
+
+// TypeORM reports the end of a savepoint with the same events. The transaction is then still active.
+const subscriber: EntitySubscriberInterface = {
+  afterTransactionCommit({ queryRunner }) {
+    if (queryRunner.isTransactionActive) return;
+    for (const callback of callbacks.get(queryRunner) ?? []) callback();
+    callbacks.delete(queryRunner);
+  },
+  afterTransactionRollback({ queryRunner }) {
+    if (!queryRunner.isTransactionActive) callbacks.delete(queryRunner);
+  },
+};
+
+function afterCommit({ queryRunner }: EntityManager, callback: () => void): void {
+  if (!queryRunner) return;
+  // Not in createOutbox, because `initialize` replaces the list.
+  const { subscribers } = queryRunner.connection;
+  if (!subscribers.includes(subscriber)) subscribers.push(subscriber);
+  callbacks.set(queryRunner, (callbacks.get(queryRunner) ?? new Set()).add(callback));
 }

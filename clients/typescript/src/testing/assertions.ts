@@ -1,22 +1,31 @@
 import { AssertionError } from "node:assert";
 import { inspect } from "node:util";
+import type { PayloadIn, TypeIn } from "../message.js";
 import type { Outbox } from "../outbox.js";
-import { type EnqueuedMessage, enqueued } from "./database.js";
+import { type AsJson, type EnqueuedMessage, enqueued } from "./database.js";
 import { type Filter, matcher } from "./filter.js";
 
 const MOST_LISTED = 10;
 
 /** Returns the one matching message. Fails if there is none, or more than one. */
-export async function assertEnqueued<Tx, Options>(outbox: Outbox<Tx, Options>, filter: Filter, tx?: Tx): Promise<EnqueuedMessage> {
+export async function assertEnqueued<Tx, Options, Events = unknown, Type extends TypeIn<Events> = TypeIn<Events>>(
+  outbox: Outbox<Tx, Options, Events>,
+  filter: Filter<Events, Type>,
+  tx?: Tx,
+): Promise<EnqueuedMessage<AsJson<PayloadIn<Events, Type>>>> {
   const matches = matcher(filter);
-  const all = await enqueued(outbox, {}, tx);
+  const all = await enqueued<Tx, Options, Events, Type>(outbox, {}, tx);
   const found = all.filter(matches);
   if (found.length > 1) fail(`expected one message with ${show(filter)}, but found ${found.length}`, found);
   return found[0] ?? fail(`expected a message with ${show(filter)}, but none of the outbox's ${all.length} matches`, all);
 }
 
 /** Fails if a message matches. */
-export async function assertNotEnqueued<Tx, Options>(outbox: Outbox<Tx, Options>, filter: Filter = {}, tx?: Tx): Promise<void> {
+export async function assertNotEnqueued<Tx, Options, Events = unknown, Type extends TypeIn<Events> = TypeIn<Events>>(
+  outbox: Outbox<Tx, Options, Events>,
+  filter: Filter<Events, Type> = {},
+  tx?: Tx,
+): Promise<void> {
   const found = await enqueued(outbox, filter, tx);
   if (found.length > 0) fail(`expected no message with ${show(filter)}, but found ${found.length}`, found);
 }

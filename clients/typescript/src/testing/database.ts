@@ -1,20 +1,36 @@
 // Reads and resets a test's outbox.
 
 import { translate } from "../database-errors.js";
-import { SetupError } from "../errors.js";
+import { notInTransaction, SetupError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
+import type { PayloadIn, TypeIn } from "../message.js";
 import type { Outbox } from "../outbox.js";
+import { queryText } from "../result.js";
 import { render } from "../schema-name.js";
+import { transact } from "../transaction/begin.js";
+import { scopeOf, scopesAround } from "../transaction/lookup.js";
+import type { Library } from "../transaction/traits.js";
 import { type Filter, matcher } from "./filter.js";
 
-export interface EnqueuedMessage {
+/** A payload's type after it has been stored. Text and bytes are parsed if they are JSON, so their type is unknown. */
+export type AsJson<Payload> = Payload extends string | ArrayBufferView | ArrayBuffer ? unknown : Parsed<Payload>;
+
+type Parsed<T> = T extends { toJSON(): infer Json }
+  ? Json
+  : T extends bigint
+    ? string
+    : T extends object
+      ? { [Key in keyof T]: Parsed<T[Key]> }
+      : T;
+
+export interface EnqueuedMessage<Payload = unknown> {
   /** The id that `enqueue` returned. */
   id: string;
   messageId: string;
   destination: string;
   messageType: string;
   /** Parsed if it is JSON. Otherwise a string, or a `Buffer` if it is sent as base64. */
-  payload: unknown;
+  payload: Payload;
   /** The payload's bytes. */
   body: Buffer;
   messageGroup: string | null;
@@ -29,32 +45,52 @@ export interface EnqueuedMessage {
 type StoredMessage = Omit<EnqueuedMessage, "payload" | "body" | "availableAt"> & { payload: string; availableAt: string | null };
 
 /**
- * Lists the matching messages, oldest first, whether they have been sent or not. With `tx`, it includes that transaction's.
+ * Lists the matching messages, oldest first, whether they have been sent or not. With `tx` or inside `withRollback`, it
+ * includes that transaction's.
  *
  * A login that has only `outbox_producer` must pass `tx`, and sees only that transaction's messages.
  */
-export async function enqueued<Tx, Options>(outbox: Outbox<Tx, Options>, filter: Filter = {}, tx?: Tx): Promise<EnqueuedMessage[]> {
+export async function enqueued<Tx, Options, Events = unknown, Type extends TypeIn<Events> = TypeIn<Events>>(
+  outbox: Outbox<Tx, Options, Events>,
+  filter: Filter<Events, Type> = {},
+  tx?: Tx,
+): Promise<EnqueuedMessage<AsJson<PayloadIn<Events, Type>>>[]> {
   const matches = matcher(filter);
-  const mayRead = (await run(outbox, STATEMENTS.may_read, tx)) === "true";
-  if (!mayRead && !(tx && outbox.adapter.inTransaction(tx))) {
+  requireOutbox(outbox);
+  const open = tx ?? transactionOfTest(outbox.adapter);
+  const mayRead = (await run(outbox, STATEMENTS.may_read, open)) === "true";
+  if (!mayRead && !(open && (scopeOf(open) || outbox.adapter.inTransaction(open)))) {
     throw new SetupError("this login can't read committed messages: test as the schema's owner, or pass the open transaction");
   }
-  const stored: StoredMessage[] = JSON.parse(await run(outbox, mayRead ? STATEMENTS.enqueued : STATEMENTS.enqueued_in_transaction, tx));
-  return stored.map(decode).filter(matches);
+  const stored: StoredMessage[] = JSON.parse(await run(outbox, mayRead ? STATEMENTS.enqueued : STATEMENTS.enqueued_in_transaction, open));
+  return stored.map(decode).filter(matches) as EnqueuedMessage<AsJson<PayloadIn<Events, Type>>>[];
+}
+
+/** Another transaction would not see the test's messages, so `assertNotEnqueued` would always pass. */
+function transactionOfTest<Tx>(library: Library<Tx>): Tx | undefined {
+  const ofFramework = library.traits?.framework?.()?.current;
+  if (ofFramework && library.inTransaction(ofFramework)) return ofFramework;
+  const scope = scopesAround().findLast(({ transaction }) => transaction.begunBy === "test" && transaction.db === library.db);
+  return scope?.live?.tx as Tx | undefined;
 }
 
 /** Deletes all messages and inbox rows, so that a test starts with none. It needs the schema's owner. Use it only on a test database. */
-export async function clear<Tx, Options>(outbox: Outbox<Tx, Options>, tx?: Tx): Promise<void> {
-  await run(outbox, STATEMENTS.clear, tx);
+export async function clear<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Options, Events>, tx?: Tx): Promise<void> {
+  requireOutbox(outbox);
+  await run(outbox, STATEMENTS.clear, tx ?? transactionOfTest(outbox.adapter));
 }
 
 /** Runs a test in a transaction, and always rolls it back. */
-export async function withRollback<Tx, Options>(outbox: Outbox<Tx, Options>, test: (tx: Tx) => Promise<unknown>): Promise<void> {
+export async function withRollback<Tx, Options, Events = unknown>(
+  outbox: Outbox<Tx, Options, Events>,
+  test: (tx: Tx) => Promise<unknown>,
+): Promise<void> {
   requireOutbox(outbox);
   const rollback = new Error("rolled back at the end of the test");
   try {
-    await outbox.transaction(async (tx) => {
+    await transact(outbox.adapter, "test", async (tx) => {
       await test(tx);
+      await scopeOf(tx)?.finish(); // A failed call that lacks an await fails the test.
       throw rollback;
     });
   } catch (error) {
@@ -63,12 +99,12 @@ export async function withRollback<Tx, Options>(outbox: Outbox<Tx, Options>, tes
 }
 
 /** Runs a statement in the given transaction or else in a new one. */
-async function run<Tx, Options>(outbox: Outbox<Tx, Options>, sql: string, tx: Tx | undefined): Promise<string> {
-  requireOutbox(outbox);
-  const query = (open: Tx) => outbox.adapter.query(open, render(sql, outbox.schema), []);
+async function run<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Options, Events>, sql: string, tx: Tx | undefined): Promise<string> {
+  // After the end of its transaction, a producer's login would see no messages at all.
+  if (tx && scopeOf(tx) && !scopeOf(tx)?.live) throw notInTransaction();
+  const query = (open: Tx) => queryText(outbox.adapter, open, render(sql, outbox.schema));
   try {
-    const rows = await (tx ? query(tx) : outbox.transaction(query));
-    return String(rows[0]?.result);
+    return await (tx ? query(tx) : outbox.transaction(query));
   } catch (error) {
     throw translate(error, outbox.schema);
   }

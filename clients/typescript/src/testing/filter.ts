@@ -1,39 +1,112 @@
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, types } from "node:util";
 import { asObject } from "../consumer/json.js";
-import { bytesOf, FIELDS, type Message, toJson } from "../message.js";
+import { FIELDS, type Message, type PayloadIn, type TypeIn } from "../message.js";
+import { bytesOf, isThenable, toJson } from "../payload.js";
 import type { EnqueuedMessage } from "./database.js";
 
-/** The values that a message must have. An object in `payload` or `headers` matches one that has more keys. */
-export type Filter = Partial<Message> & { id?: string };
-
-/** Throws for a filter that could match by mistake: with a misspelt name, or with a value that is undefined. */
-export function matcher(filter: Filter): (message: EnqueuedMessage) => boolean {
-  const conditions = Object.entries(filter);
-  for (const [field, expected] of conditions) {
-    if (field !== "id" && !FIELDS.has(field)) throw new TypeError(`a message has no field ${field}`);
-    if (expected === undefined) throw new TypeError(`the filter's ${field} is undefined`);
-  }
-  return (message) => conditions.every(([field, expected]) => matches(message, field as keyof Filter, expected));
+/** A matcher of Jest or Vitest, such as `expect.any(String)`. */
+interface Matcher {
+  asymmetricMatch(actual: unknown): boolean;
 }
 
-function matches(message: EnqueuedMessage, field: keyof Filter, expected: unknown): boolean {
+/** A part of a payload, with matchers in any place. */
+type Like<T> = unknown extends T
+  ? unknown
+  : Matcher | (T extends Date | Uint8Array ? T : T extends object ? { [Key in keyof T]?: Like<T[Key]> } : T);
+
+type Fields = Omit<Message, "messageType" | "payload"> & { id: string };
+
+/** The values that a message must have. An object in `payload` or `headers` matches one that has more keys. */
+export type Filter<Events = unknown, Type extends TypeIn<Events> = TypeIn<Events>> = {
+  [Field in keyof Fields]?: Like<Fields[Field]>;
+} & { messageType?: Type | Matcher; payload?: Like<PayloadIn<Events, Type>> };
+
+type Test = (actual: unknown) => boolean;
+
+/** Throws for a filter that could match or miss by mistake, even if the outbox is empty. */
+export function matcher(filter: object): (message: EnqueuedMessage) => boolean {
+  if (!asObject(filter) || isMatcher(filter) || isThenable(filter) || Symbol.iterator in filter || types.isRegExp(filter)) {
+    throw new TypeError("a filter must be a plain object, such as { messageType }");
+  }
+  const tests = Object.entries(filter).map(([field, expected]) => fieldTest(field, expected));
+  return (message) => tests.every((test) => test(message));
+}
+
+function fieldTest(field: string, expected: unknown): (message: EnqueuedMessage) => boolean {
+  if (field !== "id" && !FIELDS.has(field)) throw new TypeError(`a message has no field ${field}`);
+  if (expected === undefined) throw new TypeError(`the filter's ${field} is undefined`);
   if (field === "payload") {
     const bytes = typeof expected === "string" ? Buffer.from(expected) : bytesOf(expected);
-    return bytes ? bytes.equals(message.body) : contains(message.payload, expected);
+    if (bytes) return (message) => bytes.equals(message.body);
   }
-  // A number as group or correlation id is stored as text.
-  return contains(message[field], typeof expected === "number" ? String(expected) : expected);
+  const test = valueTest(asStored(field, expected), field, true);
+  return (message) => test(message[field as keyof EnqueuedMessage]);
 }
 
-/** Compares both as JSON, so that a `Date` or a `bigint` matches the string that it became. */
-function contains(actual: unknown, expected: unknown): boolean {
+/** Converts a value as `enqueue` and Postgres do. */
+function asStored(field: string, expected: unknown): unknown {
+  if (field === "payload" || isMatcher(expected)) return expected;
+  if (field === "headers") return expected ?? { asymmetricMatch: (actual: unknown) => isDeepStrictEqual(actual, {}) };
+  if (expected === null) return null;
+  if (field === "availableAt") return types.isDate(expected) ? expected : new Date(expected as string);
+  if (typeof expected !== "string" && typeof expected !== "bigint" && !Number.isFinite(expected)) refuse(field);
+  return field === "messageId" ? String(expected).toLowerCase() : String(expected);
+}
+
+/** Compares as JSON, so that a `Date` or a `bigint` matches the string that it became. Inside an array, objects must match whole. */
+function valueTest(expected: unknown, path: string, isPartial: boolean): Test {
+  if (isMatcher(expected)) {
+    if (path !== "availableAt" && asksForDateOrBigint(expected)) refuse(path);
+    return (actual) => matchesWith(expected, actual);
+  }
+  if (expected === undefined) return (actual) => actual === undefined;
+  if (Array.isArray(expected)) {
+    const tests = Array.from(expected, (item, index) => valueTest(item ?? null, `${path}[${index}]`, false));
+    return (actual) => Array.isArray(actual) && actual.length === tests.length && tests.every((test, index) => test(actual[index]));
+  }
   const object = asObject(expected);
-  if (!object || "toJSON" in object) return isDeepStrictEqual(asJson(actual), asJson(expected));
-  const members = asObject(actual);
-  return members !== undefined && Object.entries(object).every(([name, value]) => contains(members[name], value));
+  if (object && ("~standard" in object || isThenable(object) || typeof object.test === "function")) refuse(path);
+  if (object && !("toJSON" in object) && Object.keys(object).length > 0) return objectTest(object, path, isPartial);
+
+  const json = asJson(expected, path);
+  if (isPartial && isDeepStrictEqual(json, {})) return (actual) => asObject(actual) !== undefined;
+  return (actual) => isDeepStrictEqual(types.isDate(actual) ? actual.toJSON() : actual, json);
 }
 
-function asJson(value: unknown): unknown {
-  const json = toJson(value);
-  return json === undefined ? undefined : JSON.parse(json);
+function objectTest(expected: Record<string, unknown>, path: string, isPartial: boolean): Test {
+  const tests = Object.entries(expected).map(([name, value]) => ({ name, test: valueTest(value, `${path}.${name}`, isPartial) }));
+  return (actual) => {
+    const members = asObject(actual);
+    if (!members || !tests.every(({ name, test }) => test(members[name]))) return false;
+    return isPartial || Object.keys(members).every((name) => Object.hasOwn(expected, name));
+  };
+}
+
+function isMatcher(value: unknown): value is Matcher {
+  return typeof (value as Matcher | null | undefined)?.asymmetricMatch === "function";
+}
+
+/** A matcher sees the stored JSON, in which both have become strings. Jest and Vitest keep a matcher's argument in `sample`. */
+function asksForDateOrBigint(value: unknown): boolean {
+  if (value === Date || value === BigInt || types.isDate(value) || typeof value === "bigint") return true;
+  if (isMatcher(value)) return asksForDateOrBigint(Reflect.get(value, "sample"));
+  return typeof value === "object" && value !== null && !("~standard" in value) && Object.values(value).some(asksForDateOrBigint);
+}
+
+function matchesWith(expected: Matcher, actual: unknown): boolean {
+  const outcome: unknown = expected.asymmetricMatch(actual);
+  if (typeof outcome !== "boolean") throw new TypeError("a matcher in a filter must return true or false, so it can't be async");
+  return outcome;
+}
+
+function asJson(value: unknown, path: string): unknown {
+  try {
+    return JSON.parse(toJson(value));
+  } catch {
+    return refuse(path);
+  }
+}
+
+function refuse(path: string): never {
+  throw new TypeError(`the filter's ${path} can never match: use a JSON value, or a matcher of Jest or Vitest such as expect.any(String)`);
 }

@@ -6,23 +6,10 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 import { MessageRefusedError, NotInTransactionError, OutboxError } from "outbox-relay-client";
 import { messageOf } from "../support/cases.js";
-import { Declined, payloads, type Setup } from "./setup.js";
+import { Declined, notesOf, type Setup } from "./setup.js";
 
 export function transactionCases(setup: Setup): void {
-  /** Writes a note and its message. */
-  async function write(tx: unknown, text: string, { thenFail = false } = {}): Promise<string> {
-    await sql(tx)`INSERT INTO note VALUES (${text}) RETURNING text`;
-    await setup.outbox.enqueue(tx, messageOf({ payload: text }));
-    if (thenFail) throw new Declined();
-    return text;
-  }
-
-  const sql = (tx: unknown) => setup.library.byHand.bind(null, tx);
-
-  async function assertCommitted(...texts: string[]): Promise<void> {
-    const { rows } = await setup.database.owner.query("SELECT text FROM note ORDER BY text");
-    assert.deepEqual({ notes: rows.map((row) => row.text), messages: await payloads(setup) }, { notes: texts, messages: texts });
-  }
+  const { sql, write, assertCommitted } = notesOf(setup);
 
   test("a commit keeps the data and the message, and a rollback neither", async () => {
     assert.equal(await setup.outbox.transaction((tx) => write(tx, "a")), "a");

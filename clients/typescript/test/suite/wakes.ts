@@ -84,13 +84,12 @@ export function wakeCases(setup: Setup): void {
     assert.deepEqual(await sent(), [1, 0]);
   });
 
-  test("the library's own transaction sends no wake, and warns once", async () => {
+  test("the library's own transaction wakes if the library reports commits, and otherwise warns once", async () => {
     const { outbox, sent, warnings } = watched();
     await setup.library.ownTransaction(async (tx) => {
       await outbox.enqueue(tx, messageOf());
       await outbox.enqueue(tx, messageOf());
     });
-    assert.deepEqual(await sent(), []);
-    assert.equal(warnings.length, 1);
+    assert.deepEqual([await sent(), warnings.length], setup.library.reportsCommits ? [[2], 0] : [[], 1]);
   });
 }

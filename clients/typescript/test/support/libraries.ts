@@ -5,7 +5,8 @@ import { sql as drizzleSql } from "drizzle-orm";
 import { drizzle as drizzleOnPg } from "drizzle-orm/node-postgres";
 import { drizzle as drizzleOnPostgres } from "drizzle-orm/postgres-js";
 import createKnex, { type Knex } from "knex";
-import { CamelCasePlugin, Kysely, sql as kyselySql, PostgresDialect, type Transaction } from "kysely";
+import * as kysely from "kysely";
+import * as olderKysely from "kysely-0.28";
 import type { Outbox, OutboxOptions } from "outbox-relay-client";
 import { createOutbox as forDrizzle } from "outbox-relay-client/drizzle";
 import { createOutbox as forKnex } from "outbox-relay-client/knex";
@@ -30,6 +31,12 @@ export interface Library<Tx = unknown, Options = unknown> {
   /** A transaction that the library begins itself. */
   ownTransaction(work: Work<Tx>): Promise<unknown>;
   savepoint(tx: Tx, work: Work<Tx>): Promise<unknown>;
+  /** `savepoint` has to write its SQL by hand. */
+  lacksSavepoints?: boolean;
+  /** The package sees the commit of the library's own transactions. */
+  reportsCommits?: boolean;
+  /** Another object for the same transaction. */
+  derive?(tx: Tx): Tx;
   /** Runs SQL as a user of the library would. */
   byHand(tx: Tx, sql: TemplateStringsArray, ...values: (string | null)[]): PromiseLike<unknown>;
   close(): Promise<unknown>;
@@ -40,7 +47,7 @@ const library = <Tx, Options>(typed: Library<Tx, Options>) => typed as Library;
 
 const numbered = (parts: TemplateStringsArray) => parts.reduce((sql, part, index) => `${sql}$${index}${part}`);
 
-const postgresJs = (url: string, isPooled: boolean) => postgres(url, { prepare: !isPooled });
+const postgresJs = (url: string, isPooled: boolean, max = 10) => postgres(url, { prepare: !isPooled, max });
 
 const TRANSACTION = { begin: "BEGIN", commit: "COMMIT", rollback: "ROLLBACK" };
 const SAVEPOINT = { begin: "SAVEPOINT s", commit: "RELEASE SAVEPOINT s", rollback: "ROLLBACK TO SAVEPOINT s" };
@@ -72,9 +79,36 @@ function onPostgresJs(sql: postgres.Sql): Library {
   });
 }
 
-export const libraries: Record<string, (url: string, isPooled: boolean) => Promise<Library>> = {
-  async pg(url) {
-    const pool = new pg.Pool({ connectionString: url });
+function onKysely({ CamelCasePlugin, Kysely, PostgresDialect, sql: kyselySql }: typeof kysely, url: string, max?: number): Library {
+  const dialect = new PostgresDialect({ pool: new pg.Pool({ connectionString: url, max }) });
+  const db = new Kysely<object>({ dialect, plugins: [new CamelCasePlugin()] });
+  return library({
+    createOutbox: (options, tx?: kysely.Transaction<object>) => forKysely(tx ?? db, options),
+    serializable: { isolationLevel: "serializable" },
+    ownTransaction: (work) => db.transaction().execute(work),
+    derive: (tx) => tx.withSchema("public"),
+    lacksSavepoints: true,
+    savepoint: (tx, work) =>
+      between(
+        (sql) => kyselySql.raw(sql).execute(tx),
+        SAVEPOINT,
+        () => work(tx),
+      ),
+    byHand: (tx, sql, ...values) => kyselySql(sql, ...values).execute(tx),
+    close: () => db.destroy(),
+  });
+}
+
+type Connect = (url: string, isPooled: boolean, poolSize?: number) => Promise<Library>;
+
+/** This version neither refuses a late statement nor reports a failed commit. */
+export const olderLibraries: Record<string, Connect> = {
+  "Kysely 0.28.8": async (url, _isPooled, max) => onKysely(olderKysely as unknown as typeof kysely, url, max),
+};
+
+export const libraries: Record<string, Connect> = {
+  async pg(url, _isPooled, max = 10) {
+    const pool = new pg.Pool({ connectionString: url, max });
     return library({
       createOutbox: (options, tx?: pg.ClientBase) => forPg(tx ?? pool, options),
       serializable: { isolationLevel: "serializable" },
@@ -86,6 +120,7 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
           () => work(client),
         ).finally(() => client.release());
       },
+      lacksSavepoints: true,
       savepoint: (client, work) =>
         between(
           (sql) => client.query(sql),
@@ -97,14 +132,14 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
     });
   },
 
-  "postgres.js": async (url, isPooled) => onPostgresJs(postgresJs(url, isPooled)),
+  "postgres.js": async (url, isPooled, max) => onPostgresJs(postgresJs(url, isPooled, max)),
 
-  "postgres.js 3": async (url, isPooled) => onPostgresJs(postgres3(url, { prepare: !isPooled }) as unknown as postgres.Sql),
+  "postgres.js 3": async (url, isPooled, max = 10) => onPostgresJs(postgres3(url, { prepare: !isPooled, max }) as unknown as postgres.Sql),
 
-  async Prisma(url) {
+  async Prisma(url, _isPooled, max = 10) {
     // The defaults, two seconds to begin and five to finish, are too short for a loaded machine.
     const transactionOptions = { maxWait: 600_000, timeout: 3_600_000 };
-    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }), transactionOptions });
+    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max }), transactionOptions });
     return library({
       createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
       serializable: { isolationLevel: "Serializable" },
@@ -115,8 +150,8 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
     });
   },
 
-  async "Drizzle on pg"(url) {
-    const db = drizzleOnPg(url);
+  async "Drizzle on pg"(url, _isPooled, max = 10) {
+    const db = drizzleOnPg(new pg.Pool({ connectionString: url, max }));
     type Tx = Parameters<Parameters<typeof db.transaction>[0]>[0];
     return library({
       createOutbox: (options, tx?: Tx) => forDrizzle(tx ?? db, options),
@@ -128,8 +163,8 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
     });
   },
 
-  async "Drizzle on postgres.js"(url, isPooled) {
-    const db = drizzleOnPostgres(postgresJs(url, isPooled));
+  async "Drizzle on postgres.js"(url, isPooled, max) {
+    const db = drizzleOnPostgres(postgresJs(url, isPooled, max));
     type Tx = Parameters<Parameters<typeof db.transaction>[0]>[0];
     return library({
       createOutbox: (options, tx?: Tx) => forDrizzle(tx ?? db, options),
@@ -141,26 +176,10 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
     });
   },
 
-  async Kysely(url) {
-    const dialect = new PostgresDialect({ pool: new pg.Pool({ connectionString: url }) });
-    const db = new Kysely<object>({ dialect, plugins: [new CamelCasePlugin()] });
-    return library({
-      createOutbox: (options, tx?: Transaction<object>) => forKysely(tx ?? db, options),
-      serializable: { isolationLevel: "serializable" },
-      ownTransaction: (work) => db.transaction().execute(work),
-      savepoint: (tx, work) =>
-        between(
-          (sql) => kyselySql.raw(sql).execute(tx),
-          SAVEPOINT,
-          () => work(tx),
-        ),
-      byHand: (tx, sql, ...values) => kyselySql(sql, ...values).execute(tx),
-      close: () => db.destroy(),
-    });
-  },
+  Kysely: async (url, _isPooled, max) => onKysely(kysely, url, max),
 
-  async knex(url) {
-    const knex = createKnex({ client: "pg", connection: url });
+  async knex(url, _isPooled, max = 10) {
+    const knex = createKnex({ client: "pg", connection: url, pool: { min: 0, max } });
     return library({
       createOutbox: (options, trx?: Knex.Transaction) => forKnex(trx ?? knex, options),
       serializable: { isolationLevel: "serializable" },
@@ -171,12 +190,13 @@ export const libraries: Record<string, (url: string, isPooled: boolean) => Promi
     });
   },
 
-  async TypeORM(url) {
-    const source = await new DataSource({ type: "postgres", url }).initialize();
+  async TypeORM(url, _isPooled, max = 10) {
+    const source = await new DataSource({ type: "postgres", url, poolSize: max }).initialize();
     return library({
       createOutbox: (options, manager?: EntityManager) => forTypeorm(manager ?? source, options),
       serializable: { isolationLevel: "SERIALIZABLE" },
       ownTransaction: (work) => source.transaction(work),
+      reportsCommits: true,
       savepoint: (manager, work) => manager.transaction(work),
       byHand: (manager, sql, ...values) => manager.query(numbered(sql), values),
       close: () => source.destroy(),

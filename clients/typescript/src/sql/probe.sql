@@ -1,2 +1,0 @@
--- Fails if Postgres has aborted the transaction.
-SELECT 'open' AS result

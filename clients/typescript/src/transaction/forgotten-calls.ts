@@ -1,0 +1,57 @@
+// Keeps a missing `await` from committing the data without its message.
+
+/** A call's promise. `await` skips `then` on a plain Promise, but calls it on a subclass. */
+export class Call<T> extends Promise<T> {
+  #isAwaited = false;
+  #hasFailed = false;
+
+  static override get [Symbol.species]() {
+    return Promise;
+  }
+
+  /** The call has failed, and the application has got its error. */
+  get isHandled(): boolean {
+    return this.#hasFailed && this.#isAwaited;
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: This is a Promise.
+  override then<A = T, B = never>(
+    onResult?: ((result: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.#isAwaited = true;
+    return super.then(onResult, onError);
+  }
+
+  /** Keeps this call in the set unless it succeeds. */
+  addTo(calls: Set<Call<unknown>>): this {
+    calls.add(this);
+    super.then(
+      () => calls.delete(this),
+      () => {
+        this.#hasFailed = true;
+      },
+    );
+    return this;
+  }
+}
+
+const watched = new Map<unknown, () => void>();
+const report = (error: unknown) => watched.get(error)?.();
+
+/**
+ * Calls back if the error becomes an unhandled rejection. That happens when a function awaits a call, but nobody awaits the function.
+ * Returns a function that stops watching.
+ */
+export function watchUnhandled(error: unknown, callback: () => void): () => void {
+  if (watched.size === 0) {
+    // The first listener for unhandledRejection would keep the process from crashing. The monitor changes nothing.
+    if (process.listenerCount("unhandledRejection") > 0) process.on("unhandledRejection", report);
+    process.on("uncaughtExceptionMonitor", report);
+  }
+  watched.set(error, callback);
+  return () => {
+    watched.delete(error);
+    if (watched.size === 0) process.off("unhandledRejection", report).off("uncaughtExceptionMonitor", report);
+  };
+}

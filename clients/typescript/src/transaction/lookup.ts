@@ -1,0 +1,48 @@
+// Finds the scope that a caller means by the `tx` that it passes.
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Scope } from "./scope.js";
+
+/** The property in which a handle has its scope. It can be read through a framework's proxy, and by the package's other module format. */
+export const SCOPE = Symbol.for("outbox-relay-client.scope.1");
+
+interface Registry {
+  /** The scopes whose work has started the running code. The innermost is last. */
+  context: AsyncLocalStorage<Scope[]>;
+  /** The package's open transactions, by the library's own object. */
+  byObject: Map<unknown, Scope>;
+}
+
+// An application can load the package as an ES module and as CommonJS at once. Both copies must see the same transactions.
+const shared = globalThis as { [SCOPE]?: Registry };
+shared[SCOPE] ??= { context: new AsyncLocalStorage(), byObject: new Map() };
+const { context, byObject } = shared[SCOPE];
+
+export function scopesAround(): Scope[] {
+  return context.getStore() ?? [];
+}
+
+/** `around` is passed in, because a pool may call back in another caller's context. */
+export function runWithin<T>(around: Scope[], scope: Scope, work: () => T): T {
+  return context.run([...around.filter((outer) => outer.live), scope], work);
+}
+
+/** Until the transaction ends, the library's own object leads to it too. */
+export function register(scope: Scope): void {
+  byObject.set(scope.tx, scope);
+  scope.transaction.cleanUps.push(() => byObject.get(scope.tx) === scope && byObject.delete(scope.tx));
+}
+
+/** Code in a savepoint means that savepoint, even if it uses the outer handle. */
+export function innermost(scope: Scope): Scope {
+  return scopesAround().findLast((inner) => inner.isWithin(scope)) ?? scope;
+}
+
+/** The scope may have ended. It is undefined if the package knows nothing of this transaction. */
+export function scopeOf(tx: unknown): Scope | undefined {
+  const ofHandle = (tx as { [SCOPE]?: Scope } | undefined)?.[SCOPE];
+  if (ofHandle) return innermost(ofHandle);
+  // A library can reuse its object, so the caller's context decides between an earlier transaction and the current one.
+  const current = byObject.get(tx);
+  return scopesAround().findLast((scope) => scope.tx === tx && (current || scope.root.live)) ?? current;
+}

@@ -1,0 +1,188 @@
+// The life of a transaction or savepoint: whether it still takes calls, and what it must wait for before it ends.
+
+import { notInTransaction, OutboxError } from "../errors.js";
+import type { Identity } from "./confirm.js";
+import { Call, watchUnhandled } from "./forgotten-calls.js";
+
+/** A transaction gives up after this many checks, if work that nobody awaits has used it during each. */
+const MOST_CHECKS = 100;
+
+/** What a transaction shares with its savepoints. */
+export class Transaction implements Identity {
+  id?: string;
+  /** To be called after the commit. */
+  readonly wakes = new Set<() => void>();
+  /** The calls that have not ended yet. These promises never reject. */
+  readonly running = new Set<Promise<unknown>>();
+  /** To be called at the end, whatever the outcome. */
+  readonly cleanUps: (() => void)[] = [];
+  /** Grows with every use of one of its handles. */
+  uses = 0;
+  /** The error of the last call that failed in the database. */
+  lastFailure: unknown;
+  /** Set while a SAVEPOINT runs whose failure would end the transaction. Queries wait for it. */
+  riskySavepoint: Promise<void> | undefined;
+
+  constructor(
+    readonly db: unknown,
+    readonly begunBy: "package" | "test" | "application",
+  ) {}
+
+  async callsEnded(): Promise<void> {
+    while (this.running.size > 0) await Promise.all(this.running);
+  }
+}
+
+export class Scope {
+  /** The library's object for this transaction or savepoint. */
+  tx: unknown;
+  /** A scope is "kept" once its work has succeeded. */
+  state: "open" | "kept" | "undone" = "open";
+  /** Asks Postgres whether the work can be committed. A savepoint needs no check, because its RELEASE would fail. */
+  check: (() => Promise<void>) | undefined;
+  readonly #calls = new Set<Call<unknown>>();
+  #fault: { error: unknown } | undefined;
+  #interrupt: ((error: unknown) => void) | undefined;
+  /** The savepoint that is open in this scope. */
+  #savepoint: Scope | undefined;
+  /** Resolves when all savepoints of this scope have ended. It is undefined if they have. */
+  #savepoints: Promise<void> | undefined;
+  /** The outer scopes that ran a statement while this savepoint was open. A rollback undoes those statements too. */
+  readonly #bystanders = new Set<Scope>();
+
+  constructor(
+    readonly transaction: Transaction,
+    readonly parent?: Scope,
+  ) {}
+
+  /** The scope that takes this one's calls now, if any. The work of a released savepoint goes on in its parent. */
+  get live(): Scope | undefined {
+    if (this.state === "undone") return undefined;
+    const outer = this.parent?.live;
+    if (this.parent && !outer) return undefined;
+    return this.state === "open" ? this : outer;
+  }
+
+  get root(): Scope {
+    return this.parent?.root ?? this;
+  }
+
+  get hasSavepoints(): boolean {
+    return this.#savepoints !== undefined;
+  }
+
+  isWithin(other: Scope): boolean {
+    return this === other || this.parent?.isWithin(other) === true;
+  }
+
+  /** Makes the scope roll back at its end, even if the application catches the error. */
+  fail(error: unknown): void {
+    const scope = this.live;
+    if (scope) scope.#fault ??= { error };
+  }
+
+  noteStatement(): void {
+    this.transaction.uses++;
+    for (let inner = this.#savepoint; inner; inner = inner.#savepoint) inner.#bystanders.add(this);
+  }
+
+  /** Notes one of the outbox's calls, which has just started. */
+  track<T>(call: Promise<T>): Promise<T> {
+    const { running, cleanUps } = this.transaction;
+    this.noteStatement();
+    const ended: Promise<unknown> = call
+      .catch((error) => this.live && cleanUps.push(watchUnhandled(error, () => this.fail(error))))
+      .then(() => running.delete(ended));
+    running.add(ended);
+    return new Call<T>((resolve, reject) => call.then(resolve, reject)).addTo(this.#calls);
+  }
+
+  /** Runs the scope's work. Afterwards none of its calls or savepoints is running, so the library can commit or roll back. */
+  async perform<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      if (!this.live) throw notInTransaction();
+      return await new Promise<T>((resolve, reject) => {
+        this.#interrupt = reject;
+        work()
+          .then((result) => this.finish().then(() => resolve(result)))
+          .catch(reject);
+      });
+    } catch (error) {
+      this.undo();
+      await this.#savepoints;
+      await this.transaction.callsEnded();
+      throw error;
+    }
+  }
+
+  /** Waits for whatever the work didn't await, and throws if the scope must not be kept. */
+  async finish(): Promise<void> {
+    let wasInUse = false;
+    for (let checks = 0; this.state === "open"; checks++) {
+      if (checks === MOST_CHECKS) throw new OutboxError("the transaction is still in use after its work has ended: add the missing await");
+      const uses = this.transaction.uses;
+      for (let pending = this.#pending(); pending.length > 0; pending = this.#pending()) await Promise.all(pending);
+
+      if (this.check && !this.#fault) await this.check();
+      if (this.#fault) throw this.#fault.error;
+      // A check can overtake a statement that has only just started, so every use is followed by two checks.
+      const isInUse = this.transaction.uses !== uses;
+      if (this.state === "open" && !isInUse && !wasInUse) this.state = "kept";
+      wasInUse = isInUse;
+    }
+  }
+
+  /** The calls that are running or have failed unnoticed, and the savepoints. */
+  #pending(): Promise<unknown>[] {
+    const calls = [...this.#calls].filter((call) => !call.isHandled);
+    return this.#savepoints ? [...calls, this.#savepoints] : calls;
+  }
+
+  /** Refuses further calls. An open savepoint ends at once, or its RELEASE would later reach the connection's next user. */
+  undo(): void {
+    this.state = "undone";
+    this.#savepoint?.abort(notInTransaction());
+  }
+
+  /** Rolls back without waiting for the work. */
+  abort(error: unknown): void {
+    this.undo();
+    this.#interrupt?.(error);
+  }
+
+  /** Runs a savepoint after the earlier ones. Postgres keeps savepoints on a stack, so two at once would undo each other's work. */
+  nest<T>(run: (savepoint: Scope) => PromiseLike<T>): Promise<T> {
+    this.transaction.uses++;
+    const result = this.#runSavepoint(this.#savepoints, run);
+    const ended = Promise.allSettled([result]).then(() => {
+      if (this.#savepoints === ended) this.#savepoints = undefined;
+    });
+    this.#savepoints = ended;
+    return ended.then(() => result);
+  }
+
+  async #runSavepoint<T>(earlier: Promise<void> | undefined, run: (savepoint: Scope) => PromiseLike<T>): Promise<T> {
+    if (earlier) await earlier;
+    while (this.transaction.running.size > 0) await this.transaction.callsEnded();
+    if (!this.live) throw notInTransaction();
+    const savepoint = new Scope(this.transaction, this);
+    this.#savepoint = savepoint;
+    try {
+      return await run(savepoint);
+    } catch (error) {
+      savepoint.undo();
+      throw error;
+    } finally {
+      this.#savepoint = undefined;
+      for (const bystander of savepoint.state === "undone" ? savepoint.#bystanders : []) {
+        bystander.fail(new OutboxError("a savepoint's rollback also undid work that ran beside it: await the savepoint before other work"));
+      }
+    }
+  }
+
+  /** Ends a transaction's outermost scope. */
+  close(): void {
+    if (this.state === "open") this.undo();
+    for (const cleanUp of this.transaction.cleanUps.splice(0)) cleanUp();
+  }
+}

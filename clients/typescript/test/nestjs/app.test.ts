@@ -1,0 +1,90 @@
+// The service around the files of docs/nestjs.md. guides.test.ts copies this folder beside them.
+
+import "reflect-metadata";
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { DynamicModule, Type } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { TypeOrmModule } from "@nestjs/typeorm";
+import { ClsPluginTransactional, TransactionHost } from "@nestjs-cls/transactional";
+import { TransactionalAdapterTypeOrm } from "@nestjs-cls/transactional-adapter-typeorm";
+import { ClsModule } from "nestjs-cls";
+import { NotInTransactionError, Outbox } from "outbox-relay-client";
+import { assertEnqueued, clear, enqueued, withRollback } from "outbox-relay-client/testing";
+import { DataSource, type EntityManager } from "typeorm";
+import { addTransactionalDataSource, initializeTransactionalContext, runInTransaction, StorageDriver } from "typeorm-transactional";
+import { OrdersService as ClsOrdersService } from "./cls-orders.service.js";
+import { Outbox1798329600000 } from "./migrations/1798329600000-Outbox.js";
+import { Order } from "./order.entity.js";
+import { OrdersService } from "./orders.service.js";
+import { outboxProvider } from "./outbox.provider.js";
+
+const message = { destination: "orders", messageType: "t", payload: {} };
+const decline = () => Promise.reject(new Error("declined"));
+
+async function start(t: TestContext, service: Type, module: DynamicModule) {
+  const migrations = [Outbox1798329600000];
+  const typeorm = TypeOrmModule.forRoot({
+    type: "postgres",
+    url: process.env.DATABASE_URL,
+    entities: [Order],
+    migrations,
+    migrationsRun: true,
+  });
+  const root = { module: class App {}, imports: [typeorm, module], providers: [outboxProvider, service] };
+  const app = await NestFactory.createApplicationContext(root, { logger: false, abortOnError: false });
+  t.after(() => app.close());
+  const db = app.get(DataSource);
+  const outbox = app.get<Outbox<EntityManager>>(Outbox);
+  const wake = t.mock.method(outbox, "wake");
+  await clear(outbox);
+  await db.manager.clear(Order);
+  const counts = async () => ({
+    orders: await db.manager.count(Order),
+    messages: (await enqueued(outbox)).length,
+    wakes: wake.mock.callCount(),
+  });
+  return { app, db, outbox, counts };
+}
+
+test("nestjs-cls commits the order and its message together, and then wakes", async (t) => {
+  const plugin = new ClsPluginTransactional({ adapter: new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource }) });
+  const { app, outbox, counts } = await start(t, ClsOrdersService, ClsModule.forRoot({ plugins: [plugin] }));
+  const host = app.get<TransactionHost<TransactionalAdapterTypeOrm>>(TransactionHost);
+  const place = () => app.get(ClsOrdersService).place("Zoë");
+  await place();
+  await assert.rejects(
+    host.withTransaction(() => place().then(decline)),
+    /declined/,
+  );
+  await assert.rejects(outbox.enqueue(host.tx, message), NotInTransactionError);
+  await assertEnqueued(app.get(Outbox), { messageType: "order.placed.v1", payload: { id: 1, customer: "Zoë" } });
+  assert.deepEqual(await counts(), { orders: 1, messages: 1, wakes: 1 });
+});
+
+test("typeorm-transactional does too, and never commits separately from outbox.transaction", async (t) => {
+  initializeTransactionalContext({ storageDriver: StorageDriver.ASYNC_LOCAL_STORAGE });
+  const { app, db, outbox, counts } = await start(t, OrdersService, TypeOrmModule.forFeature([Order]));
+  addTransactionalDataSource(db);
+  const place = () => app.get(OrdersService).place("Zoë");
+  await place();
+  await assert.rejects(
+    runInTransaction(() => place().then(decline)),
+    /declined/,
+  );
+  await assert.rejects(
+    outbox.transaction(() => place().then(decline)),
+    /declined/,
+  );
+  await assert.rejects(
+    runInTransaction(() => outbox.transaction(place)),
+    /would commit separately/,
+  );
+  await assert.rejects(
+    withRollback(outbox, () => outbox.enqueue(db.manager, message)),
+    NotInTransactionError,
+  );
+  await assertEnqueued(outbox, { payload: { customer: "Zoë" } });
+  await outbox.transaction(place);
+  assert.deepEqual(await counts(), { orders: 2, messages: 2, wakes: 2 });
+});
