@@ -2,7 +2,7 @@
 // SEED=7 repeats one round, and ROUNDS=2000 runs more of them.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
+import { after, beforeEach, test } from "node:test";
 import { createDatabase } from "./support/database.js";
 import { libraries, olderLibraries } from "./support/libraries.js";
 import { randomProgram, runPrograms } from "./support/programs.js";
@@ -11,6 +11,7 @@ const { SEED, ROUNDS = 60 } = process.env;
 const seeds = SEED ? [Number(SEED)] : Array.from({ length: Number(ROUNDS) }, (_, seed) => seed);
 
 const database = await createDatabase();
+beforeEach(() => database.owner.query("DELETE FROM outbox.message; DELETE FROM note"));
 after(() => database.drop());
 
 const take = async (sql: string) => (await database.owner.query(sql)).rows.map((row) => row.text).sort();

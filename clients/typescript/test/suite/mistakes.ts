@@ -60,6 +60,27 @@ export function mistakeCases(setup: Setup): void {
     await assertCommitted();
   });
 
+  test("a rollback doesn't overtake the writes of other branches", async () => {
+    let branches: Promise<unknown>[] = [];
+    const failing = setup.outbox.transaction((tx) => {
+      branches = ["a", "b", "c", "d"].map((text) => write(tx, text));
+      return Promise.all([...branches, Promise.reject(new Declined())]);
+    });
+    await assert.rejects(failing, Declined);
+    await Promise.allSettled(branches);
+    await assertCommitted();
+  });
+
+  test("a savepoint after a swallowed error doesn't let later writes commit", async () => {
+    const swallowing = setup.outbox.transaction(async (tx) => {
+      await Promise.allSettled([sql(tx)`SELECT 1 / 0`]);
+      await Promise.allSettled([savepoint(tx, async () => {})]);
+      await write(tx, "a");
+    });
+    await assert.rejects(swallowing);
+    await assertCommitted();
+  });
+
   test("a commit waits for a function that lacks an await", async () => {
     await setup.outbox.transaction(async (tx) => void write(tx, "a").then(() => write(tx, "b")));
     await assertCommitted("a", "b");
