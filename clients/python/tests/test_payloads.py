@@ -92,6 +92,44 @@ class PrivateUser(User):
     secret: str = Field(default="x", exclude=True)
 
 
+class ShyUser(User):
+    secret: str = Field(default="x", exclude_if=bool)
+
+
+class MaskedUser(PrivateUser):
+    @pydantic.model_serializer(mode="wrap")
+    def mask(self, dump: Any) -> Any:
+        return dump(self) | {"secret": "***"}
+
+
+class Team(BaseModel):
+    users: list[User]
+
+    @pydantic.field_serializer("users")
+    def newest_first(self, users: list[User]) -> Any:
+        return users[::-1]
+
+
+class OwnKeys(Refund):
+    @pydantic.model_serializer
+    def write(self) -> Any:
+        return {"amount_cents": self.amount_cents}
+
+
+class TwoIds(BaseModel, serialize_by_alias=True):
+    id: int = Field(default=1, alias="_id")
+    public_id: int = Field(default=2, alias="id")
+
+
+class Outdated(BaseModel):
+    tags: list[str] = Field(default=[], deprecated=True)
+
+
+@pydantic.dataclasses.dataclass(config={"serialize_by_alias": True})
+class ByAlias:
+    n_items: int = Field(default=1, serialization_alias="nItems")
+
+
 class Invoice(sqlmodel.SQLModel, table=True):
     id: int | None = sqlmodel.Field(default=None, primary_key=True)
     cents: int
@@ -133,6 +171,11 @@ def body_of(owner: Any, payload: object) -> str:
         (OneWay(), '{"read":1,"written":2}'),
         (OwnDump(), '{"nItems":1}'),
         (PrivateUser(), '{"id":1}'),
+        (MaskedUser(), '{"id":1,"secret":"***"}'),
+        (Team(users=[PrivateUser(), User(id=2)]), '{"users":[{"id":2,"secret":"x"},{"id":1}]}'),
+        (OwnKeys(), '{"amount_cents":0}'),
+        (TwoIds(), '{"_id":1,"id":2}'),
+        pytest.param(Outdated(), '{"tags":[]}', marks=pytest.mark.filterwarnings("error::DeprecationWarning")),
         (Invoice(id=1, cents=5), '{"id":1,"cents":5,"edits":0}'),
     ],
 )
@@ -144,6 +187,8 @@ def test_a_payload_has_the_same_bytes_as_in_version_0_3(owner: Any, payload: obj
     ("payload", "body"),
     [
         (Refund(amountCents=500), '{"amountCents":500}'),
+        (ByAlias(), '{"nItems":1}'),
+        (RootModel[list[User]]([ShyUser()]), '[{"id":1}]'),
         (Account(), '{"id":1}'),
         (PlainAccount(), '{"id":1}'),
         (Visit({"id": 1, "secret": "x"}), '{"login":{"id":1}}'),

@@ -69,7 +69,7 @@ def _load_rows(model: object) -> None:
             load_row(value, names)
             if "sqlmodel" in sys.modules:  # A computed field may return a row too.
                 names += getattr(value.__class__, "model_computed_fields", ())
-            waiting += [getattr(value, name, None) for name in names]
+            waiting += [_member(value, name) for name in names]
         if hasattr(value.__class__, "model_extra"):
             waiting.append(getattr(value, "__pydantic_extra__", None))
 
@@ -87,24 +87,53 @@ def _corrected(value: Any, dumped: Any) -> Any:
     if isinstance(value, Mapping):
         by_position = dict(zip(dumped, value.values(), strict=True)) if len(value) == len(dumped) else {}
         return {key: _corrected(value.get(key, by_position.get(key)), it) for key, it in dumped.items()}
-    fields, corrected = _fields_by_key(value.__class__), {}
+    return _corrected_fields(value, dumped)
+
+
+def _corrected_fields(value: Any, dumped: dict[str, Any]) -> dict[str, Any]:
+    by_name, by_alias = _field_indexes(value.__class__)
+    # One field's alias may be another's name, so find out which of the two Pydantic wrote.
+    has_aliases = _config_of(value.__class__).get("serialize_by_alias") or any(key in by_alias and key not in by_name for key in dumped)
+    fields = by_name | by_alias if has_aliases else by_name
+    keeps_keys = has_aliases or _has_own_serializer(value)
+    corrected = {}
     for key, it in dumped.items():
         field = fields.get(key) or _Field(key, key)
-        if not field.is_excluded:
-            member = it if isinstance(it, _SCALARS) else _corrected(getattr(value, str(field.name), None), it)
-            corrected[field.key if key == field.name else key] = member
+        if not _is_left_out(value, field, key):
+            is_final = isinstance(it, _SCALARS) or _has_own_serializer(value, field.name)
+            corrected[key if keeps_keys else field.key] = it if is_final else _corrected(_member(value, field.name), it)
     return corrected
 
 
+def _is_left_out(value: Any, field: _Field, key: str) -> bool:
+    if not field.is_excluded and not (field.exclude_if and field.exclude_if(_member(value, field.name))):
+        return False
+    # A model may write something else under that key, such as a masked value.
+    return not (hasattr(value, "model_dump") and key in value.model_dump(mode="json"))
+
+
+def _has_own_serializer(value: object, name: str | None = None) -> bool:
+    """Whether the application writes the whole object, or the named field, in a shape of its own."""
+    decorators = getattr(value.__class__, "__pydantic_decorators__", None)
+    if decorators is None:
+        return False
+    if name is None:
+        return any(it.info.mode == "plain" for it in decorators.model_serializers.values())
+    return any(it.info.mode == "plain" and name in it.info.fields for it in decorators.field_serializers.values())
+
+
+def _member(value: object, name: str) -> Any:
+    """Prefers the stored value, because reading a deprecated field gives a warning."""
+    stored = getattr(value, "__dict__", {})
+    return stored[name] if name in stored else getattr(value, str(name), None)
+
+
 @lru_cache(maxsize=1024)
-def _fields_by_key(model: Any) -> dict[str, _Field]:
-    """Finds the field for a key in Pydantic's output. A field that is sent may use the name of an excluded one as its alias."""
+def _field_indexes(model: Any) -> tuple[dict[str, _Field], dict[str, _Field]]:
+    """Returns the fields by name and by alias."""
     computed = [_Field(name, name, info.alias) for name, info in getattr(model, "model_computed_fields", {}).items()]
-    fields = sorted([*_fields_of(model), *computed], key=lambda field: not field.is_excluded)
-    return {field.name: field for field in fields if field.is_excluded} | {
-        **{field.alias: field for field in fields if field.alias},
-        **{field.name: field for field in fields if not field.is_excluded},
-    }
+    fields = [*_fields_of(model), *computed]
+    return {field.name: field for field in fields}, {field.alias: field for field in fields if field.alias}
 
 
 @lru_cache(maxsize=1024)
@@ -140,7 +169,9 @@ def _config_of(model: type) -> Mapping[str, Any]:
 
 
 def _key(name: str, info: Any, config: Mapping[str, Any]) -> str:
-    """Uses the alias only if the class can read the alias and can't read the name."""
+    """Uses the alias if the class asks for that, or if it can read the alias and can't read the name."""
+    if config.get("serialize_by_alias"):
+        return str(info.serialization_alias or name)
     accepted = getattr(info.validation_alias, "choices", [info.validation_alias or name])
     if name in accepted or config.get("populate_by_name") or config.get("validate_by_name") or config.get("serialize_by_alias") is False:
         return name
