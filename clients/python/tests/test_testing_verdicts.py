@@ -3,7 +3,7 @@
 import re
 from contextlib import closing
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -45,6 +45,9 @@ def enqueue(owner: Any, payload: object, **options: Any) -> None:
         (ID, IsUUID, IsInt()),
         (AT, IsDatetime(iso_string=True), None),
         ("2030-01-02T00:00:00Z", AT, AT.replace(year=2031)),
+        ("00:00:00Z", AT.timetz(), AT.timetz().replace(hour=1)),
+        ("PT1M30.5S", timedelta(seconds=90.5), timedelta(seconds=90)),
+        ("-P1Y2D", timedelta(days=-367), timedelta(days=367)),
         (Decimal("1.50"), Decimal("1.5"), Decimal(2)),
         (Line(2), Line(ANY), Line(IsStr())),
         (Line(2), IsPartialDict(n=2), has_entries(n=3)),

@@ -19,6 +19,7 @@ Check = Callable[[Any], bool]
 
 _MATCHER_LIBRARIES = ("_pytest", "dirty_equals", "hamcrest")
 _SENT_AS_TEXT = (UUID, Decimal, date, time, timedelta)
+_DURATION = re.compile(r"-?P(?=T?\d)(?:(\d+)Y)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:([\d.]+)S)?)?")
 
 
 def check_for(name: str, wanted: object) -> Check:
@@ -109,12 +110,16 @@ def _key(key: object) -> str:
 
 
 def _parsed_like(wanted: object, actual: object) -> object:
-    """One decimal or one moment can be written in several ways."""
+    """One decimal, time or duration can be written in several ways."""
     with suppress(ValueError, ArithmeticError):
         if isinstance(actual, str) and isinstance(wanted, Decimal):
             return Decimal(actual)
-        if isinstance(actual, str) and isinstance(wanted, datetime):
-            return datetime.fromisoformat(actual.replace("Z", "+00:00"))
+        if isinstance(actual, str) and isinstance(wanted, datetime | time):
+            return wanted.fromisoformat(actual.replace("Z", "+00:00"))
+        if isinstance(actual, str) and isinstance(wanted, timedelta) and (found := _DURATION.fullmatch(actual)):
+            years, days, hours, minutes, seconds = (float(part or 0) for part in found.groups())
+            length = timedelta(days=365 * years + days, hours=hours, minutes=minutes, seconds=seconds)  # Pydantic's year has 365 days.
+            return -length if actual.startswith("-") else length
     return actual
 
 
