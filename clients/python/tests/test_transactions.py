@@ -1,6 +1,8 @@
 """Which transaction a call runs in: the cases that the random programs don't reach, and correct programs that must not be refused."""
 
 import asyncio
+import gc
+import weakref
 from collections.abc import Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -9,14 +11,18 @@ from unittest import mock
 
 import psycopg
 import psycopg2
+import psycopg_pool
 import pytest
 from sqlalchemy import text
 from sqlalchemy.ext.asyncio import async_sessionmaker
+from sqlalchemy.orm import Session
 
-from outbox_client import AsyncOutbox, NotCommitted, NotInTransaction, Outbox
+from outbox_client import AsyncOutbox, MessageRefused, NotCommitted, NotInTransaction, Outbox
+from outbox_client._scopes import stack_of
 from outbox_client.testing import enqueued
 
 from .clients import CLIENTS, Client, SqlAlchemyClient, Undo, wait
+from .programs import inside, resolved
 
 outbox = Outbox()
 
@@ -136,6 +142,66 @@ def test_a_branch_cannot_enqueue_in_the_session_of_a_finished_request(library: S
     gate.set()
     with pytest.raises(NotInTransaction):
         wait(task)
+
+
+@only("sqlalchemy_async_session")
+def test_closing_a_session_refuses_its_branches_but_not_later_tasks(library: Client, owner: Any) -> None:
+    async def main() -> None:
+        async with library.connection:
+            await call(library)
+            branch = asyncio.create_task(call_after(gate := asyncio.Event(), library))
+        gate.set()
+        with pytest.raises(NotInTransaction):
+            await branch
+        await asyncio.create_task(call_after(gate, library, 2))
+        await library.connection.commit()
+
+    wait(main())
+    assert stored(owner) == [2]
+
+
+def test_a_call_that_failed_in_a_task_fails_the_commit_unless_its_error_was_read(library: Client, owner: Any) -> None:
+    async def request(*, reads_error: bool) -> None:
+        async with begin(library):
+            await call(library)
+            task = asyncio.create_task(library.outbox.enqueue(library.connection, "orders", "t", object()))
+            await asyncio.wait([task])
+            if reads_error:
+                assert isinstance(task.exception(), MessageRefused)
+
+    with pytest.raises(NotCommitted, match="not awaited"):
+        wait(request(reads_error=False))
+    wait(request(reads_error=True))
+    assert stored(owner) == [1]
+
+
+@pytest.mark.parametrize(("pool_class", "box"), [(psycopg_pool.ConnectionPool, outbox), (psycopg_pool.AsyncConnectionPool, AsyncOutbox())])
+def test_a_worker_from_a_failed_block_may_take_its_connection_from_the_pool(pool_class: Any, box: Any, owner_url: str, owner: Any) -> None:
+    async def worker(pool: Any) -> None:
+        async with inside(pool.connection()) as connection, inside(box.transaction(connection)):
+            await resolved(box.enqueue(connection, "orders", "t", 1))
+
+    async def main() -> None:
+        async with inside(pool_class(owner_url, min_size=1, max_size=1, open=False)) as pool:
+            with suppress(Undo):
+                async with inside(pool.connection()) as connection, inside(box.transaction(connection)):
+                    task = asyncio.create_task(worker(pool))
+                    raise Undo
+            await task
+
+    wait(main())
+    assert stored(owner) == [1]
+
+
+def test_a_long_task_forgets_sessions_that_were_never_closed() -> None:
+    async def main() -> None:
+        AsyncOutbox()
+        stacks = [weakref.ref(stack_of(Session().begin().session)) for _ in range(100)]
+        gc.collect()
+        Session().begin()
+        assert sum(stack() is not None for stack in stacks) < 50
+
+    wait(main())
 
 
 @only("psycopg_async")

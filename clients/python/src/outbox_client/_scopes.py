@@ -7,10 +7,11 @@ started, and still has it after the scope has ended.
 from __future__ import annotations
 
 import asyncio
+import gc
 import inspect
 import threading
-from collections.abc import Coroutine, Mapping
-from contextvars import ContextVar
+from collections.abc import Callable, Coroutine, Mapping
+from contextvars import Context, ContextVar
 from functools import cached_property
 from typing import Any, Literal
 from weakref import WeakKeyDictionary, WeakValueDictionary, ref
@@ -25,6 +26,7 @@ _OVERLAP = "another task or thread has a savepoint open on this connection; don'
 _MOST_REMEMBERED = 32
 
 _inherited: ContextVar[Mapping[Stack, Scope]] = ContextVar("outbox_client.scopes")
+_probe: ContextVar[None] = ContextVar("outbox_client.probe")
 
 
 def current_caller() -> Caller:
@@ -34,16 +36,28 @@ def current_caller() -> Caller:
         return threading.current_thread()
 
 
+def current_context() -> ref[Context] | None:
+    """Returns the context itself, and not a copy. `Task.get_context` needs Python 3.12, but a token refers to its context too."""
+    return next((ref(it) for it in gc.get_referents(_probe.set(None)) if isinstance(it, Context)), None)
+
+
+def _has_unread_error(caller: Caller) -> bool:
+    """asyncio keeps this flag for its "exception was never retrieved", and has no public way to read it."""
+    return getattr(caller, "_log_traceback", False)
+
+
 class Scope:
     def __init__(self, *, is_exclusive: bool) -> None:
         """An exclusive scope is only for the caller that opens it, and for the tasks that are started in it."""
         self.is_exclusive = is_exclusive
         self.opener = ref(current_caller())
+        self.opener_context = current_context()
         self.parent: Scope | None = None
         self.state: Literal["open", "kept", "undone"] = "open"
         # Another task or thread ended it for the opener, and could not remove it from the opener's context.
         self.was_ended_for_opener = False
         self.calls: dict[Coroutine[Any, Any, Any], Scope] = {}  # A transaction's unfinished calls, each with its scope.
+        self.failed_tasks: list[tuple[Caller, Scope]] = []  # The tasks in which a transaction's calls raised.
         self.failure: str | None = None
 
     def root(self) -> Scope:
@@ -68,15 +82,17 @@ class Scope:
         calls = [call for call, scope in self.calls.items() if scope.merged() is self]
         if any(inspect.getcoroutinestate(call) != inspect.CORO_CLOSED for call in calls):
             raise NotCommitted("a call of the outbox was not awaited before the end of its transaction")
+        if any(scope.merged() is self and _has_unread_error(task) for task, scope in self.failed_tasks):
+            raise NotCommitted("a call of the outbox failed in a task that was not awaited")
 
 
 class Stack:
     """The open scopes of one connection or session."""
 
-    def __init__(self, keep_alive: object = None) -> None:
+    def __init__(self, connection: Callable[[], object]) -> None:
         self.top: Scope | None = None
         self.thread_lock = threading.RLock()
-        self._keep_alive = keep_alive
+        self._connection = connection  # Returns None once the connection is freed.
 
     @cached_property
     def task_lock(self) -> asyncio.Lock:
@@ -88,6 +104,7 @@ class Stack:
     def pop(self, *, is_kept: bool) -> None:
         assert self.top
         self.top.state = "kept" if is_kept else "undone"
+        self.top.failed_tasks.clear()  # asyncio logs a task's error when it frees the task.
         self.top = self.top.parent
 
     def remembered(self) -> Scope | None:
@@ -97,8 +114,19 @@ class Stack:
         """Sets the scope of the current task or thread, and of the tasks that it starts from now on."""
         scopes = {stack: it for stack, it in _inherited.get({}).items() if stack is not self}
         if len(scopes) > _MOST_REMEMBERED:
-            scopes = {stack: it for stack, it in scopes.items() if it.state == "open"}
+            scopes = {stack: it for stack, it in scopes.items() if it.state == "open" and stack._connection() is not None}
         _inherited.set(scopes | {self: scope} if scope else scopes)
+
+    def forget_in_opener(self, scope: Scope) -> bool:
+        """Removes a scope from its waiting opener, and returns whether that worked. Tasks that were started in the scope keep it."""
+        context = scope.opener_context() if scope.opener_context else None
+        if context is None or not scope.is_opener_running():
+            return False
+        try:
+            context.run(self.remember, None)
+        except RuntimeError:  # The context is in use.
+            return False
+        return True
 
     def inherited(self, caller: Caller) -> Scope | None:
         """Returns the scope that the caller opened or was started in. It may have ended."""
@@ -145,6 +173,6 @@ _stacks_by_id: WeakValueDictionary[int, Stack] = WeakValueDictionary()
 
 def stack_of(connection: object) -> Stack:
     try:
-        return _stacks.get(connection) or _stacks.setdefault(connection, Stack())
+        return _stacks.get(connection) or _stacks.setdefault(connection, Stack(ref(connection)))
     except TypeError:  # A connection from asyncpg's pool allows no weak reference.
-        return _stacks_by_id.setdefault(id(connection), Stack(keep_alive=connection))
+        return _stacks_by_id.setdefault(id(connection), Stack(lambda: connection))

@@ -84,6 +84,10 @@ class AsyncAdapter(Adapter):
         async def outbox_call() -> T:
             try:
                 return await self.run_checked(make_call(), schema, waker, lambda: self._check(caller, scope, had_begun))
+            except Exception:
+                if scope and scope.root().state == "open":
+                    scope.root().failed_tasks.append((current_caller(), scope))
+                raise
             finally:
                 if scope:
                     scope.root().calls.pop(coroutine, None)

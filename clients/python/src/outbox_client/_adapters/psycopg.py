@@ -11,11 +11,13 @@ from psycopg.rows import scalar_row
 from .._errors import NotCommitted
 from .block import ABORTED, Block
 from .driver import AsyncDriver, Driver, SyncDriver
+from .psycopg_pools import follow_checkouts
 
 
 class _Shared(Driver):
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
+        follow_checkouts()
         self.style = "dollar" if issubclass(connection.cursor_factory, (RawCursor, AsyncRawCursor)) else "percent"
 
     def has_begun(self) -> bool:

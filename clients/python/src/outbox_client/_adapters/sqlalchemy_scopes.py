@@ -98,8 +98,10 @@ def _end(owner: object, *, is_kept: bool) -> None:
     stack = stack_of(owner)
     if stack.top:
         root, remembered = stack.top.root(), stack.remembered()
-        if remembered and remembered.root() is root:
-            root.was_ended_for_opener = current_caller() is not root.opener()
+        if remembered and remembered.root() is root and current_caller() is not root.opener():
+            # `async with session` closes it in a new task. The opener may go on after that, but a rollback abandons its branches.
+            is_forgotten = stack.forget_in_opener(root)
+            root.was_ended_for_opener = is_kept or not is_forgotten
         stack.remember(None)
         while stack.top:
             stack.pop(is_kept=is_kept)
