@@ -46,13 +46,17 @@ function hidesContents(value: object): boolean {
   if (types.isMap(value) || types.isSet(value)) return true;
   const keys = Object.keys(value);
   if (types.isNativeError(value)) return !keys.includes("message");
-  return keys.length === 0 && (kindOf(value) !== "Object" || Symbol.iterator in value || hasGetters(value));
+  return keys.length === 0 && (kindOf(value) !== "Object" || Symbol.iterator in value || showsOtherContents(value));
 }
 
-/** Searches the object and its classes, but not `Object` itself. */
-function hasGetters(object: object): boolean {
+/** Searches the object and its classes, but not `Object` itself, for a getter, an inherited value, `toString` or `valueOf`. */
+function showsOtherContents(object: object): boolean {
   const prototype = Object.getPrototypeOf(object);
-  return prototype !== null && (Object.values(Object.getOwnPropertyDescriptors(object)).some(({ get }) => get) || hasGetters(prototype));
+  if (prototype === null) return false;
+  for (const [name, { get, enumerable, value }] of Object.entries(Object.getOwnPropertyDescriptors(object))) {
+    if (get || (enumerable && typeof value !== "function") || name === "toString" || name === "valueOf") return true;
+  }
+  return showsOtherContents(prototype);
 }
 
 function refuse(problem: string): never {

@@ -7,6 +7,7 @@ import { after, type TestContext, test } from "node:test";
 import { inspect } from "node:util";
 import { PrismaPg } from "@prisma/adapter-pg";
 import { drizzle as drizzleOnPg } from "drizzle-orm/node-postgres";
+import { pgTable, text } from "drizzle-orm/pg-core";
 import createKnex from "knex";
 import { Kysely, ParseJSONResultsPlugin, PostgresDialect } from "kysely";
 import { NotInTransactionError, Outbox, SetupError } from "outbox-relay-client";
@@ -17,8 +18,11 @@ import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forPostgres } from "outbox-relay-client/postgres";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
 import { assertEnqueued, assertNotEnqueued } from "outbox-relay-client/testing";
+import { createOutbox as forTypeorm } from "outbox-relay-client/typeorm";
 import pg from "pg";
 import postgres from "postgres";
+import postgres3 from "postgres-3";
+import { DataSource, EntitySchema } from "typeorm";
 import { PrismaClient } from "./generated/client.js";
 import { messageOf } from "./support/cases.js";
 import { createDatabase } from "./support/database.js";
@@ -220,9 +224,11 @@ test("knex: a transaction and a savepoint may commit by hand", async (t) => {
   const outbox = forKnex(knex);
   await outbox.transaction(async (trx) => {
     await trx.transaction((inner) => void outbox.enqueue(inner, messageOf({ payload: "by hand" })).then(inner.commit, inner.rollback));
-    await trx.commit();
+    await trx.transaction((inner) => inner.rollback().then(() => outbox.enqueue(trx, messageOf({ payload: "after a rollback" }))));
+    void trx.commit();
   });
   await assertEnqueued(outbox, { payload: "by hand" });
+  await assertEnqueued(outbox, { payload: "after a rollback" });
 });
 
 for (const event of ["unhandledRejection", "uncaughtException"]) {
@@ -242,3 +248,50 @@ for (const event of ["unhandledRejection", "uncaughtException"]) {
     await assertNotEnqueued(forPg(database.owner), { messageType: "half" });
   });
 }
+
+const hasNote = async (text: string) => (await database.owner.query("SELECT FROM note WHERE text = $1", [text])).rows.length > 0;
+
+test("Drizzle: a statement that was begun in a transaction can't be sent after it", async () => {
+  const note = pgTable("note", { text: text() });
+  const { insert } = await forDrizzle(drizzleOnPg(database.owner)).transaction(async (tx) => ({ insert: tx.insert(note) }));
+  await assert.rejects(async () => insert.values({ text: "late" }).returning(), NotInTransactionError);
+  await assert.rejects(insert.values({ text: "late" }).prepare("late").execute(), NotInTransactionError);
+});
+
+test("TypeORM: a rollback waits for a save, which takes several statements", async (t) => {
+  const Note = new EntitySchema<{ text: string }>({ name: "note", columns: { text: { type: "text", primary: true } } });
+  const source = await new DataSource({ type: "postgres", url: database.ownerUrl, entities: [Note] }).initialize();
+  t.after(() => source.destroy());
+  let saving: Promise<unknown> | undefined;
+  const failing = forTypeorm(source).transaction((tx) => {
+    saving = tx.getRepository(Note).save({ text: "saved" });
+    return Promise.all([saving, tx.findOneByOrFail(Note, { text: "missing" })]);
+  });
+  await assert.rejects(failing, /Could not find/);
+  await saving;
+  assert.equal(await hasNote("saved"), false);
+});
+
+test("postgres.js: fragments, helpers and cursors work on tx", async (t) => {
+  for (const connect of [postgres, postgres3 as unknown as typeof postgres]) {
+    const sql = connect(database.ownerUrl);
+    t.after(() => sql.end());
+    const text = randomUUID();
+    await forPostgres(sql).transaction(async (tx) => {
+      await tx`INSERT INTO ${tx("note")} ${tx([{ text }], "text")}`.execute();
+      const select = () => tx`SELECT ${tx.unsafe("text")} FROM note ${tx`WHERE text IN ${tx([text])}`}`;
+      assert.deepEqual([...(await select().values())], [[text]]);
+      for await (const rows of select().cursor()) assert.equal(rows[0]?.text, text);
+    });
+    assert(await hasNote(text));
+  }
+});
+
+test("pg: a method that is replaced on tx doesn't reach the connection's next user", async (t) => {
+  const pool = new pg.Pool({ connectionString: database.ownerUrl, max: 1 });
+  t.after(() => pool.end());
+  await forPg(pool).transaction(async (tx) => {
+    tx.query = tx.query.bind(tx);
+  });
+  assert.equal((await pool.query("SELECT")).rowCount, 1);
+});

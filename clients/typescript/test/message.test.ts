@@ -90,6 +90,8 @@ test("a value that would be changed or lost is refused", async () => {
         a: [value],
       })),
       ...[Number.NaN, Number.POSITIVE_INFINITY, new Date(Number.NaN)].map((value) => ({ value })),
+      { inherited: Object.create({ id: 1 }) },
+      { id: Object.create({ toString: () => "7" }) },
       { error: Object.assign(new Error("a"), { code: 1 }) },
       new Error("a"),
       () => {},

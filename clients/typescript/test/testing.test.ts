@@ -131,7 +131,7 @@ test("a filter takes Jest's matchers in any place", async () => {
 
 test("a filter that can never match is refused, even by an empty outbox", async () => {
   const sinonMatcher = { test: () => true, message: "any" };
-  const onlyBeforeJson = [expect.any(Date), expect.objectContaining({ id: 1n })];
+  const onlyBeforeJson = [expect.any(Date), expect.any(URL), expect.arrayContaining([/a/]), expect.objectContaining({ id: 1n })];
   for (const value of [/a/, () => true, String, Symbol(), new Set(), Promise.resolve(), Number.NaN, sinonMatcher, ...onlyBeforeJson]) {
     for (const filter of [{ payload: value }, { payload: { a: [value] } }, { messageType: value }, value]) {
       await assert.rejects(assertNotEnqueued(outbox, filter as Filter), TypeError);

@@ -29,7 +29,7 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
     inTransaction: (tx) => typeof tx.rollback === "function",
     query,
     traits: {
-      roles: { transaction: "savepoint", execute: "query", insert: "builder", update: "builder", delete: "builder", with: "builder" },
+      roles: { savepoint: ["transaction"], builder: ["execute", "insert", "update", "delete"], part: ["with"] },
       queuesStatements: !isDataApi,
       hasObjectPerTransaction: true,
       hidesRollback: true,

@@ -16,7 +16,12 @@ export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.T
       return result?.rows ?? result; // A postProcessResponse may have unpacked the rows.
     },
     traits: {
-      roles: { transaction: "savepoint", savepoint: "savepoint", commit: "commit", rollback: "rollback", "()": "builder", raw: "builder" },
+      roles: {
+        savepoint: ["transaction", "savepoint"],
+        commit: ["commit"],
+        rollback: ["rollback"],
+        builder: ["()", "raw", "table", "from", "into", "insert", "update", "delete", "del", "with", "withSchema", "queryBuilder"],
+      },
       queuesStatements: true,
       hasObjectPerTransaction: true,
       hidesRollback: true,

@@ -28,13 +28,9 @@ export function createOutbox<Tables>(db: Kysely<Tables>, options?: OutboxOptions
     query: async (tx, sql, values) => (await tx.withoutPlugins().executeQuery<Row>(CompiledQuery.raw(sql, values))).rows,
     traits: {
       roles: {
-        executeQuery: "query",
-        getExecutor: "builder",
-        insertInto: "builder",
-        updateTable: "builder",
-        deleteFrom: "builder",
-        mergeInto: "builder",
-        with: "builder",
+        query: ["executeQuery"],
+        builder: ["insertInto", "updateTable", "deleteFrom", "mergeInto"],
+        part: ["getExecutor", "with", "withRecursive"],
       },
       queuesStatements: true,
       hasObjectPerTransaction: true,

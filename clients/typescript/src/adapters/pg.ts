@@ -23,7 +23,7 @@ export function createOutbox(db: Pool | ClientBase, options?: OutboxOptions): Ou
     },
     query: async (client, sql, values) => (await client.query(sql, values)).rows,
     traits: {
-      roles: { query: "query" },
+      roles: { query: ["query"] },
       queuesStatements: true,
       onlyConnection: db && !("totalCount" in db) ? db : undefined,
     },

@@ -20,7 +20,7 @@ export function createOutbox<Types extends Record<string, unknown>>(
       return tx.unsafe(statement, typed as never[], { prepare: true }).execute();
     },
     traits: {
-      roles: { savepoint: "savepoint", begin: "savepoint", rollback: "rollback", "()": "query", unsafe: "query", file: "query" },
+      roles: { savepoint: ["savepoint", "begin"], rollback: ["rollback"], builder: ["()", "unsafe", "file"] },
       queuesStatements: true,
       hasObjectPerTransaction: true,
       hidesRollback: true,

@@ -22,7 +22,7 @@ export function createOutbox<Tx extends PrismaTransaction, Options>(
     inTransaction: (tx) => typeof tx.$queryRawUnsafe === "function" && !Reflect.get(tx, "$connect"),
     query: async (tx, sql, values) => (await tx.$queryRawUnsafe(sql, ...values)) as Row[],
     traits: {
-      roles: { $transaction: "savepoint", $executeRaw: "query", $executeRawUnsafe: "query", $queryRaw: "query", $queryRawUnsafe: "query" },
+      roles: { savepoint: ["$transaction"], builder: ["$executeRaw", "$executeRawUnsafe", "$queryRaw", "$queryRawUnsafe"] },
       queuesStatements: true,
       hidesRollback: true,
     },

@@ -10,10 +10,10 @@ export function typeormTransactional(source: DataSource): Framework<EntityManage
   if (connectionName === undefined || !followsContext) return undefined;
   return {
     current: source.manager,
-    conflict: "outbox.transaction would commit separately from @Transactional: call outbox.enqueue(dataSource.manager, ...) without it",
+    conflict: "outbox.transaction would commit separately from the open transaction: call outbox.enqueue(dataSource.manager, ...) alone",
     async transaction(work, { isolationLevel } = {}) {
-      const { runInTransaction, Propagation } = await load();
-      const options = { connectionName, propagation: Propagation.REQUIRES_NEW, isolationLevel: isolationLevel as IsolationLevel };
+      const { runInTransaction } = await load();
+      const options = { connectionName, isolationLevel: isolationLevel as IsolationLevel };
       return runInTransaction(() => work(source.manager), options);
     },
   };

@@ -15,8 +15,7 @@ export function createOutbox(db: DataSource | EntityManager, options?: OutboxOpt
   const adapter: Library<EntityManager, TransactionOptions> = {
     db,
     transaction: (work, { isolationLevel } = {}) => (isolationLevel ? db.transaction(isolationLevel, work) : db.transaction(work)),
-    // A query builder has the query runner too, but can't run our SQL.
-    inTransaction: (manager) => manager.queryRunner?.isTransactionActive === true && typeof manager.query === "function",
+    inTransaction: (manager) => manager.queryRunner?.isTransactionActive === true,
     async query(manager, sql, values) {
       try {
         return await manager.query(sql, values);
@@ -27,7 +26,12 @@ export function createOutbox(db: DataSource | EntityManager, options?: OutboxOpt
       }
     },
     traits: {
-      roles: { transaction: "savepoint", ...Object.fromEntries(WRITES.map((method) => [method, "query"])) },
+      roles: {
+        savepoint: ["transaction"],
+        query: WRITES,
+        builder: ["createQueryBuilder"],
+        part: ["getRepository", "getTreeRepository", "withRepository"],
+      },
       queuesStatements: true,
       hidesRollback: true,
       rollsBackIfSavepointFails: true,

@@ -45,7 +45,7 @@ export interface EnqueuedMessage<Payload = unknown> {
 type StoredMessage = Omit<EnqueuedMessage, "payload" | "body" | "availableAt"> & { payload: string; availableAt: string | null };
 
 /**
- * Lists the matching messages, oldest first, whether they have been sent or not. With `tx` or inside `withRollback`, it
+ * Lists the matching messages, oldest first, whether they have been sent or not. With `tx` or inside a transaction, it
  * includes that transaction's.
  *
  * A login that has only `outbox_producer` must pass `tx`, and sees only that transaction's messages.
@@ -57,7 +57,7 @@ export async function enqueued<Tx, Options, Events = unknown, Type extends TypeI
 ): Promise<EnqueuedMessage<AsJson<PayloadIn<Events, Type>>>[]> {
   const matches = matcher(filter);
   requireOutbox(outbox);
-  const open = tx ?? transactionOfTest(outbox.adapter);
+  const open = tx ?? transactionAround(outbox.adapter);
   const mayRead = (await run(outbox, STATEMENTS.may_read, open)) === "true";
   if (!mayRead && !(open && (scopeOf(open) || outbox.adapter.inTransaction(open)))) {
     throw new SetupError("this login can't read committed messages: test as the schema's owner, or pass the open transaction");
@@ -66,18 +66,18 @@ export async function enqueued<Tx, Options, Events = unknown, Type extends TypeI
   return stored.map(decode).filter(matches) as EnqueuedMessage<AsJson<PayloadIn<Events, Type>>>[];
 }
 
-/** Another transaction would not see the test's messages, so `assertNotEnqueued` would always pass. */
-function transactionOfTest<Tx>(library: Library<Tx>): Tx | undefined {
+/** Another transaction would not see this one's messages, so `assertNotEnqueued` would always pass. */
+function transactionAround<Tx>(library: Library<Tx>): Tx | undefined {
   const ofFramework = library.traits?.framework?.()?.current;
   if (ofFramework && library.inTransaction(ofFramework)) return ofFramework;
-  const scope = scopesAround().findLast(({ transaction }) => transaction.begunBy === "test" && transaction.db === library.db);
+  const scope = scopesAround().findLast(({ transaction }) => transaction.db === library.db);
   return scope?.live?.tx as Tx | undefined;
 }
 
 /** Deletes all messages and inbox rows, so that a test starts with none. It needs the schema's owner. Use it only on a test database. */
 export async function clear<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Options, Events>, tx?: Tx): Promise<void> {
   requireOutbox(outbox);
-  await run(outbox, STATEMENTS.clear, tx ?? transactionOfTest(outbox.adapter));
+  await run(outbox, STATEMENTS.clear, tx ?? transactionAround(outbox.adapter));
 }
 
 /** Runs a test in a transaction, and always rolls it back. */

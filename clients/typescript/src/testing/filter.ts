@@ -1,7 +1,7 @@
 import { isDeepStrictEqual, types } from "node:util";
 import { asObject } from "../consumer/json.js";
 import { FIELDS, type Message, type PayloadIn, type TypeIn } from "../message.js";
-import { bytesOf, isThenable, toJson } from "../payload.js";
+import { bytesOf, isThenable, kindOf, toJson } from "../payload.js";
 import type { EnqueuedMessage } from "./database.js";
 
 /** A matcher of Jest or Vitest, such as `expect.any(String)`. */
@@ -56,7 +56,7 @@ function asStored(field: string, expected: unknown): unknown {
 /** Compares as JSON, so that a `Date` or a `bigint` matches the string that it became. Inside an array, objects must match whole. */
 function valueTest(expected: unknown, path: string, isPartial: boolean): Test {
   if (isMatcher(expected)) {
-    if (path !== "availableAt" && asksForDateOrBigint(expected)) refuse(path);
+    if (path !== "availableAt" && !canMatchJson(expected)) refuse(path);
     return (actual) => matchesWith(expected, actual);
   }
   if (expected === undefined) return (actual) => actual === undefined;
@@ -86,11 +86,16 @@ function isMatcher(value: unknown): value is Matcher {
   return typeof (value as Matcher | null | undefined)?.asymmetricMatch === "function";
 }
 
-/** A matcher sees the stored JSON, in which both have become strings. Jest and Vitest keep a matcher's argument in `sample`. */
-function asksForDateOrBigint(value: unknown): boolean {
-  if (value === Date || value === BigInt || types.isDate(value) || typeof value === "bigint") return true;
-  if (isMatcher(value)) return asksForDateOrBigint(Reflect.get(value, "sample"));
-  return typeof value === "object" && value !== null && !("~standard" in value) && Object.values(value).some(asksForDateOrBigint);
+/** A matcher sees the stored JSON, which has no dates, bigints or classes. Jest and Vitest keep a matcher's argument in `sample`. */
+function canMatchJson(value: unknown): boolean {
+  if (isMatcher(value)) {
+    const sample = Reflect.get(value, "sample");
+    const name = String(value);
+    if (name === "Any") return ["String", "Number", "Boolean", "Object", "Array"].includes(sample?.name);
+    return /^(Object|Array)(Not)?Containing$|^(Not)?ArrayOf$/.test(name) ? canMatchJson(sample) : true;
+  }
+  if (typeof value !== "object" || value === null) return !["bigint", "function", "symbol"].includes(typeof value);
+  return ["Object", "Array"].includes(kindOf(value)) && !("toJSON" in value) && Object.values(value).every(canMatchJson);
 }
 
 function matchesWith(expected: Matcher, actual: unknown): boolean {

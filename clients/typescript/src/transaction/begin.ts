@@ -29,7 +29,7 @@ export async function transact<Tx, Options, T>(
 
   // If the framework knew a test's transaction, code that lacks its own would pass.
   const framework = begunBy === "test" ? undefined : library.traits?.framework?.();
-  if (framework && library.inTransaction(framework.current) && !scopeOf(framework.current)) throw new OutboxError(framework.conflict);
+  if (framework && library.inTransaction(framework.current)) throw new OutboxError(framework.conflict);
 
   if (connection) busy.add(connection);
   try {

@@ -37,7 +37,15 @@ export class Call<T> extends Promise<T> {
 }
 
 const watched = new Map<unknown, () => void>();
-const report = (error: unknown) => watched.get(error)?.();
+
+/** The application may have wrapped the call's error in its own. */
+function report(error: unknown): void {
+  const chain = new Set([error]);
+  for (const link of chain) {
+    watched.get(link)?.();
+    chain.add((link as Error | undefined)?.cause);
+  }
+}
 
 /**
  * Calls back if the error becomes an unhandled rejection. That happens when a function awaits a call, but nobody awaits the function.

@@ -3,10 +3,10 @@
 
 import { notInTransaction } from "../errors.js";
 import { innermost, runWithin, SCOPE, scopesAround } from "./lookup.js";
+import { guardBuilder, runStatement } from "./own-statements.js";
+import { intercept, type Method } from "./proxy.js";
 import type { Scope, Transaction } from "./scope.js";
-import type { Library } from "./traits.js";
-
-type Method = (...args: unknown[]) => unknown;
+import type { Library, Role } from "./traits.js";
 
 /** Runs the application's work with a handle for the scope. */
 export function enter<Tx, T>(library: Library<Tx>, scope: Scope, around: Scope[], work: (tx: Tx) => T | Promise<T>): Promise<T> {
@@ -22,62 +22,37 @@ export function enter<Tx, T>(library: Library<Tx>, scope: Scope, around: Scope[]
 }
 
 function handleFor<Tx>(library: Library<Tx>, scope: Scope, object: object): object {
-  const invoke = (name: string, method: Method, args: unknown[]): unknown => {
-    const result = callMethod(library, scope, name, (...given) => Reflect.apply(method, object, given), args);
-    if (result === object) return handle;
-    const isDerived = typeof result === "object" && result !== null && !("then" in result) && library.inTransaction(result as Tx);
-    return isDerived ? handleFor(library, scope, result) : result;
-  };
-  const handle: object = new Proxy(object, {
-    get(_, name) {
-      if (name === SCOPE) return scope;
-      scope.transaction.uses++;
-      const value = Reflect.get(object, name);
-      if (typeof value !== "function" || name === "constructor") return value;
-      return new Proxy(value, { apply: (method, _this, args) => invoke(String(name), method, args) });
-    },
-    set: (_, name, value) => Reflect.set(object, name, value),
-    apply(_, _this, args) {
-      scope.transaction.uses++;
-      return invoke("()", object as Method, args);
-    },
-  });
-  return handle;
-}
-
-function callMethod<Tx>(library: Library<Tx>, scope: Scope, name: string, method: Method, args: unknown[]): unknown {
-  const role = library.traits?.roles?.[name];
-  switch (role) {
-    case "savepoint":
-      return openSavepoint(library, scope, method, args);
-    case "query":
-    case "builder": {
-      // A late call is refused, so the data that belongs to it must be refused too.
-      const live = innermost(scope).live;
-      if (!live && role === "builder") throw notInTransaction();
-      if (!live) return refuseQuery(scope.tx, args.at(-1));
-      const { riskySavepoint } = scope.transaction;
-      if (riskySavepoint) return riskySavepoint.then(() => callMethod(library, scope, name, method, args));
-      live.noteStatement();
-      return method(...args);
+  const onCall = (name: string, method: Method, args: unknown[]) => {
+    switch (roleOf(library, name)) {
+      case "savepoint":
+        return openSavepoint(library, scope, method, args);
+      case "query":
+        return runStatement(scope, method, args);
+      case "builder":
+        return guardBuilder(scope, method(...args));
+      case "part":
+        return handleFor(library, scope, method(...args) as object);
+      case "commit":
+        return scope.commitByHand(() => method(...args));
+      case "rollback":
+        scope.noteRollbackByHand();
+        return method(...args);
+      default: {
+        const result = method(...args);
+        const isOtherObject = typeof result === "object" && result !== null && result !== object && !("then" in result);
+        return isOtherObject && library.inTransaction(result as Tx) ? handleFor(library, scope, result) : result;
+      }
     }
-    case "commit":
-      return scope.finish().then(() => method(...args));
-    case "rollback":
-      if (scope.state === "open") scope.undo();
-      return method(...args);
-    default:
-      return method(...args);
-  }
+  };
+  return intercept(object, onCall, (name) => {
+    scope.transaction.uses++;
+    return name === SCOPE ? scope : undefined;
+  });
 }
 
-function refuseQuery(tx: unknown, lastArgument: unknown): Promise<never> {
-  const refusal = Promise.reject(notInTransaction());
-  // pg takes a callback.
-  if (typeof lastArgument === "function") refusal.catch(lastArgument as Method);
-  // In postgres.js, whose transaction is a function, the query may be a fragment that nobody awaits.
-  if (typeof tx === "function") refusal.catch(() => {});
-  return refusal;
+function roleOf<Tx>(library: Library<Tx>, name: string): Role | undefined {
+  const roles = library.traits?.roles ?? {};
+  return (Object.keys(roles) as Role[]).find((role) => roles[role]?.includes(name));
 }
 
 function openSavepoint<Tx>(library: Library<Tx>, scope: Scope, method: Method, args: unknown[]): unknown {

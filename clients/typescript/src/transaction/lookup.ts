@@ -35,7 +35,7 @@ export function register(scope: Scope): void {
 
 /** Code in a savepoint means that savepoint, even if it uses the outer handle. */
 export function innermost(scope: Scope): Scope {
-  return scopesAround().findLast((inner) => inner.isWithin(scope)) ?? scope;
+  return scopesAround().findLast((inner) => inner.isWithin(scope) && !inner.isRolledBackByHand) ?? scope;
 }
 
 /** The scope may have ended. It is undefined if the package knows nothing of this transaction. */

@@ -38,9 +38,14 @@ export class Scope {
   tx: unknown;
   /** A scope is "kept" once its work has succeeded. */
   state: "open" | "kept" | "undone" = "open";
+  /** The work has called its library's `rollback`, and may go on with the outer handle. */
+  isRolledBackByHand = false;
   /** Asks Postgres whether the work can be committed. A savepoint needs no check, because its RELEASE would fail. */
   check: (() => Promise<void>) | undefined;
   readonly #calls = new Set<Call<unknown>>();
+  /** The application's own statements that are running. These promises never reject. */
+  readonly #statements = new Set<Promise<unknown>>();
+  #finishing: Promise<unknown> | undefined;
   #fault: { error: unknown } | undefined;
   #interrupt: ((error: unknown) => void) | undefined;
   /** The savepoint that is open in this scope. */
@@ -81,9 +86,13 @@ export class Scope {
     if (scope) scope.#fault ??= { error };
   }
 
-  noteStatement(): void {
+  noteStatement(running?: Promise<unknown>): void {
     this.transaction.uses++;
-    for (let inner = this.#savepoint; inner; inner = inner.#savepoint) inner.#bystanders.add(this);
+    for (let inner = this.#savepoint; inner && !inner.isRolledBackByHand; inner = inner.#savepoint) inner.#bystanders.add(this);
+    if (!running) return;
+    const onEnd = () => this.#statements.delete(ended);
+    const ended: Promise<unknown> = running.then(onEnd, onEnd);
+    this.#statements.add(ended);
   }
 
   /** Notes one of the outbox's calls, which has just started. */
@@ -109,14 +118,30 @@ export class Scope {
       });
     } catch (error) {
       this.undo();
-      await this.#savepoints;
+      await Promise.all([this.#savepoints, ...this.#statements]);
       await this.transaction.callsEnded();
       throw error;
     }
   }
 
   /** Waits for whatever the work didn't await, and throws if the scope must not be kept. */
-  async finish(): Promise<void> {
+  finish(): Promise<unknown> {
+    this.#finishing ??= this.#finish();
+    return this.#finishing;
+  }
+
+  commitByHand(commit: () => unknown): Promise<unknown> {
+    this.#finishing = this.finish().then(commit);
+    return this.#finishing;
+  }
+
+  noteRollbackByHand(): void {
+    if (this.state !== "open") return;
+    this.isRolledBackByHand = true;
+    this.undo();
+  }
+
+  async #finish(): Promise<void> {
     let wasInUse = false;
     for (let checks = 0; this.state === "open"; checks++) {
       if (checks === MOST_CHECKS) throw new OutboxError("the transaction is still in use after its work has ended: add the missing await");
@@ -132,10 +157,10 @@ export class Scope {
     }
   }
 
-  /** The calls that are running or have failed unnoticed, and the savepoints. */
+  /** The calls that are running or have failed unnoticed, the running statements, and the savepoints. */
   #pending(): Promise<unknown>[] {
     const calls = [...this.#calls].filter((call) => !call.isHandled);
-    return this.#savepoints ? [...calls, this.#savepoints] : calls;
+    return [...calls, ...this.#statements, ...(this.#savepoints ? [this.#savepoints] : [])];
   }
 
   /** Refuses further calls. An open savepoint ends at once, or its RELEASE would later reach the connection's next user. */
@@ -167,6 +192,8 @@ export class Scope {
     if (!this.live) throw notInTransaction();
     const savepoint = new Scope(this.transaction, this);
     this.#savepoint = savepoint;
+    // The savepoint can't wait for a running statement, because that statement's own hook may have opened it.
+    for (let outer = savepoint.parent; outer; outer = outer.parent) if (outer.#statements.size > 0) savepoint.#bystanders.add(outer);
     try {
       return await run(savepoint);
     } catch (error) {

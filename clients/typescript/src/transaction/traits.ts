@@ -6,16 +6,18 @@ import type { Adapter } from "../adapter.js";
 export type Role =
   /** Runs its callback in a savepoint. */
   | "savepoint"
-  /** Runs a statement that may write, and returns a promise. */
+  /** Sends a statement that may write. */
   | "query"
-  /** Starts to build a statement that writes. */
+  /** Returns an object that sends such a statement when it is awaited or executed. */
   | "builder"
+  /** Returns an object whose methods have the same roles, such as a repository. */
+  | "part"
   | "commit"
   | "rollback";
 
 export interface Traits<Tx, Options> {
-  /** By the method's name. The name "()" stands for a call of the transaction itself. */
-  roles?: Record<string, Role>;
+  /** The methods of each role. The name "()" stands for a call of the transaction itself. */
+  roles?: Partial<Record<Role, string[]>>;
   /** The library takes a statement while the one before it is still running. */
   queuesStatements?: boolean;
   /** The library makes a new object for each transaction. */

@@ -118,6 +118,18 @@ export function mistakeCases(setup: Setup): void {
     await assertCommitted("a", "c");
   });
 
+  test("a savepoint can't undo a parallel write unnoticed", async () => {
+    const racing = setup.outbox.transaction(async (tx) => {
+      await Promise.allSettled([
+        sql(tx)`INSERT INTO note VALUES ('a') RETURNING text`,
+        savepoint(tx, () => Promise.reject(new Declined())),
+      ]);
+      await setup.outbox.enqueue(tx, messageOf({ payload: "a" }));
+    });
+    await assert.rejects(racing, /also undid work that ran beside it/);
+    await assertCommitted();
+  });
+
   test("two requests in the application's one transaction don't undo each other", async () => {
     await setup.library.ownTransaction(async (tx) => {
       const outbox = setup.library.createOutbox({}, tx);

@@ -1,0 +1,64 @@
+// Ties the application's own statements to their scope. A late call is refused, so the data that belongs to it must be refused too.
+
+import { AsyncResource } from "node:async_hooks";
+import { types } from "node:util";
+import { notInTransaction } from "../errors.js";
+import { innermost } from "./lookup.js";
+import { intercept, type Method } from "./proxy.js";
+import type { Scope } from "./scope.js";
+
+/** Calls a method that sends a statement at once. */
+export function runStatement(scope: Scope, method: Method, args: unknown[]): unknown {
+  const live = innermost(scope).live;
+  if (!live) return refuse(args);
+  const { riskySavepoint } = scope.transaction;
+  if (riskySavepoint) return riskySavepoint.then(() => runStatement(scope, method, args));
+
+  // pg would call a callback outside the caller's async context.
+  const callback = callbackIn(args);
+  const result = method(...(callback ? args.with(-1, AsyncResource.bind(callback)) : args));
+  live.noteStatement(types.isPromise(result) ? result : undefined);
+  // With a new promise, Node still reports a rejection that the application doesn't handle.
+  return isPlainPromise(result) ? result.then() : result;
+}
+
+/** Wraps a query builder or a lazy query. It sends its statement only when it is awaited or executed. */
+export function guardBuilder(scope: Scope, builder: unknown): unknown {
+  if (typeof builder !== "object" || builder === null || Object.isFrozen(builder) || isPlainPromise(builder)) return builder;
+  let lastRun: unknown;
+  return intercept(builder, (name, method, args) => {
+    if (name === "then" || name === "catch" || name === "finally") {
+      // A query that has already run keeps its result after the scope's end.
+      if (!lastRun || innermost(scope).live) {
+        lastRun = runStatement(scope, () => new Promise((resolve, reject) => (builder as PromiseLike<unknown>).then(resolve, reject)), []);
+      }
+      return Reflect.apply(Promise.prototype[name], lastRun, args);
+    }
+    if (name.startsWith("execute")) {
+      lastRun = runStatement(scope, method, args);
+      return lastRun;
+    }
+    const result = method(...args);
+    return result !== builder && isBuilder(result) ? guardBuilder(scope, result) : result;
+  });
+}
+
+function isBuilder(value: unknown): boolean {
+  return typeof value === "object" && value !== null && "execute" in value;
+}
+
+/** The queries of postgres.js are promises too, but have more methods. */
+function isPlainPromise(value: unknown): value is Promise<unknown> {
+  return types.isPromise(value) && !("execute" in value);
+}
+
+/** A class is no callback. TypeORM takes one as the first argument. */
+function callbackIn(args: unknown[]): Method | undefined {
+  return args.length > 1 && typeof args.at(-1) === "function" ? (args.at(-1) as Method) : undefined;
+}
+
+function refuse(args: unknown[]): Promise<unknown> {
+  // For a cursor or stream of pg, the caller expects no promise.
+  if (typeof (args[0] as { submit?: unknown } | undefined)?.submit === "function") throw notInTransaction();
+  return Promise.reject(notInTransaction()).catch(callbackIn(args));
+}
