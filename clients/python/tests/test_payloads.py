@@ -169,6 +169,7 @@ def body_of(owner: Any, payload: object) -> str:
         (Box.model_validate({"it": {1: {2}}, "more": [3]}), '{"it":{"1":[2]},"more":[3]}'),
         (RootModel[list[EitherName]]([EitherName()]), '[{"n_items":1}]'),
         (OneWay(), '{"read":1,"written":2}'),
+        (Refund(amountCents=500), '{"amount_cents":500}'),
         (OwnDump(), '{"nItems":1}'),
         (PrivateUser(), '{"id":1}'),
         (MaskedUser(), '{"id":1,"secret":"***"}'),
@@ -186,10 +187,9 @@ def test_a_payload_has_the_same_bytes_as_in_version_0_3(owner: Any, payload: obj
 @pytest.mark.parametrize(
     ("payload", "body"),
     [
-        (Refund(amountCents=500), '{"amountCents":500}'),
         (ByAlias(), '{"nItems":1}'),
         (RootModel[list[User]]([ShyUser()]), '[{"id":1}]'),
-        (Account(), '{"id":1}'),
+        (Account(), '{"account_id":1}'),
         (PlainAccount(), '{"id":1}'),
         (Visit({"id": 1, "secret": "x"}), '{"login":{"id":1}}'),
         (RootModel[list[User]]([PrivateUser()]), '[{"id":1}]'),
@@ -199,6 +199,21 @@ def test_aliases_and_excluded_fields_count_at_any_depth(owner: Any, payload: obj
     assert body_of(owner, payload) == body
     for box in (Box, PlainBox):
         assert body_of(owner, box(it={7: [payload]})) == '{"it":{"7":[' + body + "]}}"
+
+
+def test_a_class_that_cannot_read_its_own_payload_gets_one_warning(owner: Any, caplog: pytest.LogCaptureFixture) -> None:
+    class Model(Refund):
+        pass
+
+    @pydantic.dataclasses.dataclass
+    class Dataclass(Account):
+        pass
+
+    class ByName(Refund, serialize_by_alias=False):
+        pass
+
+    body_of(owner, [Box(it=Model()), Dataclass(), ByName(), EitherName(), OwnDump(), TwoIds(), User()])
+    assert [text.split()[0] for text in caplog.messages if "its own payload" in text] == ["Model", "Dataclass"]
 
 
 def test_an_error_in_the_payloads_own_code_stays_its_own(owner: Any) -> None:

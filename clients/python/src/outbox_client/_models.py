@@ -1,6 +1,7 @@
-"""Turns dataclasses and Pydantic models into dicts: with every field but the excluded ones, and under names that the class can read."""
+"""Turns dataclasses and Pydantic models into dicts, with every field but the excluded ones."""
 
 import dataclasses
+import logging
 import sys
 from collections import deque
 from collections.abc import Mapping
@@ -14,14 +15,16 @@ from ._rows import load_row
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 _SCALARS = (str, int, float, type(None))
 
+log = logging.getLogger("outbox_client")
+
 
 @dataclasses.dataclass(frozen=True)
 class _Field:
     name: str
-    key: str  # Its name in the payload.
     alias: str | None = None
     is_excluded: bool = False
     exclude_if: Any = None
+    is_read_by_name: bool = True
 
 
 def dump_dataclass(value: Any) -> dict[str, object]:
@@ -34,7 +37,9 @@ def dump_dataclass(value: Any) -> dict[str, object]:
         # A TypedDict is a plain dict at run time, so only Pydantic can find its excluded keys.
         _load_rows(value)
         return dict(_corrected(value, value.__pydantic_serializer__.to_python(value, mode="json")))
-    dumped = {field.key: members[field.name] for field in fields}
+    _warn_once_if_unreadable(value.__class__)
+    uses_aliases = _config_of(value.__class__).get("serialize_by_alias")
+    dumped = {field.alias if uses_aliases and field.alias else field.name: members[field.name] for field in fields}
     if _config_of(value.__class__).get("extra") == "allow":
         declared = {field.name for field in dataclasses.fields(value)}
         dumped |= {name: it for name, it in getattr(value, "__dict__", {}).items() if name not in declared and not name.startswith("_")}
@@ -75,7 +80,7 @@ def _load_rows(model: object) -> None:
 
 
 def _corrected(value: Any, dumped: Any) -> Any:
-    """Applies each object's own aliases and exclusions to Pydantic's output. Pydantic goes by the declared class, not by a subclass."""
+    """Applies each object's own exclusions to Pydantic's output. Pydantic goes by the declared class, not by a subclass."""
     if isinstance(dumped, _SCALARS):
         return dumped
     if getattr(value.__class__, "__pydantic_root_model__", False):
@@ -95,13 +100,14 @@ def _corrected_fields(value: Any, dumped: dict[str, Any]) -> dict[str, Any]:
     # One field's alias may be another's name, so find out which of the two Pydantic wrote.
     has_aliases = _config_of(value.__class__).get("serialize_by_alias") or any(key in by_alias and key not in by_name for key in dumped)
     fields = by_name | by_alias if has_aliases else by_name
-    keeps_keys = has_aliases or _has_own_serializer(value)
+    if not has_aliases:
+        _warn_once_if_unreadable(value.__class__)
     corrected = {}
     for key, it in dumped.items():
-        field = fields.get(key) or _Field(key, key)
+        field = fields.get(key) or _Field(key)
         if not _is_left_out(value, field, key):
             is_final = isinstance(it, _SCALARS) or _has_own_serializer(value, field.name)
-            corrected[key if keeps_keys else field.key] = it if is_final else _corrected(_member(value, field.name), it)
+            corrected[key] = it if is_final else _corrected(_member(value, field.name), it)
     return corrected
 
 
@@ -112,14 +118,12 @@ def _is_left_out(value: Any, field: _Field, key: str) -> bool:
     return not (hasattr(value, "model_dump") and key in value.model_dump(mode="json"))
 
 
-def _has_own_serializer(value: object, name: str | None = None) -> bool:
-    """Whether the application writes the whole object, or the named field, in a shape of its own."""
+def _has_own_serializer(value: object, name: str) -> bool:
+    """Whether the application writes the field in a shape of its own."""
     decorators = getattr(value.__class__, "__pydantic_decorators__", None)
-    if decorators is None:
-        return False
-    if name is None:
-        return any(it.info.mode == "plain" for it in decorators.model_serializers.values())
-    return any(it.info.mode == "plain" and name in it.info.fields for it in decorators.field_serializers.values())
+    return decorators is not None and any(
+        it.info.mode == "plain" and name in it.info.fields for it in decorators.field_serializers.values()
+    )
 
 
 def _member(value: object, name: str) -> Any:
@@ -131,7 +135,7 @@ def _member(value: object, name: str) -> Any:
 @lru_cache(maxsize=1024)
 def _field_indexes(model: Any) -> tuple[dict[str, _Field], dict[str, _Field]]:
     """Returns the fields by name and by alias."""
-    computed = [_Field(name, name, info.alias) for name, info in getattr(model, "model_computed_fields", {}).items()]
+    computed = [_Field(name, info.alias) for name, info in getattr(model, "model_computed_fields", {}).items()]
     fields = [*_fields_of(model), *computed]
     return {field.name: field for field in fields}, {field.alias: field for field in fields if field.alias}
 
@@ -144,9 +148,9 @@ def _fields_of(model: Any) -> list[_Field]:
     else:
         infos = getattr(model, "model_fields", {})
     return [
-        _Field(name, _key(name, info, _config_of(model)), info.serialization_alias, info.exclude is True, getattr(info, "exclude_if", None))
+        _Field(name, info.serialization_alias, info.exclude is True, getattr(info, "exclude_if", None), _is_read_by_name(name, info))
         if hasattr(info, "serialization_alias")
-        else _Field(name, name)
+        else _Field(name)
         for name, info in infos.items()
     ]
 
@@ -168,14 +172,24 @@ def _config_of(model: type) -> Mapping[str, Any]:
     return config if isinstance(config, Mapping) else {}
 
 
-def _key(name: str, info: Any, config: Mapping[str, Any]) -> str:
-    """Uses the alias if the class asks for that, or if it can read the alias and can't read the name."""
-    if config.get("serialize_by_alias"):
-        return str(info.serialization_alias or name)
-    accepted = getattr(info.validation_alias, "choices", [info.validation_alias or name])
-    if name in accepted or config.get("populate_by_name") or config.get("validate_by_name") or config.get("serialize_by_alias") is False:
-        return name
-    return str(info.serialization_alias) if info.serialization_alias in accepted else name
+def _is_read_by_name(name: str, info: Any) -> bool:
+    return name in getattr(info.validation_alias, "choices", [info.validation_alias or name])
+
+
+@lru_cache(maxsize=1024)
+def _warn_once_if_unreadable(model: Any) -> None:
+    """Sending the aliases instead would break consumers that read the names."""
+    config = _config_of(model)
+    if "serialize_by_alias" in config or config.get("populate_by_name") or config.get("validate_by_name"):
+        return
+    if names := [field.name for field in _fields_of(model) if not field.is_excluded and not field.is_read_by_name]:
+        log.warning(
+            "%s can't read its own payload, because it sends these fields by name and reads them by alias: %s. In its config, set "
+            "populate_by_name=True to read the names, serialize_by_alias=True to send the aliases, "
+            "or serialize_by_alias=False to hide this warning",
+            model.__name__,
+            ", ".join(names),
+        )
 
 
 @lru_cache(maxsize=1024)
