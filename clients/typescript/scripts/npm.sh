@@ -16,7 +16,8 @@ install_dependencies() {
     fi
     stamp=$(cksum <"$1/package-lock.json")
     [[ $(cat "$1/node_modules/.stamp" 2>/dev/null) != "$stamp" ]] || return 0
-    (cd "$1" && npm ci --prefer-offline --no-audit --no-fund --loglevel error >&2) && printf '%s' "$stamp" >"$1/node_modules/.stamp"
+    (cd "$1" && npm ci --ignore-scripts --prefer-offline --no-audit --no-fund --loglevel error >&2) &&
+        printf '%s' "$stamp" >"$1/node_modules/.stamp"
 }
 
 # Installs the packed package into the folder test, compiles the tests, and sets their environment.

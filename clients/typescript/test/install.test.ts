@@ -76,7 +76,7 @@ test("the packed file installs with pnpm and delivers", async (t) => {
   await assertDelivers(t, cwd);
 });
 
-test("a git URL installs and delivers, also from the lock file", async (t) => {
+test("a git URL installs and delivers, also from the lock file, and installs with pnpm", async (t) => {
   // A repository with the working tree's files, so that the test also covers changes that are not committed yet.
   const repository = join(work, "repository");
   const list = ["ls-files", "--cached", "--others", "--exclude-standard", "LICENSE", ".gitignore", "sql", "clients/typescript"];
@@ -92,4 +92,10 @@ test("a git URL installs and delivers, also from the lock file", async (t) => {
   await npm(cwd, "install", url, ...OTHER_PACKAGES);
   await npm(cwd, "ci");
   await assertDelivers(t, cwd);
+
+  const withPnpm = { cwd: createProject("from-git-with-pnpm"), env: { npm_config_prefer_offline: "true", npm_config_audit: "false" } };
+  const pnpmUrl = url.replace("::path", "&path");
+  writeFileSync(join(withPnpm.cwd, "pnpm-workspace.yaml"), `onlyBuiltDependencies: ["outbox-relay-client@${pnpmUrl}"]`);
+  await run("pnpm", ["add", pnpmUrl], withPnpm);
+  assert.equal(await run("node", ["--print", 'typeof require("outbox-relay-client/pg").createOutbox'], withPnpm), "function\n");
 });
