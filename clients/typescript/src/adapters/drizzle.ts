@@ -22,7 +22,7 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
 ): Outbox<Tx, Config> {
   const driver = (db as { $client?: object } | undefined)?.$client ?? {};
   const isPgClient = "escapeLiteral" in driver;
-  const isDataApi = "send" in driver;
+  const isPgPool = "totalCount" in driver;
   const adapter: Library<Tx, Config> = {
     db,
     transaction: (work, config) => db.transaction(work, config),
@@ -30,7 +30,7 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
     query,
     traits: {
       roles: { savepoint: ["transaction"], builder: ["execute", "insert", "update", "delete"], part: ["with"] },
-      queuesStatements: !isDataApi,
+      queuesStatements: isPgClient || isPgPool,
       hasObjectPerTransaction: true,
       hidesRollback: true,
       onlyConnection: isPgClient ? driver : undefined,

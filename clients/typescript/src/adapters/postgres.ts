@@ -21,7 +21,7 @@ export function createOutbox<Types extends Record<string, unknown>>(
     },
     traits: {
       roles: { savepoint: ["savepoint", "begin"], rollback: ["rollback"], builder: ["()", "unsafe", "file"] },
-      queuesStatements: true,
+      queuesStatements: false, // Once the transaction has ended, a queued statement may never get its answer.
       hasObjectPerTransaction: true,
       hidesRollback: true,
     },

@@ -34,6 +34,7 @@ function run(): string {
   if (values.prisma !== undefined) return writeInto(values.prisma, schema, from);
   const scripts = from === undefined ? [installSql({ schema })] : upgradeSql(from, { schema });
   if (values.drizzle === undefined) return scripts.join("\n");
+  if (scripts.length === 0) return "up to date";
   return `wrote ${fillDrizzleMigration(values.drizzle, scripts.join("\n--> statement-breakpoint\n"))}`;
 }
 

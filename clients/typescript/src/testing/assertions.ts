@@ -36,7 +36,7 @@ function fail(problem: string, messages: EnqueuedMessage[]): never {
     return `  ${show(Object.fromEntries(given))}`;
   });
   if (messages.length > MOST_LISTED) lines.unshift(`  The last ${MOST_LISTED}:`);
-  throw new AssertionError({ message: [problem, ...lines].join("\n") });
+  throw new AssertionError({ message: [problem, ...lines].join("\n"), operator: "fail" });
 }
 
 function show(value: object): string {

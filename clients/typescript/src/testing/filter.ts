@@ -113,5 +113,5 @@ function asJson(value: unknown, path: string): unknown {
 }
 
 function refuse(path: string): never {
-  throw new TypeError(`the filter's ${path} can never match: use a JSON value, or a matcher of Jest or Vitest such as expect.any(String)`);
+  throw new TypeError(`the filter's ${path} can never match the stored JSON, where even a Date is a string: try expect.any(String)`);
 }

@@ -22,7 +22,7 @@ const identities = new WeakMap<object, Identity>();
 
 /** `body` must be an async function that awaits nothing before `run`, so that calls reach Postgres in the order they were made. */
 export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (open: OpenTransaction) => Promise<T>): Promise<T> {
-  const meant = scopeOf(given);
+  const meant = scopeOf(given) ?? abandonedScope(library);
   const scope = meant?.live;
   const tx = (meant ? scope?.tx : given) as Tx | undefined;
   if (tx == null || !library.inTransaction(tx)) return Promise.reject(notInTransaction());
@@ -36,6 +36,12 @@ export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, bod
     afterCommit: (wake) => afterCommit(library, tx, scope, wake),
   });
   return scope ? scope.track(result) : result;
+}
+
+/** A framework's decorator joins our transaction. In a branch that outlives the rollback, it silently begins a new one instead. */
+function abandonedScope<Tx>(library: Library<Tx>): Scope | undefined {
+  const root = scopesAround().findLast(({ transaction }) => transaction.db === library.db)?.root;
+  return root?.state === "undone" && library.traits?.framework?.() ? root : undefined;
 }
 
 /** An object that may serve many transactions has no lasting id. A framework's proxy is such an object. */

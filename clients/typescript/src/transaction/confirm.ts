@@ -17,6 +17,8 @@ const ELSEWHERE = "elsewhere";
 export interface Identity {
   /** Postgres's id of the transaction, once it is known. */
   id?: string;
+  /** A call has found the transaction without an id. Later calls then ask for it too, so that they don't overtake that call. */
+  lackedId?: boolean;
 }
 
 export function assignId<Tx>(library: Library<Tx>, tx: Tx): Promise<string> {
@@ -28,22 +30,28 @@ export async function runInTransaction<Tx>(library: Library<Tx>, tx: Tx, identit
   const sql = STATEMENTS.guard.replace(":id", () => `$${call.values.length + 1}`).replace(":call", () => call.sql);
   const runIn = (id: string | null) => queryText(library, tx, sql, [...call.values, id]);
 
-  let id = identity.id;
-  let result = ELSEWHERE;
-  if (id === undefined && library.traits?.queuesStatements) {
-    // Both start at once. If the call waited for the id, the application's next statement could overtake it, even a rollback.
-    const both = [assignId(library, tx), runIn(null)] as const;
-    await Promise.allSettled(both);
-    id = await both[0];
-    result = await both[1];
-  }
-  id ??= await assignId(library, tx);
-  // After the two statements above, this is a second try in case the library has swapped them.
-  if (result === ELSEWHERE) result = await runIn(id);
-  if (result === ELSEWHERE) throw notInTransaction();
+  const answer = await (identity.id === undefined ? runFirstCall(library, tx, identity, runIn) : runIn(identity.id));
+  if (answer === ELSEWHERE) throw notInTransaction();
+  const [result = "", id] = answer.split(" ");
   identity.id ??= id;
   if (!call.expected.test(result)) throw new UnreadableResultError();
   return result;
+}
+
+/**
+ * The call starts at once. If it waited for the id, the application's next statement could overtake it, even a rollback.
+ * A transaction has no id until it writes. So the call follows a statement that assigns one, or else gets a second try.
+ */
+async function runFirstCall<Tx>(library: Library<Tx>, tx: Tx, identity: Identity, runIn: (id: string | null) => Promise<string>) {
+  if (!identity.lackedId) {
+    const assigning = library.traits?.queuesStatements ? assignId(library, tx) : undefined;
+    const calling = runIn(null);
+    await Promise.allSettled([assigning, calling]);
+    await assigning;
+    if ((await calling) !== ELSEWHERE) return calling;
+    identity.lackedId = true;
+  }
+  return runIn(await assignId(library, tx));
 }
 
 /** Before a commit: throws if Postgres has aborted the transaction, or if the application has rolled it back with SQL. */

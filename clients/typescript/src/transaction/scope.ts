@@ -10,6 +10,7 @@ const MOST_CHECKS = 100;
 /** What a transaction shares with its savepoints. */
 export class Transaction implements Identity {
   id?: string;
+  lackedId?: boolean;
   /** To be called after the commit. */
   readonly wakes = new Set<() => void>();
   /** The calls that have not ended yet. These promises never reject. */

@@ -84,6 +84,15 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
     withRollback(outbox, () => outbox.enqueue(db.manager, message)),
     NotInTransactionError,
   );
+  let slowBranch: Promise<unknown> = Promise.resolve();
+  const failing: Promise<unknown> = outbox.transaction(() => {
+    slowBranch = failing.catch(place);
+    return decline();
+  });
+  await assert.rejects(
+    failing.catch(() => slowBranch),
+    NotInTransactionError,
+  );
   await assertEnqueued(outbox, { payload: { customer: "Zoë" } });
   await outbox.transaction(place);
   assert.deepEqual(await counts(), { orders: 2, messages: 2, wakes: 2 });
