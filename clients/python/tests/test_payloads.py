@@ -191,7 +191,7 @@ def test_a_payload_has_the_same_bytes_as_in_version_0_3(owner: Any, payload: obj
         (RootModel[list[User]]([ShyUser()]), '[{"id":1}]'),
         (Account(), '{"account_id":1}'),
         (PlainAccount(), '{"id":1}'),
-        (Visit({"id": 1, "secret": "x"}), '{"login":{"id":1}}'),
+        (pydantic.TypeAdapter(Visit).validate_python({"login": {"id": 1, "secret": "x"}}), '{"login":{"id":1}}'),
         (RootModel[list[User]]([PrivateUser()]), '[{"id":1}]'),
     ],
 )

@@ -35,7 +35,7 @@ class Call(Generic[T]):
     role: str = "outbox_producer"
 
     def make_arguments(self) -> dict[str, Any]:
-        return self.arguments() if callable(self.arguments) else self.arguments
+        return self.arguments if isinstance(self.arguments, dict) else self.arguments()
 
     def result(self, value: object) -> T:
         return self.read(checked_text(value, self.pattern))

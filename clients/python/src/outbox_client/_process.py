@@ -101,4 +101,4 @@ def call_before_exit(action: Callable[[], None]) -> None:
             exit_now(status)
 
     exit_after_action.__module__ = "os"  # Lets pickle find it.
-    os._exit = exit_after_action
+    vars(os)["_exit"] = exit_after_action
