@@ -41,10 +41,9 @@ def two_regions_take_the_same_stack_name(emulator: Emulator) -> None:
 
 
 def an_update_keeps_queues_functions_and_roles(emulator: Emulator) -> None:
-    # The newest one. infra/cdk/test/upgrade.test.ts compares the templates of all releases.
-    release = os.environ["RELEASES"].split()[-1]
-    released = subprocess.check_output(["git", "show", f"{release}:./{TEMPLATE.name}"], cwd=TEMPLATE.parent, text=True)
-    stack = create(emulator, REGION, "released", released)
+    # CloudFormation refuses an update that changes nothing. infra/cdk/test/upgrade.test.ts compares the templates of all releases.
+    release = next(commit for commit in reversed(os.environ["RELEASES"].split()) if template_of(commit) != TEMPLATE.read_text())
+    stack = create(emulator, REGION, "released", template_of(release))
     sqs, failures = stack.client("sqs"), stack.outputs()["FailureQueue"]
     sqs.send_message(QueueUrl=failures, MessageBody="kept")
     before = stack.resources()
@@ -61,6 +60,10 @@ def an_update_keeps_queues_functions_and_roles(emulator: Emulator) -> None:
     leftovers = stack.leftovers()
     expect(not leftovers, f"the updated stack has left behind: {leftovers}")
     step(f"A stack of {release} is updated, and keeps its queues, functions and roles")
+
+
+def template_of(commit: str) -> str:
+    return subprocess.check_output(["git", "show", f"{commit}:./{TEMPLATE.name}"], cwd=TEMPLATE.parent, text=True)
 
 
 def create(emulator: Emulator, region: str, name: str, template: str) -> Any:
