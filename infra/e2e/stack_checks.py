@@ -41,7 +41,8 @@ def two_regions_take_the_same_stack_name(emulator: Emulator) -> None:
 
 
 def an_update_keeps_queues_functions_and_roles(emulator: Emulator) -> None:
-    # CloudFormation refuses an update that changes nothing. infra/cdk/test/upgrade.test.ts compares the templates of all releases.
+    # CloudFormation refuses an update that changes nothing.
+    # infra/cdk/test/upgrade.test.ts compares the templates of all releases.
     release = next(commit for commit in reversed(os.environ["RELEASES"].split()) if template_of(commit) != TEMPLATE.read_text())
     stack = create(emulator, REGION, "released", template_of(release))
     sqs, failures = stack.client("sqs"), stack.outputs()["FailureQueue"]
