@@ -11,7 +11,7 @@ IF current_setting('server_encoding') <> 'UTF8' THEN
     RAISE EXCEPTION 'the database has the encoding %, but the outbox needs UTF8', current_setting('server_encoding');
 END IF;
 IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
-    IF outbox.schema_version() < 19 THEN
+    IF outbox.schema_version() < 20 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
             HINT = format('`outbox migrate --print-sql --from %s` prints the upgrade.', outbox.schema_version());
@@ -2660,7 +2660,7 @@ COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,0
 -- begin sql/schema/version.sql
 -- What every program checks at its start.
 
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 19;
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
 CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;

@@ -54,7 +54,11 @@ SELECT outbox.schema_version() = 18 AS is_next \gset
 \if :is_next
     \ir migrations/V19__replay_and_erase.sql
 \endif
+SELECT outbox.schema_version() = 19 AS is_next \gset
+\if :is_next
+    \ir migrations/V20__release_0_4.sql
+\endif
 
-SELECT CASE WHEN outbox.schema_version() >= 19 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+SELECT CASE WHEN outbox.schema_version() >= 20 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
 \echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

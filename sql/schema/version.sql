@@ -1,6 +1,6 @@
 -- What every program checks at its start.
 
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 19;
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
 CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;

@@ -37,6 +37,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V17__groups"),
     migration!("V18__producers"),
     migration!("V19__replay_and_erase"),
+    migration!("V20__release_0_4"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.
