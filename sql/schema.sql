@@ -14,7 +14,7 @@ IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
     IF outbox.schema_version() < 20 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
-            HINT = format('`outbox migrate --print-sql --from %s` prints the upgrade.', outbox.schema_version());
+            HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', outbox.schema_version());
     END IF;
     RETURN;
 ELSIF to_regclass('outbox.message') IS NOT NULL THEN
@@ -48,7 +48,7 @@ BEGIN
             WHEN insufficient_privilege THEN
                 RAISE insufficient_privilege USING
                     MESSAGE = format('role %s is missing, and %s may not create it', missing, current_user),
-                    HINT = 'Ask an administrator to run the output of `outbox migrate --print-sql --roles`.';
+                    HINT = E'Ask an administrator to run the output of `outbox migrate -\-print-sql -\-roles`.';
         END;
     END LOOP;
 END
@@ -131,6 +131,9 @@ COMMENT ON COLUMN outbox.message.first_due_at IS 'When it first became due, save
 COMMENT ON COLUMN outbox.message.replay_id IS 'Set in a copy that `outbox replay` inserted: the id in outbox.replay and outbox.audit.';
 COMMENT ON COLUMN outbox.message.sent_as IS 'Set in a copy that keeps the message id of its original. The relay sends this id instead of message_id.';
 COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its payload and headers. It can''t be sent again.';
+
+-- ANALYZE would copy samples into pg_stats, where an erasure can't reach them.
+ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
 
 CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destination) WITH (fillfactor = 65);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
@@ -255,7 +258,7 @@ CREATE TABLE outbox.run (
     CONSTRAINT run_report_length CHECK (octet_length(report::text) <= 8192),
     CONSTRAINT run_report_object CHECK (jsonb_typeof(report) = 'object')
 );
-COMMENT ON TABLE outbox.run IS 'The runs of the last seven days, but at most 50,000 of relays. Each function''s latest run stays. A run that was killed, or could not reach the database, has no row.';
+COMMENT ON TABLE outbox.run IS 'The runs of the last seven days, but at most 50,000 of relays. Each function''s latest run stays. A run that was killed, or could not reach the database, has no row. Idle runs of a relay share a row, which shows the latest. Its report has idle_since.';
 COMMENT ON COLUMN outbox.run.id IS 'Order in which they were written down.';
 COMMENT ON COLUMN outbox.run.function IS 'What ran: relay or purge, as a function or from the command line.';
 COMMENT ON COLUMN outbox.run.run_by IS 'Who ran it, for people; of a relay the same as in claimed_by.';
@@ -306,25 +309,6 @@ $compression$;
 
 -- begin sql/schema/insert.sql
 -- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
-
--- Postgres prepares each expression anew in every transaction. So a small, plain message is accepted by this one, and skips the many of
--- check_message. It must accept nothing that check_message refuses: 880 bytes and the attributes' names fit every limit.
--- Postgres inlines this function, so keep it one expression.
-CREATE OR REPLACE FUNCTION outbox.is_plain_message(
-    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
-    correlation_id text, traceparent text, content_type text
-) RETURNS boolean
-LANGUAGE sql STABLE
-AS $function$
-    SELECT (headers IS NULL AND available_at IS NULL AND payload <> '' AND destination <> '*'
-            AND octet_length(destination) <@ int4range '[1, 128]'
-            AND octet_length(message_type) <@ int4range '[1, 256]'
-            AND (message_group IS NULL OR octet_length(message_group) <@ int4range '[1, 1024]')
-            AND octet_length(concat(payload, message_type, correlation_id, traceparent, content_type)) <= 880
-            AND concat(payload, message_type, correlation_id, traceparent, content_type)
-                !~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') IS TRUE
-$function$;
-COMMENT ON FUNCTION outbox.is_plain_message IS 'Part of outbox.enqueue: whether a message is so small and plain that it needs no further check.';
 
 -- It has the owner's rights, because a producer may not read a message's type.
 CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
@@ -377,15 +361,6 @@ AS $function$
 DECLARE
     enqueued_id bigint;
 BEGIN
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
-    END IF;
-
     INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
                                      correlation_id, traceparent, tracestate, content_type)
     VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
@@ -399,7 +374,7 @@ BEGIN
     RETURN enqueued_id;
 END
 $function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked, and returns its id.';
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
 
 -- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
 CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
@@ -439,18 +414,21 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal text[];
+    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    enqueued_id bigint;
 BEGIN
-    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
-                                   correlation_id, traceparent, content_type)
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
-                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
-        END IF;
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
     END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => false);
@@ -516,7 +494,13 @@ COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uui
 
 -- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
 -- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
-CREATE DOMAIN outbox.fallback_text AS text;
+DO $domain$
+BEGIN
+    CREATE DOMAIN outbox.fallback_text AS text;
+EXCEPTION WHEN duplicate_object THEN
+    NULL; -- An earlier migration has created it.
+END
+$domain$;
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
@@ -579,18 +563,21 @@ CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal text[];
+    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    enqueued_id bigint;
 BEGIN
-    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
-                                   correlation_id, traceparent, content_type)
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
-                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
-        END IF;
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
     END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => true);
@@ -644,6 +631,8 @@ COMMENT ON FUNCTION outbox.ids_of IS 'The ids of the rows with this message id: 
 -- begin sql/schema/checks.sql
 -- What outbox.enqueue refuses. shared/outbox/src/check.rs has the same rules for the relay.
 
+-- In every transaction, Postgres prepares each expression anew when it first reaches it. That costs more than evaluating it. So each
+-- step starts with one short test, and the details and the wording are in statements that a valid message rarely reaches.
 CREATE OR REPLACE FUNCTION outbox.check_message(
     destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
     correlation_id text, traceparent text, content_type text
@@ -651,140 +640,153 @@ CREATE OR REPLACE FUNCTION outbox.check_message(
 LANGUAGE plpgsql STABLE
 AS $function$
 DECLARE
-    not_carried CONSTANT text := E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]';
-    xml         CONSTANT text := 'tab, line feed, carriage return, and all from U+0020 but U+FFFE and U+FFFF';
-    n_bytes     integer;
-    n_headers   integer := 0;
-    own_names   text[];
-    name        text;
-    content     jsonb;
-    kind        text;
-    value       text;
-    problem     text;
+    sent_text text := concat(payload, message_type, correlation_id, traceparent, content_type);
+    problem   text;
+    own_names text[];
+    header    record;
+    n_headers integer;
+    n_bytes   integer;
+    max_bytes integer;
+    accepted  text[]; -- NULL. Returning a variable needs no expression.
 BEGIN
-    IF destination IS NULL OR char_length(destination) NOT BETWEEN 1 AND 128 THEN
-        RETURN ARRAY['destination', outbox.length_problem(destination), '1 to 128 characters', $$'orders'$$];
-    END IF;
-    IF destination = '*' THEN
-        RETURN ARRAY['destination', 'is *, which stands for all destinations', 'the name of one', $$'orders'$$];
-    END IF;
-    IF message_type IS NULL OR char_length(message_type) NOT BETWEEN 1 AND 256 THEN
-        RETURN ARRAY['message_type', outbox.length_problem(message_type), '1 to 256 characters', $$'order.placed.v1'$$];
-    END IF;
-    IF payload IS NULL OR payload = '' THEN
-        RETURN ARRAY['payload', outbox.length_problem(payload), '1 byte or more', $$'{"id": 42}'$$];
-    END IF;
-    IF message_group = '' OR octet_length(message_group) > 1024 THEN
-        RETURN ARRAY['message_group', outbox.length_problem(message_group), '1 to 1024 bytes, or NULL for no order',
-                     $$'customer-7'$$];
-    END IF;
-    IF NOT isfinite(available_at) THEN
-        RETURN ARRAY['available_at', format('is %s', available_at), 'a finite time, past ones included',
-                     $$now() + interval '1 hour'$$];
-    END IF;
-
-    IF payload ~ not_carried THEN
-        RETURN ARRAY['payload', outbox.character_problem(payload), xml, $$'{"id": 42}'$$];
-    END IF;
-    IF message_type ~ not_carried THEN
-        RETURN ARRAY['message_type', outbox.character_problem(message_type), xml, $$'order.placed.v1'$$];
-    END IF;
-    IF correlation_id ~ not_carried THEN
-        RETURN ARRAY['correlation_id', outbox.character_problem(correlation_id), xml, $$'order-42'$$];
-    END IF;
-    IF traceparent ~ not_carried THEN
-        RETURN ARRAY['traceparent', outbox.character_problem(traceparent), xml,
-                     $$'00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'$$];
-    END IF;
-    IF content_type ~ not_carried THEN
-        RETURN ARRAY['content_type', outbox.character_problem(content_type), xml, $$'application/json'$$];
+    -- 1. The arguments other than the headers.
+    problem := CASE
+        WHEN (char_length(destination) <@ int4range '[1, 128]') IS NOT TRUE THEN 'destination'
+        WHEN destination = '*' THEN 'wildcard'
+        WHEN (char_length(message_type) <@ int4range '[1, 256]') IS NOT TRUE THEN 'message_type'
+        WHEN (payload <> '') IS NOT TRUE THEN 'payload'
+        WHEN NOT octet_length(message_group) <@ int4range '[1, 1024]' THEN 'message_group'
+        WHEN NOT isfinite(available_at) THEN 'available_at'
+        WHEN sent_text ~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]' THEN 'character'
+    END;
+    IF problem IS NOT NULL THEN
+        RETURN CASE problem
+            WHEN 'destination' THEN ARRAY['destination', outbox.length_problem(destination), '1 to 128 characters', $$'orders'$$]
+            WHEN 'wildcard' THEN ARRAY['destination', 'is *, which stands for all destinations', 'the name of one', $$'orders'$$]
+            WHEN 'message_type' THEN
+                ARRAY['message_type', outbox.length_problem(message_type), '1 to 256 characters', $$'order.placed.v1'$$]
+            WHEN 'payload' THEN ARRAY['payload', outbox.length_problem(payload), '1 byte or more', $$'{"id": 42}'$$]
+            WHEN 'message_group' THEN
+                ARRAY['message_group', outbox.length_problem(message_group), '1 to 1024 bytes, or NULL for no order', $$'customer-7'$$]
+            WHEN 'available_at' THEN
+                ARRAY['available_at', format('is %s', available_at), 'a finite time, past ones included', $$now() + interval '1 hour'$$]
+            WHEN 'character' THEN (
+                SELECT ARRAY[argument, wording, 'tab, line feed, carriage return, and all from U+0020 but U+FFFE and U+FFFF', example]
+                FROM (VALUES (1, 'payload', payload, $$'{"id": 42}'$$),
+                             (2, 'message_type', message_type, $$'order.placed.v1'$$),
+                             (3, 'correlation_id', correlation_id, $$'order-42'$$),
+                             (4, 'traceparent', traceparent, $$'00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'$$),
+                             (5, 'content_type', content_type, $$'application/json'$$)) AS given (place, argument, value, example)
+                CROSS JOIN outbox.character_problem(value) AS wording
+                WHERE wording IS NOT NULL
+                ORDER BY place
+                LIMIT 1)
+        END;
     END IF;
 
-    -- Of each of the relay's own attributes that is sent, its name, `String` and its value. Empty ones are not sent.
-    n_bytes := octet_length(payload) + 52 + 18 + octet_length(message_type)
-        + CASE WHEN content_type <> '' THEN 18 + octet_length(content_type) ELSE 0 END
-        + CASE WHEN correlation_id <> '' THEN 20 + octet_length(correlation_id) ELSE 0 END
-        + CASE WHEN traceparent <> '' THEN 17 + octet_length(traceparent) ELSE 0 END;
-
+    -- 2. The headers. This test must catch everything that the block below it refuses, and may catch more.
+    -- A number below 1e20 with up to 18 decimals has at most 38 digits. Without the flag s, [^...] would not match a line feed.
     IF headers <> '{}' THEN
-        IF jsonb_typeof(headers) <> 'object' THEN
-            RETURN ARRAY['headers', format('is a JSON %s', jsonb_typeof(headers)),
-                         'a JSON object of strings and numbers', $$'{"tenant": "acme"}'$$];
-        END IF;
-        own_names := array_remove(ARRAY[
-            'message_id', 'message_type',
-            CASE WHEN content_type <> '' THEN 'content_type' END,
-            CASE WHEN correlation_id <> '' THEN 'correlation_id' END,
-            CASE WHEN traceparent <> '' THEN 'traceparent' END
-        ], NULL);
-        -- What nearly every header is like passes by one condition for its name and one for its value. The functions tell the rest
-        -- apart.
-        FOR name, content IN SELECT h.key, h.value FROM jsonb_each(headers) AS h LOOP
-            IF name ~ '[^A-Za-z0-9_-]' OR octet_length(name) NOT BETWEEN 1 AND 256 OR name = ANY (own_names) THEN
-                problem := outbox.header_name_problem(name, own_names);
+        sent_text := sent_text || headers::text; -- Headers are at least as long in JSON as they are in attributes.
+        IF jsonb_typeof(headers) <> 'object'
+           OR jsonb_array_length(jsonb_path_query_array(headers, '$.*')) > 8
+           OR headers ?| '{"", message_id, message_type, content_type, correlation_id, traceparent}'
+           OR octet_length(headers::text) > 256 AND headers @? '$.keyvalue().key ? (@ like_regex "^.{64}")'
+           OR headers @? $$strict $.keyvalue() ? (
+                  @.key like_regex "[^A-Za-z0-9_-]" flag "s"
+                      && @.key like_regex "[^A-Za-z0-9_.-]|^([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])?[.]|[.]$|[.][.]" flag "s"
+                  || !(@.value.type() == "string" && @.value != ""
+                           && !(@.value like_regex "[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]")
+                       || @.value.type() == "number" && @.value.abs() < 1e20 && @.value % 1e-18 == 0))$$
+        THEN
+            IF jsonb_typeof(headers) <> 'object' THEN
+                RETURN ARRAY['headers', format('is a JSON %s', jsonb_typeof(headers)),
+                             'a JSON object of strings and numbers', $$'{"tenant": "acme"}'$$];
+            END IF;
+            own_names := ARRAY['message_id', 'message_type',
+                               CASE WHEN content_type <> '' THEN 'content_type' END,
+                               CASE WHEN correlation_id <> '' THEN 'correlation_id' END,
+                               CASE WHEN traceparent <> '' THEN 'traceparent' END];
+            n_headers := 0;
+            FOR header IN SELECT key, jsonb_typeof(value) AS kind, value #>> '{}' AS value FROM jsonb_each(headers) LOOP
+                problem := outbox.header_name_problem(header.key, own_names);
                 IF problem IS NOT NULL THEN
-                    RETURN ARRAY['headers', format('has the name %s, which %s', to_json(left(name, 64)), problem),
+                    RETURN ARRAY['headers', format('has the name %s, which %s', to_json(left(header.key, 64)), problem),
                                  'names of 1 to 256 of the characters A-Z a-z 0-9 _ - and single periods inside',
                                  $$'{"tenant.id": "acme"}'$$];
                 END IF;
-            END IF;
-            kind := jsonb_typeof(content);
-            value := content #>> '{}';
-            IF kind <> 'string' AND (kind <> 'number' OR length(value) > 38) OR value = '' OR value ~ not_carried THEN
-                problem := outbox.header_value_problem(kind, value);
+                problem := outbox.header_value_problem(header.kind, header.value);
                 IF problem IS NOT NULL THEN
-                    RETURN ARRAY['headers', format('has under %s a value that %s', to_json(name), problem),
+                    RETURN ARRAY['headers', format('has under %s a value that %s', to_json(header.key), problem),
                                  'strings of 1 or more characters that XML 1.0 has, and numbers of up to 38 digits between '
                                  '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
                 END IF;
+                n_headers := n_headers + 1;
+            END LOOP;
+            IF n_headers > 8 THEN
+                RETURN ARRAY['headers', format('has %s entries', n_headers),
+                             '8, as SQS takes 10 attributes and message_id and message_type are two of them',
+                             $$'{"tenant": "acme"}'$$];
             END IF;
-            n_headers := n_headers + 1;
-            n_bytes := n_bytes + octet_length(name) + 6 + octet_length(value); -- `String` and `Number` are six bytes.
-        END LOOP;
-        IF n_headers > 8 THEN
-            RETURN ARRAY['headers', format('has %s entries', n_headers),
-                         '8, as SQS takes 10 attributes and message_id and message_type are two of them',
-                         $$'{"tenant": "acme"}'$$];
-        END IF;
-        IF n_headers + cardinality(own_names) > 10 THEN
-            n_bytes := n_bytes - (
-                SELECT sum(dropped)
-                FROM unnest((array_remove(ARRAY[
-                    CASE WHEN content_type = 'application/json' THEN 18 + octet_length(content_type) END,
-                    CASE WHEN traceparent <> '' THEN 17 + octet_length(traceparent) END,
-                    CASE WHEN correlation_id <> '' THEN 20 + octet_length(correlation_id) END,
-                    CASE WHEN content_type NOT IN ('', 'application/json') THEN 18 + octet_length(content_type) END
-                ], NULL))[1 : n_headers + cardinality(own_names) - 10]) AS dropped
-            );
         END IF;
     END IF;
 
-    -- No destination can have a lower limit, and so a small message costs no look.
-    IF n_bytes > 1024 THEN
-        IF n_bytes > outbox.most_bytes(destination) THEN
-            RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
-                         format('%s bytes with all attributes, as outbox.destination.max_bytes has it', outbox.most_bytes(destination)),
-                         'a reference to what is stored elsewhere'];
-        END IF;
-        -- Above 1 MiB the body goes to S3, and the attributes with the pointer to it. One of the ten tells how large the body is.
-        IF n_bytes > 1048576 AND n_bytes - octet_length(payload) > 1046528 THEN
-            RETURN ARRAY['headers', format('have %s bytes with the relay''s own attributes', n_bytes - octet_length(payload)),
-                         '1046528 bytes together; only a payload can go to S3', $$'{"tenant": "acme"}'$$];
-        END IF;
-        IF n_bytes > 1048576 AND n_headers > 7 THEN
-            RETURN ARRAY['headers', format('has %s entries', n_headers), '7 where the message has more than 1048576 bytes',
-                         $$'{"tenant": "acme"}'$$];
-        END IF;
+    -- 3. The size. The relay's own attributes add at most 125 bytes to the text, and no destination's limit is below 1024.
+    IF octet_length(sent_text) <= 1024 - 125 THEN
+        RETURN accepted;
     END IF;
-    RETURN NULL;
+    max_bytes := outbox.most_bytes(destination);
+    IF octet_length(sent_text) <= least(max_bytes, 1048576) - 125 THEN
+        RETURN accepted;
+    END IF;
+
+    -- An attribute counts with its name, its value, and six bytes for `String` or `Number`. A message id has 36 bytes.
+    -- The relay's own attributes fill the ten places that the headers leave, in this order. Empty ones are not sent.
+    n_headers := (SELECT count(*) FROM jsonb_object_keys(headers));
+    SELECT octet_length(payload) + sum(octet_length(key) + 6 + value_bytes) INTO n_bytes
+    FROM (
+        SELECT key, octet_length(value) AS value_bytes FROM jsonb_each_text(headers)
+        UNION ALL
+        (SELECT key, value_bytes
+         FROM (VALUES (1, 'message_id', 36),
+                      (2, 'message_type', octet_length(message_type)),
+                      (CASE WHEN content_type = 'application/json' THEN 6 ELSE 3 END, 'content_type', octet_length(content_type)),
+                      (4, 'correlation_id', octet_length(correlation_id)),
+                      (5, 'traceparent', octet_length(traceparent))) AS own (place, key, value_bytes)
+         WHERE value_bytes > 0
+         ORDER BY place
+         LIMIT 10 - n_headers)
+    ) AS attributes;
+
+    IF n_bytes > max_bytes THEN
+        RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
+                     format('%s bytes with all attributes, as outbox.destination.max_bytes has it', max_bytes),
+                     'a reference to what is stored elsewhere'];
+    END IF;
+    -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.
+    IF n_bytes > 1048576 AND n_bytes - octet_length(payload) > 1046528 THEN
+        RETURN ARRAY['headers', format('have %s bytes with the relay''s own attributes', n_bytes - octet_length(payload)),
+                     '1046528 bytes together; only a payload can go to S3', $$'{"tenant": "acme"}'$$];
+    END IF;
+    IF n_bytes > 1048576 AND n_headers > 7 THEN
+        RETURN ARRAY['headers', format('has %s entries', n_headers), '7 where the message has more than 1048576 bytes',
+                     $$'{"tenant": "acme"}'$$];
+    END IF;
+    RETURN accepted;
 END
 $function$;
 COMMENT ON FUNCTION outbox.check_message IS 'Part of outbox.enqueue: why a message could never be sent, as the argument, what is wrong, what is allowed and an example; NULL if it could.';
 
+-- PL/pgSQL keeps the query's plan. An SQL function would plan it in every transaction.
 CREATE OR REPLACE FUNCTION outbox.most_bytes(destination text) RETURNS integer
-LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
-    SELECT coalesce((SELECT state.max_bytes FROM outbox.destination AS state WHERE state.name = most_bytes.destination), 1048576)
+DECLARE
+    own_limit integer;
+BEGIN
+    SELECT state.max_bytes INTO own_limit FROM outbox.destination AS state WHERE state.name = most_bytes.destination COLLATE "C";
+    RETURN coalesce(own_limit, 1048576);
+END
 $function$;
 COMMENT ON FUNCTION outbox.most_bytes IS 'Part of outbox.enqueue: most bytes of a message for that destination, with all attributes.';
 
@@ -862,8 +864,8 @@ COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
 
--- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. Postgres inlines this function, so keep
--- it one expression. A new rule must also fit the shorter test in complete_message.
+-- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
+-- shorter test in complete_message, and the condition of the trigger message_updated.
 CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE
@@ -903,14 +905,16 @@ BEGIN
     IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
         -- UUID version 7 (RFC 9562). The time in 4,096ths of a millisecond has 15 hex digits, and the version goes before the last
         -- three. The variant and the 62 random bits are the second half of a random UUID.
-        NEW.message_id := overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
-                          || right(gen_random_uuid()::text, 17);
+        NEW.message_id := (overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
+                           || right(gen_random_uuid()::text, 17))::uuid;
         NEW.message_id_generated := true;
     END IF;
     -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
-    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
+    IF starts_with(NEW.payload, E'\\x') THEN
         BEGIN
-            NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+            IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
+                NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+            END IF;
         EXCEPTION WHEN data_exception OR statement_too_complex THEN
             NULL;
         END;
@@ -957,7 +961,7 @@ BEGIN
     END IF;
     IF NEW.erased_at IS NOT NULL AND NEW.dispatched_at IS NULL AND NEW.dead_at IS NULL THEN
         RAISE check_violation USING MESSAGE = format('message %s was erased, so it can''t be sent again', NEW.id),
-            HINT = 'outbox discard --code erased deletes erased dead messages.';
+            HINT = E'outbox discard -\-code erased deletes erased dead messages.';
     END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
@@ -969,11 +973,25 @@ $function$;
 COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make. It keeps claimed_by through a redrive.';
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
+--
+-- It fires when a message dies, is redriven or breaks a rule. Postgres prepares this condition for every claim and mark, and a call of
+-- broken_rule would take much longer.
 DROP TRIGGER IF EXISTS message_updated ON outbox.message;
 CREATE TRIGGER message_updated AFTER UPDATE ON outbox.message FOR EACH ROW
-    WHEN ((OLD.dead_at IS NULL) <> (NEW.dead_at IS NULL)
+    WHEN (num_nulls(OLD.dead_at, NEW.dead_at, NEW.dead_reason) <> ALL ('{0, 3}')
           OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL
-          OR outbox.broken_rule(NEW) IS NOT NULL)
+          OR NEW.dispatched_at IS NOT NULL AND NEW.dead_at IS NOT NULL
+          OR NEW.holds_group AND (NEW.dead_at IS NULL OR NEW.message_group IS NULL)
+          OR NEW.payload IS NULL
+          OR NEW.message_id = '00000000-0000-0000-0000-000000000000'
+          OR NEW.destination = '' OR char_length(NEW.destination) > 128
+          OR NEW.message_type = '' OR char_length(NEW.message_type) > 256
+          OR octet_length(NEW.message_group) > 1024
+          OR jsonb_typeof(NEW.headers) <> 'object'
+          OR NOT isfinite(NEW.created_at)
+          OR NOT isfinite(NEW.first_failed_at)
+          OR least(NEW.attempts, NEW.lost_claims) < 0
+          OR greatest(NEW.attempts, NEW.lost_claims) > 1000000000)
     EXECUTE FUNCTION outbox.check_update();
 
 CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger
@@ -1370,9 +1388,7 @@ BEGIN
     FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
     CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
                                     m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
-    WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                      m.correlation_id, m.traceparent, m.content_type)
-      AND checked.refusal IS NOT NULL
+    WHERE checked.refusal IS NOT NULL
     LIMIT 1;
     IF FOUND THEN
         RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
@@ -1831,27 +1847,68 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.oldest_transaction IS 'The oldest open transaction of this database, and how many sessions the owner of the schema is not allowed to look at.';
 
+-- An idle run found nothing due. It refreshes the row of an earlier idle run, whose report then gets idle_since: the start of the first
+-- run that the row stands for, in seconds since 1970. Each function or machine has its own row, and so do its woken runs.
+--
+-- A new session plans each statement when it first reaches it. So a woken run that sent something usually reaches only the INSERT.
 CREATE OR REPLACE FUNCTION outbox.record_run(function text, run_by text, duration_ms bigint, error_code text, report jsonb) RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' SET enable_seqscan = off
+SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan
 AS $function$
-#variable_conflict use_column
+#variable_conflict use_variable
+DECLARE
+    ended        CONSTANT timestamptz := clock_timestamp();
+    started      CONSTANT timestamptz := ended - least(greatest(duration_ms, '0'), 31536000000)::float8 * interval '1 millisecond';
+    earlier      record;
+    run_id       bigint;
+    deletes_old  boolean;
 BEGIN
-    IF pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on' THEN
+    IF current_setting('transaction_read_only')::boolean THEN -- It is always on during recovery.
         RETURN false;
     END IF;
-    INSERT INTO outbox.run (function, run_by, started_at, ended_at, error_code, report)
-    VALUES (function, left(run_by, 256), clock_timestamp() - least(greatest(duration_ms, 0), 31536000000) * interval '1 millisecond',
-            clock_timestamp(), left(error_code, 256), report);
-    -- Each call deletes up to a hundred rows, which keeps the table small at little cost. The new row always stays.
-    DELETE FROM outbox.run WHERE id = ANY (ARRAY(
-        SELECT id FROM outbox.run
-        WHERE id = ANY (ARRAY(SELECT id FROM outbox.run WHERE function = record_run.function ORDER BY ended_at LIMIT 100))
-          AND (ended_at < now() - interval '7 days' OR function = 'relay' AND id <= currval('outbox.run_id_seq') - 50000)
-        FOR UPDATE SKIP LOCKED));
+
+    IF error_code IS NULL AND report @> '{"claimed": 0, "dead": 0, "oldest_due_seconds": 0}' THEN
+        -- A row never spans an outage, a failed run or a message that was left waiting.
+        FOR earlier IN
+            SELECT r.id, r.ended_at,
+                   r.error_code IS NULL AND r.report @> '{"oldest_due_seconds": 0}' AS was_fine,
+                   split_part(r.run_by, '/', 1) = split_part(run_by, '/', 1)
+                       AND r.report - 'duration_ms' - 'idle_since' = report - 'duration_ms' AS is_alike
+            FROM outbox.run AS r
+            WHERE r.function = function
+              AND r.ended_at > started - interval '10 minutes' - coalesce((report -> 'interval_seconds')::float8, '0') * interval '1 second'
+            ORDER BY r.ended_at DESC
+            LIMIT 100
+        LOOP
+            EXIT WHEN NOT earlier.was_fine;
+            CONTINUE WHEN NOT earlier.is_alike;
+            UPDATE outbox.run AS r
+            SET run_by = left(run_by, 256), db_user = DEFAULT, started_at = started, ended_at = ended,
+                report = jsonb_set(report, '{idle_since}', coalesce(r.report -> 'idle_since', to_jsonb(date_part('epoch', r.started_at))))
+            WHERE r.id = earlier.id
+            RETURNING r.id, earlier.ended_at < date_bin('10 minutes', ended, 'epoch') INTO run_id, deletes_old;
+            EXIT;
+        END LOOP;
+    END IF;
+
+    IF run_id IS NULL THEN
+        INSERT INTO outbox.run AS r (function, run_by, started_at, ended_at, error_code, report)
+        VALUES (function, left(run_by, 256), started, ended, left(error_code, 256), report)
+        RETURNING r.id, NOT report ? 'woken' OR r.id % '50' = '0' INTO run_id, deletes_old;
+    END IF;
+
+    -- Deleting up to a hundred rows keeps the table small at little cost. It leaves room for the next fifty, and this run's row stays.
+    IF deletes_old THEN
+        DELETE FROM outbox.run WHERE id = ANY (ARRAY(
+            SELECT r.id FROM outbox.run AS r
+            WHERE r.id = ANY (ARRAY(SELECT o.id FROM outbox.run AS o WHERE o.function = function ORDER BY o.ended_at LIMIT 100))
+              AND (r.ended_at < now() - interval '7 days' OR r.function = 'relay' AND r.id <= run_id - 49950)
+            FOR UPDATE SKIP LOCKED));
+    END IF;
     RETURN true;
 END
 $function$;
-COMMENT ON FUNCTION outbox.record_run IS 'Writes down a run of the relay or the purge that has just ended, and forgets old ones. False where the database takes no writes.';
+COMMENT ON FUNCTION outbox.record_run IS 'Records a run of the relay or the purge that has just ended, and deletes old ones. Idle runs of a relay share a row. Returns false where the database takes no writes.';
 -- end sql/schema/operators.sql
 
 -- begin sql/schema/replay.sql
@@ -2051,14 +2108,16 @@ COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dis
 -- While any snapshot is open, the indexes keep an entry for every message sent since. A query that starts at the beginning of an index
 -- has to visit them all. The bookmark holds a lower bound for each index, and relays move it forward as they work.
 --
--- It is never a guess. In every snapshot, each unfinished message is in at least one of these places:
+-- On an ordinary day there is none. A relay starts it when plain scans have become slow, and drops it when they are quick again.
+-- Meanwhile relays compare it with the table, so a wrong bookmark can only delay a message.
+--
+-- In every snapshot, each unfinished message is in at least one of these places:
 --
 --   1. Within the bookmark's bounds.
 --   2. At an id that the bookmark has not read yet: next_id or higher.
 --   3. In outbox.late_message. Triggers note each message that is inserted or changed with an id below outbox.late_below.
 --   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
 --      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
---      bookmark_transactions.sql keeps that list.
 --
 -- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
 
@@ -2073,10 +2132,10 @@ CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
     bounds            jsonb NOT NULL,
     PRIMARY KEY (moved_by)
 );
-COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
+COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. It is empty unless plain scans are slow. Deleting its row is safe.';
 COMMENT ON COLUMN outbox.relay_bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
 COMMENT ON COLUMN outbox.relay_bookmark.moved_at IS 'When it was written; for people.';
-COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog rows of the two triggers that fill outbox.late_message. If one was disabled since, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog rows of the two triggers that fill outbox.late_message, and the file of that table. If a trigger was disabled or the table truncated since, it differs and the bookmark is ignored.';
 COMMENT ON COLUMN outbox.relay_bookmark.late_below IS 'The value of the sequence outbox.late_below when it was written.';
 COMMENT ON COLUMN outbox.relay_bookmark.next_id IS 'The first id that it has not read.';
 COMMENT ON COLUMN outbox.relay_bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
@@ -2089,14 +2148,28 @@ CREATE TABLE IF NOT EXISTS outbox.late_message (
     PRIMARY KEY (written_by, note_id)
 );
 COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
-COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message, or a long one that may have.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
 COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
 COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 
 -- A sequence, because every transaction sees its new value at once, whatever its isolation level.
-CREATE SEQUENCE outbox.late_below MINVALUE -9223372036854775808 OWNED BY outbox.relay_bookmark.late_below;
-COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It numbers nothing.';
-DO $start$ BEGIN PERFORM setval('outbox.late_below', -9223372036854775808); END $start$;
+CREATE SEQUENCE IF NOT EXISTS outbox.late_below MINVALUE 0 OWNED BY outbox.relay_bookmark.late_below;
+COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It is 0 while there is no bookmark, and numbers nothing.';
+DO $start$ BEGIN PERFORM setval('outbox.late_below', 0); END $start$;
+
+-- wasted_reads counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
+-- needs such entries, it skips them, but still reads their pages until the next vacuum. Each of those pages counts as four entries.
+-- A scan is allowed four pages to find its start, and one for every ten unfinished messages.
+--
+-- Postgres resets these counters only between transactions, so the difference within one is exact.
+CREATE OR REPLACE VIEW outbox.bookmark_state AS
+SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, false) AS is_in_use,
+       (SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)
+                            + 4 * (pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i)
+                                   - pg_stat_get_xact_tuples_fetched(i) / 10)), 0)::bigint
+        FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
+                          to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i) AS wasted_reads;
+COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
@@ -2104,7 +2177,7 @@ AS $function$
 BEGIN
     -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
     -- a login that may not read it gets no error.
-    IF NEW.id < pg_sequence_last_value('outbox.late_below') THEN
+    IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN
         INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
     END IF;
     RETURN NULL;
@@ -2113,15 +2186,23 @@ $function$;
 COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
 
 -- AFTER, so that the transaction has its id before it reads late_below. Every enqueue prepares this condition anew, so keep it short.
-CREATE TRIGGER message_inserted_late AFTER INSERT ON outbox.message FOR EACH ROW
+CREATE OR REPLACE TRIGGER message_inserted_late AFTER INSERT ON outbox.message FOR EACH ROW
     WHEN ((NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
     EXECUTE FUNCTION outbox.note_late_message();
 
--- The bounds depend on these columns. A claim changes none of them.
-CREATE TRIGGER message_updated_late
-    AFTER UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
-    ON outbox.message FOR EACH ROW
-    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
+-- The bounds depend on these columns, and a claim changes none of them. UPDATE OF would miss the changes that another trigger or
+-- pglogical makes.
+CREATE OR REPLACE TRIGGER message_updated_late AFTER UPDATE ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE
+          AND (OLD.dispatched_at IS NOT NULL
+               OR NEW.id <> OLD.id
+               OR NEW.destination <> OLD.destination
+               OR NEW.message_group IS DISTINCT FROM OLD.message_group
+               OR NEW.created_at <> OLD.created_at
+               OR NEW.available_at IS DISTINCT FROM OLD.available_at
+               OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
+               OR NEW.dead_at IS DISTINCT FROM OLD.dead_at
+               OR NEW.holds_group <> OLD.holds_group))
     EXECUTE FUNCTION outbox.note_late_message();
 
 ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late, ENABLE ALWAYS TRIGGER message_updated_late;
@@ -2144,7 +2225,10 @@ DECLARE
     ended     xid8[];
 BEGIN
     snapshot := pg_current_snapshot();
-    SELECT string_agg(t.oid || '/' || t.xmin, ' ' ORDER BY t.tgname) INTO trigger_version
+    -- TRUNCATE and rewrites hide the notes from this snapshot, and give the table a new file. This query locks it, so none can follow.
+    PERFORM FROM outbox.late_message LIMIT 0;
+    SELECT string_agg(t.oid || '/' || t.xmin, ' ' ORDER BY t.tgname) || ' ' || pg_relation_filenode('outbox.late_message')
+    INTO trigger_version
     FROM pg_catalog.pg_trigger AS t
     WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname IN ('message_inserted_late', 'message_updated_late') AND t.tgenabled = 'A'
     HAVING count(*) = 2;
@@ -2180,6 +2264,25 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored bookmark, and the messages that it does not cover in this snapshot.';
+
+CREATE OR REPLACE FUNCTION outbox.unfinished_ids() RETURNS bigint[]
+LANGUAGE sql STABLE
+AS $function$
+    SELECT CASE WHEN count(*) <= 100000 THEN coalesce(array_agg(id), '{}') END
+    FROM (
+        (SELECT m.id FROM outbox.message AS m
+         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, m.id)
+        UNION ALL
+        (SELECT m.id FROM outbox.message AS m
+         WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)))
+        UNION ALL
+        (SELECT m.id FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
+        LIMIT 100001
+    ) AS unfinished
+$function$;
+COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages, or NULL if there are over 100,000. It saves reading the whole table.';
 
 CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
     bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
@@ -2259,29 +2362,41 @@ LANGUAGE plpgsql STABLE ROWS 1
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    highest_id CONSTANT bigint := 9223372036854775807;
-    mark       CONSTANT record := outbox.read_bookmark();
-    known      jsonb;
+    unread_from bigint := -9223372036854775808;
+    known       jsonb := '{}';
+    mark        record;
+    ids         bigint[];
+    tight       jsonb;
 BEGIN
-    IF mark.is_valid THEN
-        -- Comparing ids is quicker than counting. The offset allows for a few rows that were imported with high ids.
-        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id OFFSET most_unread / 100 LIMIT 1;
-        IF NOT FOUND THEN
-            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
-            RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
+    IF pg_sequence_last_value(to_regclass('outbox.late_below')) > 0 THEN
+        mark := outbox.read_bookmark();
+        IF mark.is_valid AND mark.unread_from = unread_from THEN
+            -- A transaction has ended that is older than the bookmark, so it can have written any id.
+            ids := outbox.unfinished_ids();
+            tight := CASE WHEN ids IS NOT NULL THEN outbox.widen_bounds('{}', NULL, NULL, ids) END;
+        ELSIF mark.is_valid THEN
+            -- Comparing ids is quicker than counting. The offset allows for a few rows that were imported with high ids.
+            PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id OFFSET most_unread / 100 LIMIT 1;
+            IF NOT FOUND THEN
+                tight := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, 9223372036854775807, mark.late_ids);
+            END IF;
+        END IF;
+        IF tight IS NOT NULL THEN
+            RETURN QUERY SELECT * FROM outbox.unpack_bounds(tight) AS b WHERE names IS NULL OR b.destination = ANY (names);
             RETURN;
         END IF;
+        unread_from := mark.unread_from;
+        known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
     END IF;
 
-    -- There is too much to read, so an unread message can be in any destination, group or time. Only its id is bounded.
-    known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
+    -- There is no bookmark, or too much to read. So an unread message can be in any destination, group or time.
     IF names IS NULL THEN
         WITH RECURSIVE fresh (name) AS (
             SELECT '' COLLATE "C"
             UNION ALL
             SELECT (SELECT m.destination
                     FROM outbox.message AS m
-                    WHERE m.destination > fresh.name AND m.id >= mark.unread_from
+                    WHERE m.destination > fresh.name AND m.id >= unread_from
                       AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
                     ORDER BY m.destination, m.id
                     LIMIT 1)
@@ -2305,9 +2420,9 @@ BEGIN
         WHERE found.name <> '';
     END IF;
     RETURN QUERY
-        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, mark.unread_from),
+        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, unread_from),
                timestamptz '-infinity', timestamptz '-infinity', coalesce(known #> ARRAY[name, 'groups'], '{}'),
-               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, mark.unread_from)
+               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, unread_from)
         FROM (SELECT DISTINCT unnest(names)) AS asked (name);
 END
 $function$;
@@ -2368,91 +2483,9 @@ $function$;
 COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';
 -- end sql/schema/bookmark_read.sql
 
--- begin sql/schema/bookmark_transactions.sql
--- Keeps the list of open transactions in the bookmark of bookmark.sql. Each entry has:
---
---   from_id   the lowest id that the transaction can have written without a row in outbox.late_message
---   since     when it was first listed
---   n_notes   how many such rows were made on its behalf
-
-CREATE OR REPLACE FUNCTION outbox.list_open_transactions(stored outbox.relay_bookmark, snapshot pg_snapshot, own_xid xid8) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-AS $function$
-DECLARE
-    -- A transaction that the stored bookmark does not list began after it.
-    new_entry CONSTANT jsonb := jsonb_build_object('from_id', stored.late_below, 'since', now(), 'n_notes', 0);
-BEGIN
-    RETURN coalesce((
-        SELECT jsonb_object_agg(t.xid, coalesce(stored.open_transactions -> t.xid, new_entry))
-        FROM (
-            -- A snapshot lists the open transactions only below its xmax.
-            SELECT pg_snapshot_xip(snapshot)::text
-            UNION ALL
-            SELECT generate_series(pg_snapshot_xmax(snapshot)::text::bigint, own_xid::text::bigint - 1)::text
-        ) AS t (xid)
-    ), '{}');
-END
-$function$;
-COMMENT ON FUNCTION outbox.list_open_transactions IS 'Part of outbox.move_bookmark: the transactions with a lower id than own_xid that are open in the snapshot.';
-
--- When a transaction ends, the ids from its from_id on are read again. After an hour that would be millions, so this raises from_id.
---
--- An open transaction can have written an id only if no row with it is visible, or if the visible row has an xmax. Those ids get a
--- note in its name. If it writes any other id later, the trigger notes that, because next_id is not above late_below.
-CREATE OR REPLACE FUNCTION outbox.narrow_long_transaction(open_transactions jsonb, next_id bigint) RETURNS jsonb
-LANGUAGE plpgsql
-AS $function$
-DECLARE
-    long_after CONSTANT interval := '5 seconds';
-    margin     CONSTANT numeric := 5000;
-    most_ids   CONSTANT numeric := 100000;
-    most_notes CONSTANT integer := 20000;
-    long       record;
-    to_id      bigint;
-    is_open    boolean;
-    in_doubt   bigint[];
-    entry      jsonb;
-BEGIN
-    -- Stay clear of the ids that short transactions and claims are still writing. Each of those would need a note.
-    WITH listed AS (
-        SELECT t.key AS xid, e.from_id, e.n_notes, e.since <= now() - long_after AS is_long
-        FROM jsonb_each(open_transactions) AS t
-        CROSS JOIN LATERAL jsonb_to_record(t.value) AS e (from_id bigint, since timestamptz, n_notes integer)
-    )
-    SELECT xid, from_id, n_notes, least(next_id, (SELECT min(from_id) FROM listed WHERE NOT is_long)) - margin AS quiet_below INTO long
-    FROM listed
-    WHERE is_long AND n_notes <= most_notes
-    ORDER BY from_id
-    LIMIT 1;
-    IF NOT FOUND OR long.quiet_below < long.from_id + margin THEN
-        RETURN open_transactions;
-    END IF;
-    to_id := least(long.quiet_below, long.from_id + most_ids);
-
-    -- One statement, so that the transaction is open in the snapshot that reads the rows.
-    SELECT NOT pg_visible_in_snapshot(long.xid::xid8, pg_current_snapshot()), ARRAY(
-        SELECT generate_series(long.from_id, to_id - 1)
-        EXCEPT
-        SELECT m.id FROM outbox.message AS m WHERE m.id >= long.from_id AND m.id < to_id AND m.xmax = '0'
-    ) INTO is_open, in_doubt;
-    IF NOT is_open THEN
-        RETURN open_transactions;
-    END IF;
-
-    entry := open_transactions -> long.xid || jsonb_build_object('n_notes', long.n_notes + cardinality(in_doubt));
-    -- With too many notes, its from_id stays where it is for good.
-    IF long.n_notes + cardinality(in_doubt) <= most_notes THEN
-        INSERT INTO outbox.late_message (written_by, id) SELECT long.xid::xid8, unnest(in_doubt);
-        entry := entry || jsonb_build_object('from_id', to_id);
-    END IF;
-    RETURN jsonb_set(open_transactions, ARRAY[long.xid], entry);
-END
-$function$;
-COMMENT ON FUNCTION outbox.narrow_long_transaction IS 'Part of outbox.move_bookmark: the list, with a higher from_id for the long transaction that has the lowest.';
--- end sql/schema/bookmark_transactions.sql
-
 -- begin sql/schema/bookmark_move.sql
--- Moves the bookmark of bookmark.sql. A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
+-- Starts, moves and drops the bookmark of bookmark.sql.
+-- A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
 --
 -- It takes two transactions because the second one's id must be drawn after late_below was raised. Every writer that saw the old
 -- late_below then has a lower transaction id, so the move can list it as open.
@@ -2468,11 +2501,56 @@ BEGIN
     IF current_setting('transaction_read_only') = 'on' OR row_security_active('outbox.message') THEN
         RETURN false;
     END IF;
+    -- A table that was rewritten looks empty to an earlier snapshot, so the lock must come before the snapshots of the move.
+    LOCK outbox.message, outbox.late_message, outbox.relay_bookmark IN ACCESS SHARE MODE;
     SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
     RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
 END
 $function$;
-COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for nobody.';
+COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for no other relay.';
+
+CREATE OR REPLACE FUNCTION outbox.scans_are_slow() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    slow_from    CONSTANT integer := 4000;
+    certain_from CONSTANT integer := 200000;
+    at_start     bigint;
+    wasted       bigint;
+    names        text[];
+BEGIN
+    -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+    FOR pass IN 1..2 LOOP
+        SELECT wasted_reads INTO at_start FROM outbox.bookmark_state;
+        names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
+        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
+        EXIT WHEN wasted >= certain_from;
+
+        -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
+        PERFORM sum(sample.attempts)
+        FROM unnest(names) AS name
+        CROSS JOIN LATERAL (
+            (SELECT m.attempts FROM outbox.message AS m
+             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+             LIMIT 1000)
+            UNION ALL
+            (SELECT m.attempts FROM outbox.message AS m
+             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) DESC
+             LIMIT 1000)
+        ) AS sample;
+        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
+        EXIT WHEN wasted NOT BETWEEN slow_from AND certain_from;
+    END LOOP;
+    RETURN wasted >= slow_from;
+EXCEPTION WHEN query_canceled THEN
+    RETURN true; -- It ran into the statement's time limit.
+END
+$function$;
+COMMENT ON FUNCTION outbox.scans_are_slow IS 'Part of outbox.prepare_bookmark: whether scans without a bookmark pass thousands of finished messages.';
 
 CREATE OR REPLACE FUNCTION outbox.prepare_bookmark(is_stale boolean) RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
@@ -2485,7 +2563,9 @@ DECLARE
     n_unread     numeric;
     n_deleted    bigint;
 BEGIN
-    IF NOT outbox.lock_bookmark() THEN
+    IF NOT (is_stale OR (SELECT is_in_use FROM outbox.bookmark_state)) THEN
+        RETURN false;
+    ELSIF NOT outbox.lock_bookmark() THEN
         RETURN false;
     END IF;
     mark := outbox.read_bookmark();
@@ -2504,13 +2584,14 @@ BEGIN
         -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
         DELETE FROM outbox.relay_bookmark;
         RETURN false;
-    ELSIF mark.trigger_version IS NULL OR last_id IS NULL THEN
-        RETURN false;
     ELSE
-        -- The first bookmark reads every message, so it needs no notes.
+        -- A new bookmark reads every unfinished message, so it needs no notes.
         DELETE FROM outbox.late_message WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox.late_message LIMIT most_deleted));
         GET DIAGNOSTICS n_deleted = ROW_COUNT;
         IF n_deleted = most_deleted THEN
+            RETURN false;
+        ELSIF mark.trigger_version IS NULL OR coalesce(last_id, 0) <= 0 OR NOT outbox.scans_are_slow() THEN
+            PERFORM setval('outbox.late_below', 0) FROM outbox.bookmark_state WHERE is_in_use;
             RETURN false;
         END IF;
     END IF;
@@ -2518,7 +2599,7 @@ BEGIN
     RETURN true;
 END
 $function$;
-COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale.';
+COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale. Without a bookmark, it is so only if scans are slow.';
 
 CREATE OR REPLACE FUNCTION outbox.tighten_bounds(bounds jsonb, most_groups integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -2612,12 +2693,31 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.list_more_groups IS 'Part of outbox.move_bookmark: for one destination that had too many groups to list and now has room, reads its next unlisted messages.';
 
+-- from_id is the lowest id that a transaction can have written without a note. One that the stored bookmark does not list began after it.
+CREATE OR REPLACE FUNCTION outbox.list_open_transactions(stored outbox.relay_bookmark, snapshot pg_snapshot, own_xid xid8) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN coalesce((
+        SELECT jsonb_object_agg(t.xid, coalesce(stored.open_transactions -> t.xid, jsonb_build_object('from_id', stored.late_below)))
+        FROM (
+            -- A snapshot lists the open transactions only below its xmax.
+            SELECT pg_snapshot_xip(snapshot)::text
+            UNION ALL
+            SELECT generate_series(pg_snapshot_xmax(snapshot)::text::bigint, own_xid::text::bigint - 1)::text
+        ) AS t (xid)
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_open_transactions IS 'Part of outbox.move_bookmark: the transactions with a lower id than own_xid that are open in the snapshot.';
+
 CREATE OR REPLACE FUNCTION outbox.move_bookmark() RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_hashjoin = on SET jit = off
 SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
+    lowest_id   CONSTANT bigint := -9223372036854775808;
     most_ids    CONSTANT numeric := 100000;
     most_groups CONSTANT integer := 2000;
     late_below  bigint;
@@ -2625,36 +2725,62 @@ DECLARE
     mark        record;
     next_id     bigint;
     bounds      jsonb;
-    listed      record;
+    ids         bigint[];
+    is_behind   boolean;
     still_open  jsonb;
 BEGIN
     IF NOT outbox.lock_bookmark() THEN
         RETURN false;
     END IF;
     -- These three must stay in this order.
-    late_below := pg_sequence_last_value('outbox.late_below');
+    late_below := nullif(pg_sequence_last_value('outbox.late_below'), 0);
     own_xid := pg_current_xact_id();
     mark := outbox.read_bookmark();
     IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
         RETURN false;
     END IF;
 
-    SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
-    listed := outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
-    bounds := outbox.widen_bounds(listed.new_bounds, mark.unread_from, next_id, mark.late_ids);
+    -- Every id is unread at the start, and again after the end of a transaction that was open then.
+    IF mark.unread_from = lowest_id THEN
+        BEGIN
+            ids := outbox.unfinished_ids();
+        EXCEPTION WHEN query_canceled THEN
+            NULL; -- It ran into the statement's time limit, so read the table in steps.
+        END;
+    END IF;
+    IF ids IS NOT NULL THEN
+        next_id := late_below;
+        bounds := outbox.widen_bounds('{}', NULL, NULL, ids);
+        is_behind := true; -- Most of the transactions that are open now end in a moment.
+    ELSE
+        SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+        SELECT * INTO bounds, is_behind FROM outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
+        bounds := outbox.widen_bounds(bounds, mark.unread_from, next_id, mark.late_ids);
+    END IF;
     bounds := outbox.tighten_bounds(bounds, most_groups);
-
     still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);
-    still_open := outbox.narrow_long_transaction(still_open, next_id);
 
     DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
     DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
     INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
     VALUES (own_xid, mark.trigger_version, late_below, next_id, still_open, bounds);
-    RETURN next_id < late_below OR listed.is_behind;
+    RETURN next_id < late_below OR is_behind;
 END
 $function$;
 COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,000 ids. Returns whether it is still behind.';
+
+-- It reads nothing of the bookmark, so it works however damaged that is. The next prepare_bookmark starts a new one or ends the notes.
+CREATE OR REPLACE FUNCTION outbox.drop_bookmark() RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- A move that is under way would write the bookmark again.
+    PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
+    DELETE FROM outbox.relay_bookmark;
+    RETURN FOUND;
+END
+$function$;
+COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is wrong or no longer needed. Returns whether there was one.';
 -- end sql/schema/bookmark_move.sql
 
 -- begin sql/schema/version.sql
@@ -2703,6 +2829,14 @@ AS $function$
     SELECT m.id FROM outbox.message AS m WHERE m.message_id = chosen_for.message_id AND m.destination = chosen_for.destination
 $function$;
 COMMENT ON FUNCTION outbox.chosen_for IS 'Kept for the enqueue of schema version 8. The id of the row with this message id and destination.';
+
+-- An enqueue_many of version 18 or 19 that waits for the upgrade's lock calls this after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.is_plain_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS boolean
+LANGUAGE sql IMMUTABLE RETURN false;
+COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
 -- end sql/schema/compatibility.sql
 
 -- begin sql/schema/grants.sql
@@ -2797,13 +2931,13 @@ GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_
 REVOKE EXECUTE ON FUNCTION
     outbox.note_late_message, outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads,
     outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.list_open_transactions,
-    outbox.narrow_long_transaction, outbox.move_bookmark
+    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids
     FROM PUBLIC;
 GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
-GRANT SELECT ON outbox.relay_bookmark, outbox.late_message TO outbox_relay, outbox_admin;
-GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads
+GRANT SELECT ON outbox.relay_bookmark, outbox.late_message, outbox.bookmark_state TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads, outbox.unfinished_ids
     TO outbox_relay, outbox_admin;
-GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
 -- end sql/schema/grants.sql
 
 PERFORM set_config('client_min_messages', messages_before, true);

@@ -42,6 +42,13 @@ SELECT outbox.schema_version() = 15 AS is_next \gset
 \if :is_next
     \ir migrations/V16__one_table.sql
 \endif
+SELECT outbox.schema_version() = 15 AS is_subscriber \gset
+\if :is_subscriber
+    BEGIN;
+    \ir upgrade/lock.sql
+    \ir upgrade/subscriber.sql
+    COMMIT;
+\endif
 SELECT outbox.schema_version() = 16 AS is_next \gset
 \if :is_next
     \ir migrations/V17__groups.sql

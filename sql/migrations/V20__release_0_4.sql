@@ -10,19 +10,20 @@ DECLARE
     old_relations   oid[];
     old_functions   oid[];
     statement       text;
+    has_tables      boolean;
 BEGIN
 
 PERFORM pg_advisory_xact_lock(x'006f7574626f7821'::bigint); -- The lock of `outbox migrate`.
 -- Reading a table also refreshes this session's cache of functions, which may be outdated after the wait for that lock.
 IF NOT EXISTS (SELECT FROM pg_catalog.pg_proc WHERE oid = to_regprocedure('outbox.schema_version()')) THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'this SQL upgrades an outbox of version 19, but found no outbox',
-        HINT = '`outbox migrate --print-sql` prints the SQL for this database.';
+        HINT = E'`outbox migrate -\-print-sql` prints the SQL for this database.';
 ELSIF outbox.schema_version() >= 20 THEN
     EXIT migration;
 ELSIF outbox.schema_version() < 19 THEN
     RAISE object_not_in_prerequisite_state USING
         MESSAGE = format('this SQL upgrades an outbox of version 19, but found version %s', outbox.schema_version()),
-        HINT = format('`outbox migrate --print-sql --from %s` prints the SQL for this database.', outbox.schema_version());
+        HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the SQL for this database.', outbox.schema_version());
 END IF;
 IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgres 17.
     SET LOCAL transaction_timeout = 0;
@@ -32,6 +33,15 @@ SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.p
 old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema);
 old_functions := ARRAY(SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = outbox_schema);
 
+-- A session that waits for the message table may hold a view or a sequence that this migration changes. The migration then lets it
+-- through, and starts again.
+FOR attempt IN 1..10 LOOP
+BEGIN
+
+has_tables := false;
+-- Relays skip moving the bookmark while another transaction has this lock.
+SET LOCAL lock_timeout = '30s';
+PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
 -- begin sql/upgrade/lock.sql
 -- Takes a migration's locks at the start of its transaction. Producers queue behind a lock that is waiting, so each try is short,
 -- and they catch up between tries. After ten tries it fails with 55P03.
@@ -56,11 +66,1913 @@ BEGIN
 END
 $lock$;
 -- end sql/upgrade/lock.sql
+has_tables := true;
 SET LOCAL lock_timeout = '100ms';
 SET LOCAL client_min_messages = warning;
 
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
+
+-- begin sql/upgrade/late_below.sql
+-- Removes the bookmark, and creates its sequence again if that was dropped. It needs the locks of lock.sql.
+DO $late_below$
+BEGIN
+    IF to_regclass('outbox.late_below') IS NULL THEN
+        CREATE SEQUENCE outbox.late_below;
+        EXECUTE format('ALTER SEQUENCE %s OWNER TO %s', to_regclass('outbox.late_below'),
+                       (SELECT relowner::regrole FROM pg_catalog.pg_class WHERE oid = 'outbox.relay_bookmark'::regclass));
+    END IF;
+    -- After RESTART, a rollback also undoes the setval.
+    ALTER SEQUENCE outbox.late_below MINVALUE 0 START 0 RESTART OWNED BY outbox.relay_bookmark.late_below;
+    PERFORM setval(to_regclass('outbox.late_below'), 0);
+    TRUNCATE outbox.relay_bookmark, outbox.late_message;
+    GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
+END
+$late_below$;
+-- end sql/upgrade/late_below.sql
+
+-- begin sql/upgrade/samples.sql
+-- Turns off planner statistics for the columns that an erasure clears, and removes the samples that ANALYZE has taken of them.
+-- It reads no message. To run it by hand, as the schema's owner:
+--   psql -1 -f sql/upgrade/lock.sql -f sql/upgrade/samples.sql
+DO $samples$
+DECLARE
+    messages  CONSTANT regclass := 'outbox.message';
+    sampled   record;
+    stand_ins text[];
+    originals text[];
+    statement text;
+    checker   oid;
+BEGIN
+    ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
+
+    FOR sampled IN
+        SELECT n.nspname, c.relhassubclass, a.attname, a.attnum, format_type(a.atttypid, a.atttypmod) AS type_name,
+               CASE a.attstorage WHEN 'p' THEN 'PLAIN' WHEN 'm' THEN 'MAIN' WHEN 'e' THEN 'EXTERNAL' ELSE 'EXTENDED' END AS storage,
+               CASE a.attcompression WHEN 'l' THEN 'lz4' WHEN 'p' THEN 'pglz' ELSE 'default' END AS compression
+        FROM pg_catalog.pg_class AS c
+        JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+        JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attname IN ('payload', 'headers', 'last_error')
+        WHERE c.oid = messages
+          AND (row_security_active(messages) -- It hides the table from pg_stats.
+               OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname)))
+    LOOP
+        IF has_table_privilege('pg_catalog.pg_statistic', 'DELETE') THEN
+            DELETE FROM pg_catalog.pg_statistic WHERE starelid = messages AND staattnum = sampled.attnum;
+            CONTINUE;
+        ELSIF current_setting('server_version_num')::integer >= 180000 THEN
+            PERFORM pg_clear_attribute_stats(sampled.nspname::text, 'message', sampled.attname::text, false);
+            CONTINUE;
+        END IF;
+
+        -- Before Postgres 18, an owner has one way: setting the column's type, even to the same one, drops its statistics. Postgres
+        -- refuses that while a view, broken_rule or message_updated uses the column, so they are set aside. No other session sees that.
+        BEGIN
+            SELECT t.oid INTO checker FROM pg_catalog.pg_trigger AS t WHERE t.tgrelid = messages AND t.tgname = 'message_updated';
+            IF sampled.relhassubclass OR EXISTS (
+                SELECT FROM pg_catalog.pg_depend AS d
+                WHERE (d.refclassid, d.refobjid, d.refobjsubid) = ('pg_class'::regclass, messages, sampled.attnum)
+                  AND d.classid NOT IN ('pg_rewrite'::regclass, 'pg_proc'::regclass, 'pg_attrdef'::regclass)
+                  AND (d.classid <> 'pg_trigger'::regclass OR d.objid IS DISTINCT FROM checker))
+            THEN
+                -- Postgres would scan the table for an index or a constraint.
+                RAISE dependent_objects_still_exist USING MESSAGE = 'an object of your own uses the column';
+            END IF;
+
+            SELECT array_agg(head || 'SELECT ' || empty.columns), array_agg(head || pg_get_viewdef(v.oid)) INTO stand_ins, originals
+            FROM pg_catalog.pg_class AS v
+            CROSS JOIN format('CREATE OR REPLACE VIEW %s %s AS ', v.oid::regclass, 'WITH (' || array_to_string(v.reloptions, ', ') || ')') AS head
+            CROSS JOIN LATERAL (
+                SELECT string_agg(format('CAST(NULL AS %s) %s AS %I', format_type(a.atttypid, a.atttypmod),
+                                         'COLLATE ' || nullif(a.attcollation, 0)::regcollation, a.attname), ', ' ORDER BY a.attnum) AS columns
+                FROM pg_catalog.pg_attribute AS a
+                WHERE a.attrelid = v.oid
+            ) AS empty
+            WHERE v.relkind = 'v' AND v.oid IN (
+                SELECT r.ev_class
+                FROM pg_catalog.pg_rewrite AS r
+                JOIN pg_catalog.pg_depend AS d ON (d.classid, d.objid) = (r.tableoid, r.oid)
+                WHERE (d.refclassid, d.refobjid, d.refobjsubid) = ('pg_class'::regclass, messages, sampled.attnum));
+            IF checker IS NOT NULL THEN
+                originals := originals || ARRAY[pg_get_triggerdef(checker), 'ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_updated'];
+                DROP TRIGGER message_updated ON outbox.message;
+            END IF;
+
+            FOREACH statement IN ARRAY stand_ins || ARRAY[
+                'CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text LANGUAGE sql RETURN NULL::text',
+                format('ALTER TABLE %s ALTER %I TYPE %s', messages, sampled.attname, sampled.type_name),
+                format('ALTER TABLE %s ALTER %I SET STORAGE %s', messages, sampled.attname, sampled.storage),
+                format('ALTER TABLE %s ALTER %I SET COMPRESSION %s', messages, sampled.attname, sampled.compression),
+                pg_get_functiondef('outbox.broken_rule'::regproc)
+            ] || originals LOOP
+                EXECUTE statement;
+            END LOOP;
+        EXCEPTION WHEN dependent_objects_still_exist OR feature_not_supported OR syntax_error_or_access_rule_violation THEN
+            RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of the column %s: %s', sampled.attname, SQLERRM),
+                HINT = 'See docs/schema.md#planner-statistics.';
+        END;
+    END LOOP;
+END
+$samples$;
+-- end sql/upgrade/samples.sql
+
+DROP FUNCTION IF EXISTS outbox.narrow_long_transaction;
+
+COMMENT ON TABLE outbox.run IS 'The runs of the last seven days, but at most 50,000 of relays. Each function''s latest run stays. A run that was killed, or could not reach the database, has no row. Idle runs of a relay share a row, which shows the latest. Its report has idle_since.';
+
+-- begin sql/schema/checks.sql
+-- What outbox.enqueue refuses. shared/outbox/src/check.rs has the same rules for the relay.
+
+-- In every transaction, Postgres prepares each expression anew when it first reaches it. That costs more than evaluating it. So each
+-- step starts with one short test, and the details and the wording are in statements that a valid message rarely reaches.
+CREATE OR REPLACE FUNCTION outbox.check_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS text[]
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    sent_text text := concat(payload, message_type, correlation_id, traceparent, content_type);
+    problem   text;
+    own_names text[];
+    header    record;
+    n_headers integer;
+    n_bytes   integer;
+    max_bytes integer;
+    accepted  text[]; -- NULL. Returning a variable needs no expression.
+BEGIN
+    -- 1. The arguments other than the headers.
+    problem := CASE
+        WHEN (char_length(destination) <@ int4range '[1, 128]') IS NOT TRUE THEN 'destination'
+        WHEN destination = '*' THEN 'wildcard'
+        WHEN (char_length(message_type) <@ int4range '[1, 256]') IS NOT TRUE THEN 'message_type'
+        WHEN (payload <> '') IS NOT TRUE THEN 'payload'
+        WHEN NOT octet_length(message_group) <@ int4range '[1, 1024]' THEN 'message_group'
+        WHEN NOT isfinite(available_at) THEN 'available_at'
+        WHEN sent_text ~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]' THEN 'character'
+    END;
+    IF problem IS NOT NULL THEN
+        RETURN CASE problem
+            WHEN 'destination' THEN ARRAY['destination', outbox.length_problem(destination), '1 to 128 characters', $$'orders'$$]
+            WHEN 'wildcard' THEN ARRAY['destination', 'is *, which stands for all destinations', 'the name of one', $$'orders'$$]
+            WHEN 'message_type' THEN
+                ARRAY['message_type', outbox.length_problem(message_type), '1 to 256 characters', $$'order.placed.v1'$$]
+            WHEN 'payload' THEN ARRAY['payload', outbox.length_problem(payload), '1 byte or more', $$'{"id": 42}'$$]
+            WHEN 'message_group' THEN
+                ARRAY['message_group', outbox.length_problem(message_group), '1 to 1024 bytes, or NULL for no order', $$'customer-7'$$]
+            WHEN 'available_at' THEN
+                ARRAY['available_at', format('is %s', available_at), 'a finite time, past ones included', $$now() + interval '1 hour'$$]
+            WHEN 'character' THEN (
+                SELECT ARRAY[argument, wording, 'tab, line feed, carriage return, and all from U+0020 but U+FFFE and U+FFFF', example]
+                FROM (VALUES (1, 'payload', payload, $$'{"id": 42}'$$),
+                             (2, 'message_type', message_type, $$'order.placed.v1'$$),
+                             (3, 'correlation_id', correlation_id, $$'order-42'$$),
+                             (4, 'traceparent', traceparent, $$'00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'$$),
+                             (5, 'content_type', content_type, $$'application/json'$$)) AS given (place, argument, value, example)
+                CROSS JOIN outbox.character_problem(value) AS wording
+                WHERE wording IS NOT NULL
+                ORDER BY place
+                LIMIT 1)
+        END;
+    END IF;
+
+    -- 2. The headers. This test must catch everything that the block below it refuses, and may catch more.
+    -- A number below 1e20 with up to 18 decimals has at most 38 digits. Without the flag s, [^...] would not match a line feed.
+    IF headers <> '{}' THEN
+        sent_text := sent_text || headers::text; -- Headers are at least as long in JSON as they are in attributes.
+        IF jsonb_typeof(headers) <> 'object'
+           OR jsonb_array_length(jsonb_path_query_array(headers, '$.*')) > 8
+           OR headers ?| '{"", message_id, message_type, content_type, correlation_id, traceparent}'
+           OR octet_length(headers::text) > 256 AND headers @? '$.keyvalue().key ? (@ like_regex "^.{64}")'
+           OR headers @? $$strict $.keyvalue() ? (
+                  @.key like_regex "[^A-Za-z0-9_-]" flag "s"
+                      && @.key like_regex "[^A-Za-z0-9_.-]|^([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])?[.]|[.]$|[.][.]" flag "s"
+                  || !(@.value.type() == "string" && @.value != ""
+                           && !(@.value like_regex "[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]")
+                       || @.value.type() == "number" && @.value.abs() < 1e20 && @.value % 1e-18 == 0))$$
+        THEN
+            IF jsonb_typeof(headers) <> 'object' THEN
+                RETURN ARRAY['headers', format('is a JSON %s', jsonb_typeof(headers)),
+                             'a JSON object of strings and numbers', $$'{"tenant": "acme"}'$$];
+            END IF;
+            own_names := ARRAY['message_id', 'message_type',
+                               CASE WHEN content_type <> '' THEN 'content_type' END,
+                               CASE WHEN correlation_id <> '' THEN 'correlation_id' END,
+                               CASE WHEN traceparent <> '' THEN 'traceparent' END];
+            n_headers := 0;
+            FOR header IN SELECT key, jsonb_typeof(value) AS kind, value #>> '{}' AS value FROM jsonb_each(headers) LOOP
+                problem := outbox.header_name_problem(header.key, own_names);
+                IF problem IS NOT NULL THEN
+                    RETURN ARRAY['headers', format('has the name %s, which %s', to_json(left(header.key, 64)), problem),
+                                 'names of 1 to 256 of the characters A-Z a-z 0-9 _ - and single periods inside',
+                                 $$'{"tenant.id": "acme"}'$$];
+                END IF;
+                problem := outbox.header_value_problem(header.kind, header.value);
+                IF problem IS NOT NULL THEN
+                    RETURN ARRAY['headers', format('has under %s a value that %s', to_json(header.key), problem),
+                                 'strings of 1 or more characters that XML 1.0 has, and numbers of up to 38 digits between '
+                                 '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
+                END IF;
+                n_headers := n_headers + 1;
+            END LOOP;
+            IF n_headers > 8 THEN
+                RETURN ARRAY['headers', format('has %s entries', n_headers),
+                             '8, as SQS takes 10 attributes and message_id and message_type are two of them',
+                             $$'{"tenant": "acme"}'$$];
+            END IF;
+        END IF;
+    END IF;
+
+    -- 3. The size. The relay's own attributes add at most 125 bytes to the text, and no destination's limit is below 1024.
+    IF octet_length(sent_text) <= 1024 - 125 THEN
+        RETURN accepted;
+    END IF;
+    max_bytes := outbox.most_bytes(destination);
+    IF octet_length(sent_text) <= least(max_bytes, 1048576) - 125 THEN
+        RETURN accepted;
+    END IF;
+
+    -- An attribute counts with its name, its value, and six bytes for `String` or `Number`. A message id has 36 bytes.
+    -- The relay's own attributes fill the ten places that the headers leave, in this order. Empty ones are not sent.
+    n_headers := (SELECT count(*) FROM jsonb_object_keys(headers));
+    SELECT octet_length(payload) + sum(octet_length(key) + 6 + value_bytes) INTO n_bytes
+    FROM (
+        SELECT key, octet_length(value) AS value_bytes FROM jsonb_each_text(headers)
+        UNION ALL
+        (SELECT key, value_bytes
+         FROM (VALUES (1, 'message_id', 36),
+                      (2, 'message_type', octet_length(message_type)),
+                      (CASE WHEN content_type = 'application/json' THEN 6 ELSE 3 END, 'content_type', octet_length(content_type)),
+                      (4, 'correlation_id', octet_length(correlation_id)),
+                      (5, 'traceparent', octet_length(traceparent))) AS own (place, key, value_bytes)
+         WHERE value_bytes > 0
+         ORDER BY place
+         LIMIT 10 - n_headers)
+    ) AS attributes;
+
+    IF n_bytes > max_bytes THEN
+        RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
+                     format('%s bytes with all attributes, as outbox.destination.max_bytes has it', max_bytes),
+                     'a reference to what is stored elsewhere'];
+    END IF;
+    -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.
+    IF n_bytes > 1048576 AND n_bytes - octet_length(payload) > 1046528 THEN
+        RETURN ARRAY['headers', format('have %s bytes with the relay''s own attributes', n_bytes - octet_length(payload)),
+                     '1046528 bytes together; only a payload can go to S3', $$'{"tenant": "acme"}'$$];
+    END IF;
+    IF n_bytes > 1048576 AND n_headers > 7 THEN
+        RETURN ARRAY['headers', format('has %s entries', n_headers), '7 where the message has more than 1048576 bytes',
+                     $$'{"tenant": "acme"}'$$];
+    END IF;
+    RETURN accepted;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_message IS 'Part of outbox.enqueue: why a message could never be sent, as the argument, what is wrong, what is allowed and an example; NULL if it could.';
+
+-- PL/pgSQL keeps the query's plan. An SQL function would plan it in every transaction.
+CREATE OR REPLACE FUNCTION outbox.most_bytes(destination text) RETURNS integer
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    own_limit integer;
+BEGIN
+    SELECT state.max_bytes INTO own_limit FROM outbox.destination AS state WHERE state.name = most_bytes.destination COLLATE "C";
+    RETURN coalesce(own_limit, 1048576);
+END
+$function$;
+COMMENT ON FUNCTION outbox.most_bytes IS 'Part of outbox.enqueue: most bytes of a message for that destination, with all attributes.';
+
+CREATE OR REPLACE FUNCTION outbox.length_problem(value text) RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $function$
+    SELECT CASE
+        WHEN value IS NULL THEN 'is NULL'
+        WHEN value = '' THEN 'is empty'
+        ELSE format('has %s characters in %s bytes', char_length(value), octet_length(value))
+    END
+$function$;
+COMMENT ON FUNCTION outbox.length_problem IS 'Part of outbox.enqueue: how long a text is, in words.';
+
+CREATE OR REPLACE FUNCTION outbox.character_problem(value text) RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $function$
+    SELECT format('has the character U+%s at byte %s, which SQS and SNS do not carry',
+                  lpad(upper(to_hex(ascii(c))), 4, '0'), octet_length(left(value, position(c IN value) - 1)))
+    FROM substring(value, E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') AS c
+    WHERE c IS NOT NULL
+$function$;
+COMMENT ON FUNCTION outbox.character_problem IS 'Part of outbox.enqueue: code point and place of the first character that SQS and SNS do not carry; NULL if they carry all.';
+
+CREATE OR REPLACE FUNCTION outbox.header_name_problem(name text, own_names text[]) RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $function$
+    SELECT CASE
+        WHEN name = '' THEN 'is empty'
+        WHEN octet_length(name) > 256 THEN 'is longer than 256 characters'
+        WHEN name ~ '[^A-Za-z0-9_.-]' THEN 'has a character other than A-Z a-z 0-9 _ - .'
+        WHEN name ~* '^(aws|amazon)[.]' THEN 'has the prefix AWS. or Amazon., which is reserved'
+        WHEN name ~ '^[.]|[.]$|[.][.]' THEN 'has a leading, trailing or doubled period'
+        WHEN name = ANY (own_names) THEN 'is one of the relay''s own attributes'
+    END
+$function$;
+COMMENT ON FUNCTION outbox.header_name_problem IS 'Part of outbox.enqueue: why a header can''t have that name; NULL if it can.';
+
+CREATE OR REPLACE FUNCTION outbox.header_value_problem(kind text, value text) RETURNS text
+LANGUAGE sql IMMUTABLE
+AS $function$
+    SELECT CASE
+        WHEN kind NOT IN ('string', 'number') THEN format('is a JSON %s', kind)
+        WHEN value = '' THEN 'is empty'
+        WHEN kind = 'string' THEN outbox.character_problem(value)
+        WHEN length(trim(BOTH '0' FROM translate(value, '-.', ''))) > 38 THEN 'has more than 38 digits'
+        WHEN value::numeric <> 0 AND abs(value::numeric) NOT BETWEEN 1e-128 AND 1e126 THEN 'is out of range'
+    END
+$function$;
+COMMENT ON FUNCTION outbox.header_value_problem IS 'Part of outbox.enqueue: why a header can''t have that value; NULL if it can.';
+-- end sql/schema/checks.sql
+
+-- begin sql/schema/insert.sql
+-- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
+
+-- It has the owner's rights, because a producer may not read a message's type.
+CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    SELECT EXISTS (
+        SELECT FROM outbox.message AS m
+        WHERE m.message_id = has_other_type.message_id
+          AND m.destination = has_other_type.destination COLLATE "C"
+          AND m.message_type <> has_other_type.message_type COLLATE "C"
+    )
+$function$;
+COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
+
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    first_id bigint;
+    problem  text;
+    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
+BEGIN
+    -- EXECUTE, because a plan kept from when the table was empty would scan it.
+    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
+    IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
+        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
+            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
+    END IF;
+
+    IF outbox.has_other_type(destination, message_id, message_type) THEN
+        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                          message_id, to_json(message_type), to_json(destination));
+        IF is_strict THEN
+            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+        END IF;
+        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+    END IF;
+    RETURN first_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
+
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+#variable_conflict use_column
+DECLARE
+    enqueued_id bigint;
+BEGIN
+    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                     correlation_id, traceparent, tracestate, content_type)
+    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+    ON CONFLICT (message_id, destination) DO NOTHING
+    RETURNING m.id INTO enqueued_id;
+
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
+    END IF;
+    RETURN enqueued_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
+
+-- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
+CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    IF (content_type IS NULL OR content_type ~* '^text/|[/+](json|xml) *(;|$)') AND headers -> 'content_transfer_encoding' IS NULL THEN
+        BEGIN
+            payload := convert_from(bytes, 'UTF8');
+            IF content_type IS NULL THEN -- The default is JSON, so the cast must succeed.
+                payload := payload::json::text;
+            END IF;
+            -- complete_message could take the second kind of text for hex.
+            IF outbox.character_problem(payload) IS NULL AND NOT starts_with(payload, E'\\x') THEN
+                RETURN;
+            END IF;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
+    payload := replace(encode(bytes, 'base64'), E'\n', '');
+    headers := coalesce(headers, '{}') || '{"content_transfer_encoding": "base64"}';
+    content_type := coalesce(content_type, 'application/octet-stream');
+END
+$function$;
+COMMENT ON FUNCTION outbox.encode_bytes IS 'Part of outbox.enqueue: the payload, headers and content type for bytes. Text stays text. Anything else becomes base64, with the header content_transfer_encoding.';
+-- end sql/schema/insert.sql
+
+-- begin sql/schema/enqueue.sql
+-- What producers call to enqueue one message. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    enqueued_id bigint;
+BEGIN
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload,
+                          CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
+                               ELSE to_jsonb(message_group) #>> '{}' END,
+                          message_id, headers, available_at, correlation_id, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a message group that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of type json, whose text stays as it is.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                          correlation_id, traceparent, tracestate, encoded.content_type)
+    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
+
+-- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
+-- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
+DO $domain$
+BEGIN
+    CREATE DOMAIN outbox.fallback_text AS text;
+EXCEPTION WHEN duplicate_object THEN
+    NULL; -- An earlier migration has created it.
+END
+$domain$;
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
+                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
+
+-- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    enqueued_id bigint;
+BEGIN
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                                 correlation_id, traceparent, tracestate, encoded.content_type)
+    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue_strict for a payload of bytes.';
+
+-- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
+CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
+LANGUAGE plpgsql STABLE SET timezone = 'UTC'
+AS $function$
+DECLARE
+    -- As for a message group, a JSON string loses its quotes, and a char(n) its padding.
+    key_text CONSTANT text := CASE WHEN rtrim(to_jsonb(key) #>> '{}') = key::text THEN key::text ELSE to_jsonb(key) #>> '{}' END;
+    hash     bytea := substr(sha256(convert_to(message_type || E'\n' || key_text, 'UTF8')), 1, 16);
+BEGIN
+    IF hash IS NULL THEN -- For a NULL, enqueue would draw a random id, and a retry would add the message again.
+        RAISE invalid_parameter_value USING MESSAGE = 'no message id: the type or the key is NULL',
+            HINT = $$For example message_id_for('order.placed.v1', 42)$$;
+    END IF;
+    hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
+    hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
+    RETURN encode(hash, 'hex')::uuid;
+END
+$function$;
+COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key, such as an order''s id. The same arguments always give the same id.';
+
+CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
+LANGUAGE sql STABLE ROWS 1
+AS $function$
+    SELECT m.id FROM outbox.message AS m WHERE m.message_id = ids_of.message_id
+$function$;
+COMMENT ON FUNCTION outbox.ids_of IS 'The ids of the rows with this message id: one for each destination that it was enqueued to.';
+-- end sql/schema/enqueue.sql
+
+-- begin sql/schema/enqueue_many.sql
+-- Many messages in one call. One INSERT writes them all, which is several times faster than a call of outbox.enqueue for each.
+
+CREATE OR REPLACE FUNCTION outbox.encode_payloads(messages jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+AS $function$
+    SELECT jsonb_agg(
+        CASE WHEN message ->> 'payload_base64' IS NULL THEN message
+             ELSE message || to_jsonb(outbox.encode_bytes(decode(message ->> 'payload_base64', 'base64'),
+                                                          nullif(message -> 'headers', 'null'), message ->> 'content_type'))
+        END ORDER BY number)
+    FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+$function$;
+COMMENT ON FUNCTION outbox.encode_payloads IS 'Part of outbox.enqueue_many: gives each message with payload_base64 the result of outbox.encode_bytes.';
+
+CREATE OR REPLACE FUNCTION outbox.shape_problem(messages jsonb) RETURNS text
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    known_keys CONSTANT text[] := '{destination, message_type, payload, payload_base64, message_group, message_id, headers,
+                                    available_at, correlation_id, traceparent, tracestate, content_type}';
+BEGIN
+    IF jsonb_typeof(messages) <> 'array' THEN
+        RETURN format('messages is a JSON %s; allowed: a JSON array', jsonb_typeof(messages));
+    END IF;
+    RETURN (
+        SELECT format('messages[%s]%s', number - 1, problem)
+        FROM (
+            SELECT number, CASE
+                WHEN jsonb_typeof(message) <> 'object' THEN
+                    format(' is a JSON %s; allowed: a JSON object', jsonb_typeof(message))
+                WHEN message - known_keys <> '{}' THEN
+                    format(' has the unknown key %s; allowed: %s',
+                           (SELECT to_json(left(min(key), 64)) FROM jsonb_object_keys(message - known_keys) AS key),
+                           array_to_string(known_keys, ', '))
+                WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
+                    ' has both payload and payload_base64; allowed: one of them'
+                WHEN starts_with(message ->> 'payload_base64', E'\\x')
+                     OR (starts_with(message ->> 'payload', E'\\x') AND substr(message ->> 'payload', 3) ~ '^[0-9a-f]+$'
+                         AND coalesce(message ->> 'content_type', '') NOT ILIKE 'text/%') THEN
+                    $$ has bytes that Postgres wrote in hex; allowed: the key payload_base64 with encode(bytes, 'base64')$$
+            END AS problem
+            FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+        ) AS checked
+        WHERE problem IS NOT NULL
+        LIMIT 1
+    );
+END
+$function$;
+COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    problem          text;
+    refusal          text[];
+    refused_index    bigint;
+    given            record;
+    new_ids          bigint[];
+    new_message_ids  uuid[];
+    new_destinations text[];
+    next_new         integer := 1;
+    ids              bigint[] := '{}';
+BEGIN
+    IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
+        RETURN ids;
+    END IF;
+    problem := outbox.shape_problem(messages);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
+            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
+    END IF;
+    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
+        messages := outbox.encode_payloads(messages);
+    END IF;
+
+    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
+    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
+    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
+    WHERE checked.refusal IS NOT NULL
+    LIMIT 1;
+    IF FOUND THEN
+        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+
+    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))
+    FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
+    WHERE m.message_group IS NOT NULL;
+
+    -- Rows are inserted in the order given, so their ids ascend in that order.
+    WITH inserted AS (
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        SELECT destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+               correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json')
+        FROM jsonb_populate_recordset(NULL::outbox.message, messages)
+        ON CONFLICT (message_id, destination) DO NOTHING
+        RETURNING m.id, m.message_id, m.destination
+    )
+    SELECT array_agg(id), array_agg(message_id), array_agg(destination) INTO new_ids, new_message_ids, new_destinations
+    FROM (SELECT * FROM inserted ORDER BY id) AS in_order;
+    IF cardinality(new_ids) = jsonb_array_length(messages) THEN
+        RETURN new_ids;
+    END IF;
+
+    -- Some message ids were known. Each message is either the next new row, or a repeat.
+    FOR given IN SELECT * FROM jsonb_to_recordset(messages) AS m (destination text, message_id uuid, message_type text) LOOP
+        IF nullif(given.message_id, '00000000-0000-0000-0000-000000000000') IS NULL
+           OR (given.message_id = new_message_ids[next_new] AND given.destination = new_destinations[next_new])
+        THEN
+            ids := array_append(ids, new_ids[next_new]);
+            next_new := next_new + 1;
+        ELSE
+            ids := array_append(ids, outbox.repeated_id(given.destination, given.message_id, given.message_type, is_strict));
+        END IF;
+    END LOOP;
+    RETURN ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
+-- end sql/schema/enqueue_many.sql
+
+-- begin sql/schema/triggers.sql
+-- The triggers of the message table, one for each event.
+--
+--   INSERT   complete_message   enforces the rules, and fills in the message id, the size and the padding
+--   UPDATE   check_update       enforces the rules, and who may change a message's state
+--   DELETE   check_delete       lets only the owner delete an unfinished message
+--   COMMIT   demand_audit       requires an audit row for an operator's change
+
+-- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
+-- shorter test in complete_message, and the condition of the trigger message_updated.
+CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE
+    WHEN m.payload IS NULL THEN 'message_payload_given'
+    WHEN m.message_id = '00000000-0000-0000-0000-000000000000' THEN 'message_id_given'
+    WHEN char_length(m.destination) NOT BETWEEN 1 AND 128 THEN 'message_destination_length'
+    WHEN char_length(m.message_type) NOT BETWEEN 1 AND 256 THEN 'message_type_length'
+    WHEN octet_length(m.message_group) > 1024 THEN 'message_group_length'
+    WHEN jsonb_typeof(m.headers) <> 'object' THEN 'message_headers_object'
+    WHEN NOT isfinite(m.created_at) THEN 'message_created_at_finite'
+    WHEN NOT isfinite(m.first_failed_at) THEN 'message_first_failed_at_finite'
+    WHEN m.attempts NOT BETWEEN 0 AND 1000000000 THEN 'message_attempts_range'
+    WHEN m.lost_claims NOT BETWEEN 0 AND 1000000000 THEN 'message_lost_claims_range'
+    WHEN (m.dead_at IS NULL) <> (m.dead_reason IS NULL) THEN 'message_dead_with_reason'
+    WHEN m.dispatched_at IS NOT NULL AND m.dead_at IS NOT NULL THEN 'message_dispatched_or_dead'
+    WHEN m.holds_group AND (m.dead_at IS NULL OR m.message_group IS NULL) THEN 'message_holds_group_when_dead'
+END;
+COMMENT ON FUNCTION outbox.broken_rule IS 'The name of the first rule that this row breaks, or NULL. The triggers refuse such a row, because the relay relies on these rules.';
+
+CREATE OR REPLACE FUNCTION outbox.refuse_row(rule text) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF rule = 'message_payload_given' THEN
+        RAISE not_null_violation USING MESSAGE = 'payload must not be NULL', TABLE = 'message', COLUMN = 'payload';
+    END IF;
+    RAISE check_violation USING MESSAGE = format('new row for relation "message" violates check constraint "%s"', rule),
+        TABLE = 'message', CONSTRAINT = rule, HINT = 'The function outbox.broken_rule lists the rules.';
+END
+$function$;
+COMMENT ON FUNCTION outbox.refuse_row IS 'Raises the error that a constraint with this rule would raise.';
+
+CREATE OR REPLACE FUNCTION outbox.complete_message() RETURNS trigger
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
+        -- UUID version 7 (RFC 9562). The time in 4,096ths of a millisecond has 15 hex digits, and the version goes before the last
+        -- three. The variant and the 62 random bits are the second half of a random UUID.
+        NEW.message_id := (overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
+                           || right(gen_random_uuid()::text, 17))::uuid;
+        NEW.message_id_generated := true;
+    END IF;
+    -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
+    IF starts_with(NEW.payload, E'\\x') THEN
+        BEGIN
+            IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
+                NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+            END IF;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
+    NEW.payload_bytes := octet_length(NEW.payload);
+    -- A valid new message passes this shorter test. That is faster, and a login that inserts through a view needs no right on the schema.
+    IF (NEW.payload_bytes IS NOT NULL AND jsonb_typeof(NEW.headers) = 'object'
+        AND char_length(NEW.destination) <@ int4range '[1, 128]'
+        AND char_length(NEW.message_type) <@ int4range '[1, 256]'
+        AND coalesce(octet_length(NEW.message_group), 0) <= 1024
+        AND isfinite(NEW.created_at) AND NEW.attempts = 0 AND NEW.lost_claims = 0 AND NOT NEW.holds_group
+        AND num_nonnulls(NEW.first_failed_at, NEW.dead_at, NEW.dead_reason) = 0) IS NOT TRUE
+    THEN
+        PERFORM outbox.refuse_row(rule) FROM outbox.broken_rule(NEW) AS rule WHERE rule IS NOT NULL;
+    END IF;
+    -- A shorter payload takes less disk in its row. storage.sql explains the padding.
+    NEW.padding := CASE WHEN NEW.payload_bytes > 160 THEN array_fill('-'::name, ARRAY[30]) END;
+    RETURN NEW;
+END
+$function$;
+COMMENT ON FUNCTION outbox.complete_message IS 'Before an INSERT, refuses a row that breaks a rule, and fills in its message id, size and padding.';
+
+DROP TRIGGER IF EXISTS message_inserted ON outbox.message;
+CREATE TRIGGER message_inserted BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION outbox.complete_message();
+
+CREATE OR REPLACE FUNCTION outbox.check_update() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+DECLARE
+    refusal text;
+BEGIN
+    -- A row that got past complete_message, such as with the triggers disabled, must not fail every claim.
+    IF outbox.broken_rule(NEW) <> coalesce(outbox.broken_rule(OLD), '') THEN
+        PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
+    END IF;
+    IF (OLD.dead_at IS NOT NULL AND NEW.dead_at IS NULL OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL)
+       AND pg_has_role(to_regrole('outbox_admin')::oid, 'USAGE') IS NOT TRUE THEN
+        refusal := 'redrive a message; allowed: outbox_admin';
+    ELSIF OLD.dead_at IS NULL AND NEW.dead_at IS NOT NULL AND pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE') IS NOT TRUE THEN
+        refusal := 'mark a message dead; allowed: outbox_relay';
+    END IF;
+    IF refusal IS NOT NULL AND NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
+        RAISE insufficient_privilege USING MESSAGE = format('role %s may not %s', current_user, refusal);
+    END IF;
+    IF NEW.erased_at IS NOT NULL AND NEW.dispatched_at IS NULL AND NEW.dead_at IS NULL THEN
+        RAISE check_violation USING MESSAGE = format('message %s was erased, so it can''t be sent again', NEW.id),
+            HINT = E'outbox discard -\-code erased deletes erased dead messages.';
+    END IF;
+    -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
+    IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
+        UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make. It keeps claimed_by through a redrive.';
+
+-- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
+--
+-- It fires when a message dies, is redriven or breaks a rule. Postgres prepares this condition for every claim and mark, and a call of
+-- broken_rule would take much longer.
+DROP TRIGGER IF EXISTS message_updated ON outbox.message;
+CREATE TRIGGER message_updated AFTER UPDATE ON outbox.message FOR EACH ROW
+    WHEN (num_nulls(OLD.dead_at, NEW.dead_at, NEW.dead_reason) <> ALL ('{0, 3}')
+          OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL
+          OR NEW.dispatched_at IS NOT NULL AND NEW.dead_at IS NOT NULL
+          OR NEW.holds_group AND (NEW.dead_at IS NULL OR NEW.message_group IS NULL)
+          OR NEW.payload IS NULL
+          OR NEW.message_id = '00000000-0000-0000-0000-000000000000'
+          OR NEW.destination = '' OR char_length(NEW.destination) > 128
+          OR NEW.message_type = '' OR char_length(NEW.message_type) > 256
+          OR octet_length(NEW.message_group) > 1024
+          OR jsonb_typeof(NEW.headers) <> 'object'
+          OR NOT isfinite(NEW.created_at)
+          OR NOT isfinite(NEW.first_failed_at)
+          OR least(NEW.attempts, NEW.lost_claims) < 0
+          OR greatest(NEW.attempts, NEW.lost_claims) > 1000000000)
+    EXECUTE FUNCTION outbox.check_update();
+
+CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    IF NOT pg_has_role((SELECT c.relowner FROM pg_class AS c WHERE c.oid = TG_RELID), 'USAGE') THEN
+        RAISE insufficient_privilege USING
+            MESSAGE = format('role %s may not delete a message that is neither dispatched nor dead; allowed: the owner', current_user);
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_delete IS 'After the DELETE of an unfinished message, refuses it unless the owner made it. Operators use outbox.discard_pending, and producers outbox.cancel.';
+
+DROP TRIGGER IF EXISTS message_deleted ON outbox.message;
+CREATE TRIGGER message_deleted AFTER DELETE ON outbox.message FOR EACH ROW
+    WHEN (OLD.dispatched_at IS NULL AND OLD.dead_at IS NULL)
+    EXECUTE FUNCTION outbox.check_delete();
+
+-- It has the owner's rights, because the role at COMMIT may no longer be the one that made the change.
+CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    IF NOT EXISTS (SELECT FROM outbox.audit AS a WHERE a.acted_at = now() AND a.db_user = session_user) THEN
+        RAISE insufficient_privilege USING
+            MESSAGE = 'message ' || NEW.id || ' was changed without a row in outbox.audit',
+            HINT = 'Use the program outbox, or INSERT INTO outbox.audit (actor, action, n_messages, reason) in the same transaction.';
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.demand_audit IS 'At COMMIT, refuses an operator''s change of a message unless the transaction has written to the audit.';
+
+-- Postgres evaluates WHEN during the UPDATE, so a later RESET ROLE makes no difference. Its parts, in order:
+--   1. The update is more than a claim. Claims skip the role checks, which would slow them.
+--   2. The role is an operator, and no relay.
+--   3. The role is not the owner. WHEN allows no subquery, so the owner is recognised by its right to grant.
+DROP TRIGGER IF EXISTS message_audited ON outbox.message;
+CREATE CONSTRAINT TRIGGER message_audited
+    AFTER UPDATE OF message_id, destination, available_at, first_failed_at, dead_at, holds_group,
+                    locked_until, claim_token, attempts, lost_claims ON outbox.message
+    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN ((NEW.claim_token IS NOT DISTINCT FROM OLD.claim_token
+           OR NEW.locked_until IS NULL
+           OR NEW.locked_until > now() + make_interval(hours => 1)
+           OR NEW.attempts > OLD.attempts + 1
+           OR NEW.lost_claims > OLD.lost_claims + 1
+           OR NEW.message_id <> OLD.message_id
+           OR NEW.destination <> OLD.destination
+           OR NEW.holds_group <> OLD.holds_group
+           OR NEW.available_at IS DISTINCT FROM OLD.available_at
+           OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
+           OR NEW.dead_at IS DISTINCT FROM OLD.dead_at)
+          AND NOT pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE')
+          AND pg_has_role(to_regrole('outbox_admin')::oid, 'USAGE')
+          AND NOT has_table_privilege(OLD.tableoid, 'UPDATE WITH GRANT OPTION'))
+    EXECUTE FUNCTION outbox.demand_audit();
+
+-- Fixtures, loaders and subscriptions write with session_replication_role = replica.
+ALTER TABLE outbox.message
+    ENABLE ALWAYS TRIGGER message_inserted, ENABLE ALWAYS TRIGGER message_updated,
+    ENABLE ALWAYS TRIGGER message_deleted, ENABLE ALWAYS TRIGGER message_audited;
+-- end sql/schema/triggers.sql
+
+-- From sql/schema/compatibility.sql. A copy of that file would reset the options of its views.
+-- An enqueue_many of version 18 or 19 that waits for the upgrade's lock calls this after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.is_plain_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS boolean
+LANGUAGE sql IMMUTABLE RETURN false;
+COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
+
+-- begin sql/schema/operators.sql
+-- What operators and programs call. These functions have the owner's rights, and each does one narrow thing with them.
+
+CREATE OR REPLACE FUNCTION outbox.discard_pending(ids bigint[], with_tried boolean, actor text, selection jsonb, reason text) RETURNS bigint
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    WITH locked AS MATERIALIZED (
+        SELECT m.id
+        FROM outbox.message AS m
+        WHERE m.id = ANY (discard_pending.ids)
+          AND CASE
+              WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
+              WHEN discard_pending.with_tried THEN m.locked_until IS NULL OR m.locked_until <= now()
+              ELSE m.attempts = 0 AND m.first_failed_at IS NULL
+          END
+        FOR UPDATE OF m SKIP LOCKED
+    ),
+    discarded AS (
+        DELETE FROM outbox.message AS m
+        WHERE m.id = ANY (ARRAY(SELECT id FROM locked))
+        RETURNING m.id, m.message_id
+    ),
+    counted AS (
+        SELECT count(*) AS n_messages, jsonb_object_agg(id, message_id) AS message_ids
+        FROM discarded
+    ),
+    audited AS (
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
+        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids
+        FROM counted
+        WHERE n_messages > 0
+    )
+    SELECT n_messages FROM counted
+$function$;
+COMMENT ON FUNCTION outbox.discard_pending IS 'Deletes pending messages for good, and writes that down. Returns how many.';
+
+CREATE OR REPLACE FUNCTION outbox.reroute(
+    ids bigint[], destination text, dead_until timestamptz, with_tried boolean, actor text, selection jsonb, reason text,
+    OUT n_rerouted bigint, OUT n_there bigint
+) RETURNS record
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    WITH locked AS MATERIALIZED (
+        SELECT m.id, m.message_id, m.destination, m.message_group
+        FROM outbox.message AS m
+        WHERE m.id = ANY (reroute.ids)
+          AND m.destination <> reroute.destination
+          AND CASE
+              WHEN reroute.dead_until IS NOT NULL THEN m.dead_at <= reroute.dead_until
+              WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
+              WHEN reroute.with_tried THEN m.locked_until IS NULL OR m.locked_until <= now()
+              ELSE m.attempts = 0 AND m.first_failed_at IS NULL
+          END
+        FOR UPDATE OF m SKIP LOCKED
+    ),
+    there AS MATERIALIZED (
+        SELECT locked.id
+        FROM locked
+        CROSS JOIN LATERAL outbox.ids_of(locked.message_id) AS copy (id)
+        JOIN outbox.message AS m ON m.id = copy.id
+        WHERE m.destination = reroute.destination
+    ),
+    movable AS MATERIALIZED (
+        SELECT * FROM locked WHERE id NOT IN (SELECT id FROM there)
+    ),
+    -- Each group's unfinished messages, up to the first that cannot move now. One that the destination already has never
+    -- moves and blocks nothing, even if it was in an earlier batch.
+    unbroken AS MATERIALIZED (
+        SELECT head.id
+        FROM (
+            SELECT destination, message_group, count(*) AS n_messages
+            FROM movable
+            WHERE message_group IS NOT NULL
+              AND reroute.dead_until IS NULL
+            GROUP BY destination, message_group
+        ) AS of_group
+        CROSS JOIN LATERAL (
+            SELECT first.id, bool_and(first.id IN (SELECT id FROM movable)) OVER (ORDER BY first.id) AS is_unbroken
+            FROM (
+                SELECT m.id, m.message_group
+                FROM outbox.message AS m
+                WHERE m.destination >= of_group.destination
+                  AND m.destination <= of_group.destination
+                  AND m.message_group >= of_group.message_group
+                  AND m.dispatched_at IS NULL
+                  AND (m.dead_at IS NULL OR m.holds_group)
+                  AND (m.id IN (SELECT id FROM movable) OR NOT EXISTS (
+                      SELECT FROM outbox.ids_of(m.message_id) AS copy (id)
+                      WHERE (SELECT c.destination FROM outbox.message AS c WHERE c.id = copy.id) = reroute.destination
+                  ))
+                ORDER BY m.destination, m.message_group, m.id
+                LIMIT of_group.n_messages
+            ) AS first
+            WHERE first.message_group = of_group.message_group
+        ) AS head
+        WHERE head.is_unbroken
+    ),
+    rerouted AS (
+        UPDATE outbox.message AS m
+        SET destination = reroute.destination,
+            attempts = 0,
+            lost_claims = 0,
+            locked_until = NULL,
+            claim_token = NULL
+        FROM movable
+        WHERE m.id = movable.id
+          AND (movable.message_group IS NULL
+               OR reroute.dead_until IS NOT NULL
+               OR movable.id IN (SELECT id FROM unbroken))
+        RETURNING m.id, movable.destination AS old_destination
+    ),
+    counted AS (
+        SELECT count(*) AS n_messages, jsonb_object_agg(id, old_destination) AS old_destinations
+        FROM rerouted
+    ),
+    audited AS (
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
+        SELECT reroute.actor, 'reroute', reroute.selection, n_messages, reroute.reason, old_destinations
+        FROM counted
+        WHERE n_messages > 0
+    )
+    SELECT n_messages, (SELECT count(*) FROM there)
+    FROM counted
+$function$;
+COMMENT ON FUNCTION outbox.reroute IS 'Sends messages to another destination, and writes that down: the dead ones that died until then, which stay dead, or the pending ones if dead_until is NULL. Returns how many, and how many stay because that destination has their message id already.';
+
+CREATE OR REPLACE FUNCTION outbox.next_ids(
+    OUT table_name text, OUT sequence_name text, OUT next_id bigint, OUT last_id bigint
+) RETURNS SETOF record
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET lock_timeout = '500ms'
+AS $function$
+DECLARE
+    numbered record;
+BEGIN
+    FOR numbered IN
+        SELECT c.relname, c.oid::regclass::text AS place, a.attname
+        FROM pg_class AS message
+        JOIN pg_class AS c ON c.relnamespace = message.relnamespace AND c.relkind = 'r'
+            AND c.relname IN ('audit', 'message', 'run')
+        JOIN pg_attribute AS a ON a.attrelid = c.oid AND a.attidentity <> '' AND NOT a.attisdropped
+        WHERE message.oid = 'outbox.message'::regclass
+        ORDER BY c.relname
+    LOOP
+        table_name := numbered.relname;
+        sequence_name := pg_get_serial_sequence(numbered.place, numbered.attname);
+        EXECUTE format('SELECT last_value + is_called::integer, (SELECT max(%I) FROM %s) FROM %s',
+                       numbered.attname, numbered.place, sequence_name)
+            INTO next_id, last_id;
+        RETURN NEXT;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.next_ids IS 'For each table whose ids the database makes: the next one, and the highest that is there.';
+
+CREATE OR REPLACE FUNCTION outbox.oldest_transaction(
+    OUT age_seconds double precision, OUT pid integer, OUT state text, OUT application_name text, OUT hidden_sessions bigint
+) RETURNS record
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    SELECT oldest.age_seconds, oldest.pid, oldest.state, oldest.application_name, hidden.n_sessions
+    FROM (
+        SELECT count(*) AS n_sessions
+        FROM pg_stat_activity AS a
+        WHERE a.datname = current_database()
+          AND a.pid <> pg_backend_pid()
+          AND a.query = '<insufficient privilege>'
+    ) AS hidden
+    LEFT JOIN (
+        SELECT extract(epoch FROM clock_timestamp() - a.xact_start)::double precision AS age_seconds,
+               a.pid, a.state, a.application_name
+        FROM pg_stat_activity AS a
+        WHERE a.datname = current_database()
+          AND a.backend_type = 'client backend'
+          AND a.pid <> pg_backend_pid()
+          AND a.xact_start IS NOT NULL
+        ORDER BY a.xact_start
+        LIMIT 1
+    ) AS oldest ON true
+$function$;
+COMMENT ON FUNCTION outbox.oldest_transaction IS 'The oldest open transaction of this database, and how many sessions the owner of the schema is not allowed to look at.';
+
+-- An idle run found nothing due. It refreshes the row of an earlier idle run, whose report then gets idle_since: the start of the first
+-- run that the row stands for, in seconds since 1970. Each function or machine has its own row, and so do its woken runs.
+--
+-- A new session plans each statement when it first reaches it. So a woken run that sent something usually reaches only the INSERT.
+CREATE OR REPLACE FUNCTION outbox.record_run(function text, run_by text, duration_ms bigint, error_code text, report jsonb) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' SET enable_seqscan = off
+SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan
+AS $function$
+#variable_conflict use_variable
+DECLARE
+    ended        CONSTANT timestamptz := clock_timestamp();
+    started      CONSTANT timestamptz := ended - least(greatest(duration_ms, '0'), 31536000000)::float8 * interval '1 millisecond';
+    earlier      record;
+    run_id       bigint;
+    deletes_old  boolean;
+BEGIN
+    IF current_setting('transaction_read_only')::boolean THEN -- It is always on during recovery.
+        RETURN false;
+    END IF;
+
+    IF error_code IS NULL AND report @> '{"claimed": 0, "dead": 0, "oldest_due_seconds": 0}' THEN
+        -- A row never spans an outage, a failed run or a message that was left waiting.
+        FOR earlier IN
+            SELECT r.id, r.ended_at,
+                   r.error_code IS NULL AND r.report @> '{"oldest_due_seconds": 0}' AS was_fine,
+                   split_part(r.run_by, '/', 1) = split_part(run_by, '/', 1)
+                       AND r.report - 'duration_ms' - 'idle_since' = report - 'duration_ms' AS is_alike
+            FROM outbox.run AS r
+            WHERE r.function = function
+              AND r.ended_at > started - interval '10 minutes' - coalesce((report -> 'interval_seconds')::float8, '0') * interval '1 second'
+            ORDER BY r.ended_at DESC
+            LIMIT 100
+        LOOP
+            EXIT WHEN NOT earlier.was_fine;
+            CONTINUE WHEN NOT earlier.is_alike;
+            UPDATE outbox.run AS r
+            SET run_by = left(run_by, 256), db_user = DEFAULT, started_at = started, ended_at = ended,
+                report = jsonb_set(report, '{idle_since}', coalesce(r.report -> 'idle_since', to_jsonb(date_part('epoch', r.started_at))))
+            WHERE r.id = earlier.id
+            RETURNING r.id, earlier.ended_at < date_bin('10 minutes', ended, 'epoch') INTO run_id, deletes_old;
+            EXIT;
+        END LOOP;
+    END IF;
+
+    IF run_id IS NULL THEN
+        INSERT INTO outbox.run AS r (function, run_by, started_at, ended_at, error_code, report)
+        VALUES (function, left(run_by, 256), started, ended, left(error_code, 256), report)
+        RETURNING r.id, NOT report ? 'woken' OR r.id % '50' = '0' INTO run_id, deletes_old;
+    END IF;
+
+    -- Deleting up to a hundred rows keeps the table small at little cost. It leaves room for the next fifty, and this run's row stays.
+    IF deletes_old THEN
+        DELETE FROM outbox.run WHERE id = ANY (ARRAY(
+            SELECT r.id FROM outbox.run AS r
+            WHERE r.id = ANY (ARRAY(SELECT o.id FROM outbox.run AS o WHERE o.function = function ORDER BY o.ended_at LIMIT 100))
+              AND (r.ended_at < now() - interval '7 days' OR r.function = 'relay' AND r.id <= run_id - 49950)
+            FOR UPDATE SKIP LOCKED));
+    END IF;
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.record_run IS 'Records a run of the relay or the purge that has just ended, and deletes old ones. Idle runs of a relay share a row. Returns false where the database takes no writes.';
+-- end sql/schema/operators.sql
+
+-- begin sql/schema/bookmark.sql
+-- The bookmark tells queries where the unfinished messages are, so that a long transaction elsewhere does not slow them.
+--
+-- While any snapshot is open, the indexes keep an entry for every message sent since. A query that starts at the beginning of an index
+-- has to visit them all. The bookmark holds a lower bound for each index, and relays move it forward as they work.
+--
+-- On an ordinary day there is none. A relay starts it when plain scans have become slow, and drops it when they are quick again.
+-- Meanwhile relays compare it with the table, so a wrong bookmark can only delay a message.
+--
+-- In every snapshot, each unfinished message is in at least one of these places:
+--
+--   1. Within the bookmark's bounds.
+--   2. At an id that the bookmark has not read yet: next_id or higher.
+--   3. In outbox.late_message. Triggers note each message that is inserted or changed with an id below outbox.late_below.
+--   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
+--      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
+--
+-- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
+
+-- On a logical subscriber, migration 16 has created the two tables already.
+CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
+    moved_by          xid8 NOT NULL,
+    moved_at          timestamptz NOT NULL DEFAULT now(),
+    trigger_version   text NOT NULL,
+    late_below        bigint NOT NULL,
+    next_id           bigint NOT NULL,
+    open_transactions jsonb NOT NULL,
+    bounds            jsonb NOT NULL,
+    PRIMARY KEY (moved_by)
+);
+COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. It is empty unless plain scans are slow. Deleting its row is safe.';
+COMMENT ON COLUMN outbox.relay_bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
+COMMENT ON COLUMN outbox.relay_bookmark.moved_at IS 'When it was written; for people.';
+COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog rows of the two triggers that fill outbox.late_message, and the file of that table. If a trigger was disabled or the table truncated since, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.relay_bookmark.late_below IS 'The value of the sequence outbox.late_below when it was written.';
+COMMENT ON COLUMN outbox.relay_bookmark.next_id IS 'The first id that it has not read.';
+COMMENT ON COLUMN outbox.relay_bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
+COMMENT ON COLUMN outbox.relay_bookmark.bounds IS 'For each destination with unfinished messages, the columns of outbox.bounds.';
+
+CREATE TABLE IF NOT EXISTS outbox.late_message (
+    written_by xid8 NOT NULL,
+    id         bigint NOT NULL,
+    note_id    uuid NOT NULL DEFAULT gen_random_uuid(),
+    PRIMARY KEY (written_by, note_id)
+);
+COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
+COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
+COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
+
+-- A sequence, because every transaction sees its new value at once, whatever its isolation level.
+CREATE SEQUENCE IF NOT EXISTS outbox.late_below MINVALUE 0 OWNED BY outbox.relay_bookmark.late_below;
+COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It is 0 while there is no bookmark, and numbers nothing.';
+DO $start$ BEGIN PERFORM setval('outbox.late_below', 0); END $start$;
+
+-- wasted_reads counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
+-- needs such entries, it skips them, but still reads their pages until the next vacuum. Each of those pages counts as four entries.
+-- A scan is allowed four pages to find its start, and one for every ten unfinished messages.
+--
+-- Postgres resets these counters only between transactions, so the difference within one is exact.
+CREATE OR REPLACE VIEW outbox.bookmark_state AS
+SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, false) AS is_in_use,
+       (SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)
+                            + 4 * (pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i)
+                                   - pg_stat_get_xact_tuples_fetched(i) / 10)), 0)::bigint
+        FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
+                          to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i) AS wasted_reads;
+COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
+
+CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
+    -- a login that may not read it gets no error.
+    IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN
+        INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
+
+-- AFTER, so that the transaction has its id before it reads late_below. Every enqueue prepares this condition anew, so keep it short.
+CREATE OR REPLACE TRIGGER message_inserted_late AFTER INSERT ON outbox.message FOR EACH ROW
+    WHEN ((NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
+    EXECUTE FUNCTION outbox.note_late_message();
+
+-- The bounds depend on these columns, and a claim changes none of them. UPDATE OF would miss the changes that another trigger or
+-- pglogical makes.
+CREATE OR REPLACE TRIGGER message_updated_late AFTER UPDATE ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE
+          AND (OLD.dispatched_at IS NOT NULL
+               OR NEW.id <> OLD.id
+               OR NEW.destination <> OLD.destination
+               OR NEW.message_group IS DISTINCT FROM OLD.message_group
+               OR NEW.created_at <> OLD.created_at
+               OR NEW.available_at IS DISTINCT FROM OLD.available_at
+               OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
+               OR NEW.dead_at IS DISTINCT FROM OLD.dead_at
+               OR NEW.holds_group <> OLD.holds_group))
+    EXECUTE FUNCTION outbox.note_late_message();
+
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late, ENABLE ALWAYS TRIGGER message_updated_late;
+-- end sql/schema/bookmark.sql
+
+-- begin sql/schema/bookmark_read.sql
+-- Reads the bookmark of bookmark.sql. Queries call outbox.bounds, and outbox.group_heads with its result.
+--
+-- The functions are STABLE, so they see the snapshot of the query that calls them.
+
+CREATE OR REPLACE FUNCTION outbox.read_bookmark(
+    OUT is_valid boolean, OUT stored outbox.relay_bookmark, OUT trigger_version text, OUT snapshot pg_snapshot, OUT unread_from bigint,
+    OUT late_ids bigint[], OUT late_rows tid[]
+) RETURNS record
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    lowest_id CONSTANT bigint := -9223372036854775808;
+    most_late CONSTANT integer := 50000;
+    ended     xid8[];
+BEGIN
+    snapshot := pg_current_snapshot();
+    -- TRUNCATE and rewrites hide the notes from this snapshot, and give the table a new file. This query locks it, so none can follow.
+    PERFORM FROM outbox.late_message LIMIT 0;
+    SELECT string_agg(t.oid || '/' || t.xmin, ' ' ORDER BY t.tgname) || ' ' || pg_relation_filenode('outbox.late_message')
+    INTO trigger_version
+    FROM pg_catalog.pg_trigger AS t
+    WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname IN ('message_inserted_late', 'message_updated_late') AND t.tgenabled = 'A'
+    HAVING count(*) = 2;
+
+    SELECT * INTO stored FROM outbox.relay_bookmark AS b ORDER BY b.moved_by DESC LIMIT 1;
+    IF stored.trigger_version = trigger_version AND stored.late_below <= pg_sequence_last_value('outbox.late_below')
+       AND NOT row_security_active('outbox.late_message')
+       -- A row that was restored or replicated has the transaction ids of another server.
+       AND (SELECT b.xmin = b.moved_by::xid FROM outbox.relay_bookmark AS b WHERE b.moved_by = stored.moved_by)
+    THEN
+        SELECT array_agg(t.key::xid8), least(stored.next_id, min((t.value ->> 'from_id')::bigint)) INTO ended, unread_from
+        FROM jsonb_each(stored.open_transactions) AS t
+        WHERE pg_visible_in_snapshot(t.key::xid8, snapshot);
+
+        SELECT array_agg(late.id), array_agg(late.ctid), count(*) <= most_late INTO late_ids, late_rows, is_valid
+        FROM (
+            SELECT l.id, l.ctid FROM outbox.late_message AS l WHERE l.written_by > stored.moved_by
+            UNION ALL
+            SELECT l.id, l.ctid FROM outbox.late_message AS l WHERE l.written_by = ANY (ended)
+            LIMIT most_late + 1
+        ) AS late;
+    END IF;
+
+    IF is_valid IS NOT TRUE THEN -- Like a bookmark that has read nothing.
+        is_valid := false;
+        stored.late_below := lowest_id;
+        stored.open_transactions := '{}';
+        stored.bounds := '{}';
+        unread_from := lowest_id;
+        late_ids := NULL;
+        late_rows := NULL;
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored bookmark, and the messages that it does not cover in this snapshot.';
+
+CREATE OR REPLACE FUNCTION outbox.unfinished_ids() RETURNS bigint[]
+LANGUAGE sql STABLE
+AS $function$
+    SELECT CASE WHEN count(*) <= 100000 THEN coalesce(array_agg(id), '{}') END
+    FROM (
+        (SELECT m.id FROM outbox.message AS m
+         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, m.id)
+        UNION ALL
+        (SELECT m.id FROM outbox.message AS m
+         WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)))
+        UNION ALL
+        (SELECT m.id FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
+        LIMIT 100001
+    ) AS unfinished
+$function$;
+COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages, or NULL if there are over 100,000. It saves reading the whole table.';
+
+CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
+    bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
+    OUT groups jsonb, OUT unlisted_from bigint
+) RETURNS SETOF record
+LANGUAGE sql STABLE
+AS $function$
+    SELECT b.key, (b.value ->> 'fresh_from')::bigint, (b.value ->> 'scheduled_from')::timestamptz,
+           (b.value ->> 'since_from')::timestamptz, b.value -> 'groups', (b.value ->> 'unlisted_from')::bigint
+    FROM jsonb_each(bounds) AS b
+$function$;
+COMMENT ON FUNCTION outbox.unpack_bounds IS 'Part of outbox.bounds: stored bounds as rows.';
+
+CREATE OR REPLACE FUNCTION outbox.widen_bounds(bounds jsonb, first_id bigint, last_id bigint, ids bigint[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    most_groups CONSTANT integer := 2000;
+    in_memory   CONSTANT jsonb := bounds || '{}'; -- A stored value would be decompressed for each lookup.
+BEGIN
+    RETURN in_memory || coalesce((
+        WITH unfinished AS (
+            SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at
+            FROM outbox.message AS m
+            WHERE m.id BETWEEN first_id AND last_id AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            UNION ALL
+            SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at
+            FROM outbox.message AS m
+            WHERE m.id = ANY (ids) AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+        ),
+        of_group AS (
+            SELECT destination, message_group, min(id) AS from_id,
+                   row_number() OVER (PARTITION BY destination ORDER BY min(id)) <= most_groups AS is_listed,
+                   min(id) FILTER (WHERE message_group IS NULL AND available_at IS NULL) AS fresh_from,
+                   min(available_at) FILTER (WHERE message_group IS NULL) AS scheduled_from,
+                   min(coalesce(first_failed_at, greatest(created_at, available_at)))
+                       FILTER (WHERE message_group IS NOT NULL OR available_at IS NOT NULL) AS since_from
+            FROM unfinished
+            GROUP BY destination, message_group
+        ),
+        of_destination AS (
+            SELECT destination,
+                   least(min(fresh_from), (in_memory #>> ARRAY[destination, 'fresh_from'])::bigint) AS fresh_from,
+                   least(min(scheduled_from), (in_memory #>> ARRAY[destination, 'scheduled_from'])::timestamptz) AS scheduled_from,
+                   least(min(since_from), (in_memory #>> ARRAY[destination, 'since_from'])::timestamptz) AS since_from,
+                   coalesce(in_memory #> ARRAY[destination, 'groups'], '{}') || coalesce(
+                       jsonb_object_agg(message_group, least(from_id, (in_memory #>> ARRAY[destination, 'groups', message_group])::bigint))
+                           FILTER (WHERE message_group IS NOT NULL AND is_listed),
+                       '{}'
+                   ) AS groups,
+                   least(min(from_id) FILTER (WHERE message_group IS NOT NULL AND NOT is_listed),
+                         (in_memory #>> ARRAY[destination, 'unlisted_from'])::bigint) AS unlisted_from
+            FROM of_group
+            GROUP BY destination
+        )
+        SELECT jsonb_object_agg(destination, to_jsonb(of_destination) - 'destination') FROM of_destination
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.widen_bounds IS 'Part of outbox.bounds: bounds that also cover the unfinished messages in that range of ids, and those with these ids.';
+
+-- Each column is where to start in an index. It is NULL if the destination has nothing there.
+--
+--   fresh_from       an id in message_fresh_idx
+--   scheduled_from   a time in message_scheduled_idx
+--   since_from       a time in message_age_idx
+--   groups           an id in message_group_idx for each listed group, as a JSON object
+--   unlisted_from    an id in message_group_idx for every group. It is set if there were too many to list.
+--
+-- It reads the messages that the bookmark has not read, unless there are more than about most_unread. The bounds are then less tight.
+-- The settings keep the cached plans independent of statistics.
+CREATE OR REPLACE FUNCTION outbox.bounds(
+    names text[], most_unread integer DEFAULT 200000, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz,
+    OUT since_from timestamptz, OUT groups jsonb, OUT unlisted_from bigint
+) RETURNS SETOF record
+LANGUAGE plpgsql STABLE ROWS 1
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    unread_from bigint := -9223372036854775808;
+    known       jsonb := '{}';
+    mark        record;
+    ids         bigint[];
+    tight       jsonb;
+BEGIN
+    IF pg_sequence_last_value(to_regclass('outbox.late_below')) > 0 THEN
+        mark := outbox.read_bookmark();
+        IF mark.is_valid AND mark.unread_from = unread_from THEN
+            -- A transaction has ended that is older than the bookmark, so it can have written any id.
+            ids := outbox.unfinished_ids();
+            tight := CASE WHEN ids IS NOT NULL THEN outbox.widen_bounds('{}', NULL, NULL, ids) END;
+        ELSIF mark.is_valid THEN
+            -- Comparing ids is quicker than counting. The offset allows for a few rows that were imported with high ids.
+            PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id OFFSET most_unread / 100 LIMIT 1;
+            IF NOT FOUND THEN
+                tight := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, 9223372036854775807, mark.late_ids);
+            END IF;
+        END IF;
+        IF tight IS NOT NULL THEN
+            RETURN QUERY SELECT * FROM outbox.unpack_bounds(tight) AS b WHERE names IS NULL OR b.destination = ANY (names);
+            RETURN;
+        END IF;
+        unread_from := mark.unread_from;
+        known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
+    END IF;
+
+    -- There is no bookmark, or too much to read. So an unread message can be in any destination, group or time.
+    IF names IS NULL THEN
+        WITH RECURSIVE fresh (name) AS (
+            SELECT '' COLLATE "C"
+            UNION ALL
+            SELECT (SELECT m.destination
+                    FROM outbox.message AS m
+                    WHERE m.destination > fresh.name AND m.id >= unread_from
+                      AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, m.id
+                    LIMIT 1)
+            FROM fresh
+            WHERE fresh.name IS NOT NULL
+        ),
+        other (name) AS (
+            SELECT '' COLLATE "C"
+            UNION ALL
+            SELECT (SELECT m.destination
+                    FROM outbox.message AS m
+                    WHERE m.destination > other.name
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    LIMIT 1)
+            FROM other
+            WHERE other.name IS NOT NULL
+        )
+        SELECT array_agg(found.name) INTO names
+        FROM (SELECT name FROM fresh UNION SELECT name FROM other UNION SELECT jsonb_object_keys(known)) AS found
+        WHERE found.name <> '';
+    END IF;
+    RETURN QUERY
+        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, unread_from),
+               timestamptz '-infinity', timestamptz '-infinity', coalesce(known #> ARRAY[name, 'groups'], '{}'),
+               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, unread_from)
+        FROM (SELECT DISTINCT unnest(names)) AS asked (name);
+END
+$function$;
+COMMENT ON FUNCTION outbox.bounds IS 'For these destinations, or for all if NULL: where their unfinished messages start in each index. A destination without a row has none.';
+
+-- Postgres inlines this function, so a query pays only for the rows that it takes.
+CREATE OR REPLACE FUNCTION outbox.group_heads(
+    destination text, groups jsonb, unlisted_from bigint, first_group text, most bigint,
+    OUT message_group text, OUT id bigint, OUT is_dead boolean, OUT free_at timestamptz, OUT lost_claims integer
+) RETURNS SETOF record
+LANGUAGE sql STABLE
+AS $function$
+    WITH RECURSIVE unlisted AS (
+        -- Appending U+0001 gives the next possible name.
+        SELECT first_group COLLATE "C" AS next_group, NULL::text COLLATE "C" AS message_group, NULL::bigint AS id,
+               NULL::timestamptz AS dead_at, NULL::timestamptz AS available_at, NULL::timestamptz AS locked_until, 0 AS lost_claims
+        WHERE unlisted_from IS NOT NULL
+        UNION ALL
+        SELECT head.message_group || chr(1), head.*
+        FROM unlisted
+        CROSS JOIN LATERAL (
+            SELECT m.message_group, m.id, m.dead_at, m.available_at, m.locked_until, m.lost_claims
+            FROM outbox.message AS m
+            WHERE m.destination = group_heads.destination AND m.message_group >= unlisted.next_group AND m.id >= unlisted_from
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            LIMIT 1
+        ) AS head
+    )
+    SELECT head.message_group, head.id, head.dead_at IS NOT NULL, greatest(head.available_at, head.locked_until, '-infinity'),
+           head.lost_claims + (head.locked_until IS NOT NULL)::integer
+    FROM (
+        (SELECT head.*
+         FROM (
+             SELECT listed.key COLLATE "C" AS name, least(listed.value::bigint, unlisted_from) AS from_id
+             FROM jsonb_each_text(groups) AS listed
+             WHERE listed.key COLLATE "C" >= first_group
+             ORDER BY 1
+         ) AS listed
+         CROSS JOIN LATERAL (
+             SELECT m.message_group, m.id, m.dead_at, m.available_at, m.locked_until, m.lost_claims
+             FROM outbox.message AS m
+             WHERE m.destination = group_heads.destination
+               AND (m.message_group, m.id) >= (listed.name, listed.from_id) AND m.message_group <= listed.name
+               AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+             ORDER BY m.message_group, m.id
+             LIMIT 1
+         ) AS head
+         ORDER BY listed.name
+         LIMIT most)
+        UNION ALL
+        (SELECT u.message_group, u.id, u.dead_at, u.available_at, u.locked_until, u.lost_claims
+         FROM unlisted AS u
+         WHERE NOT groups ? u.message_group
+         LIMIT most)
+    ) AS head
+$function$;
+COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';
+-- end sql/schema/bookmark_read.sql
+
+-- begin sql/schema/bookmark_move.sql
+-- Starts, moves and drops the bookmark of bookmark.sql.
+-- A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
+--
+-- It takes two transactions because the second one's id must be drawn after late_below was raised. Every writer that saw the old
+-- late_below then has a lower transaction id, so the move can list it as open.
+
+CREATE OR REPLACE FUNCTION outbox.lock_bookmark() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF current_setting('transaction_isolation') <> 'read committed' OR pg_current_xact_id_if_assigned() IS NOT NULL THEN
+        RAISE active_sql_transaction USING MESSAGE = 'moving the bookmark needs a READ COMMITTED transaction of its own';
+    END IF;
+    -- If row security hides messages from the owner, the bookmark would hide them from everybody.
+    IF current_setting('transaction_read_only') = 'on' OR row_security_active('outbox.message') THEN
+        RETURN false;
+    END IF;
+    -- A table that was rewritten looks empty to an earlier snapshot, so the lock must come before the snapshots of the move.
+    LOCK outbox.message, outbox.late_message, outbox.relay_bookmark IN ACCESS SHARE MODE;
+    SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
+    RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
+END
+$function$;
+COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for no other relay.';
+
+CREATE OR REPLACE FUNCTION outbox.scans_are_slow() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    slow_from    CONSTANT integer := 4000;
+    certain_from CONSTANT integer := 200000;
+    at_start     bigint;
+    wasted       bigint;
+    names        text[];
+BEGIN
+    -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+    FOR pass IN 1..2 LOOP
+        SELECT wasted_reads INTO at_start FROM outbox.bookmark_state;
+        names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
+        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
+        EXIT WHEN wasted >= certain_from;
+
+        -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
+        PERFORM sum(sample.attempts)
+        FROM unnest(names) AS name
+        CROSS JOIN LATERAL (
+            (SELECT m.attempts FROM outbox.message AS m
+             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+             LIMIT 1000)
+            UNION ALL
+            (SELECT m.attempts FROM outbox.message AS m
+             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) DESC
+             LIMIT 1000)
+        ) AS sample;
+        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
+        EXIT WHEN wasted NOT BETWEEN slow_from AND certain_from;
+    END LOOP;
+    RETURN wasted >= slow_from;
+EXCEPTION WHEN query_canceled THEN
+    RETURN true; -- It ran into the statement's time limit.
+END
+$function$;
+COMMENT ON FUNCTION outbox.scans_are_slow IS 'Part of outbox.prepare_bookmark: whether scans without a bookmark pass thousands of finished messages.';
+
+CREATE OR REPLACE FUNCTION outbox.prepare_bookmark(is_stale boolean) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_deleted CONSTANT integer := 100000;
+    mark         record;
+    last_id      bigint;
+    n_unread     numeric;
+    n_deleted    bigint;
+BEGIN
+    IF NOT (is_stale OR (SELECT is_in_use FROM outbox.bookmark_state)) THEN
+        RETURN false;
+    ELSIF NOT outbox.lock_bookmark() THEN
+        RETURN false;
+    END IF;
+    mark := outbox.read_bookmark();
+    last_id := pg_sequence_last_value(pg_get_serial_sequence('outbox.message', 'id'));
+
+    IF mark.is_valid AND last_id >= (mark.stored).late_below THEN
+        -- A move rewrites the bounds, so large ones wait for more messages. Short runs never say is_stale, so age counts too.
+        n_unread := last_id::numeric - mark.unread_from + coalesce(cardinality(mark.late_ids), 0);
+        IF NOT (is_stale
+                OR n_unread >= greatest(200, least(pg_column_size((mark.stored).bounds) / 50, 2000))
+                OR (mark.stored).moved_at < now() - interval '1 minute' AND (mark.stored).bounds <> '{}')
+        THEN
+            RETURN false;
+        END IF;
+    ELSIF (mark.stored).moved_by IS NOT NULL THEN
+        -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
+        DELETE FROM outbox.relay_bookmark;
+        RETURN false;
+    ELSE
+        -- A new bookmark reads every unfinished message, so it needs no notes.
+        DELETE FROM outbox.late_message WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox.late_message LIMIT most_deleted));
+        GET DIAGNOSTICS n_deleted = ROW_COUNT;
+        IF n_deleted = most_deleted THEN
+            RETURN false;
+        ELSIF mark.trigger_version IS NULL OR coalesce(last_id, 0) <= 0 OR NOT outbox.scans_are_slow() THEN
+            PERFORM setval('outbox.late_below', 0) FROM outbox.bookmark_state WHERE is_in_use;
+            RETURN false;
+        END IF;
+    END IF;
+    PERFORM setval('outbox.late_below', last_id);
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale. Without a bookmark, it is so only if scans are slow.';
+
+CREATE OR REPLACE FUNCTION outbox.tighten_bounds(bounds jsonb, most_groups integer) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN coalesce((
+        WITH loose AS MATERIALIZED (
+            SELECT * FROM outbox.unpack_bounds(bounds)
+        ),
+        head AS (
+            SELECT loose.destination, head.message_group, head.id, row_number() OVER (PARTITION BY loose.destination ORDER BY head.id) AS place
+            FROM loose
+            CROSS JOIN LATERAL outbox.group_heads(loose.destination, loose.groups, NULL, '', NULL) AS head
+        ),
+        -- Each destination lists its oldest groups. They take turns, so that a paused one can't use up the list.
+        of_destination AS (
+            SELECT destination, jsonb_object_agg(message_group, id) FILTER (WHERE is_listed) AS groups,
+                   min(id) FILTER (WHERE NOT is_listed) AS unlisted_from
+            FROM (SELECT *, row_number() OVER (ORDER BY place, id) <= most_groups AS is_listed FROM head) AS in_turn
+            GROUP BY destination
+        ),
+        tight AS MATERIALIZED (
+            SELECT loose.destination,
+                   (SELECT m.id
+                    FROM outbox.message AS m
+                    WHERE loose.fresh_from IS NOT NULL
+                      AND (m.destination, m.id) >= (loose.destination, loose.fresh_from) AND m.destination <= loose.destination
+                      AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.destination, m.id
+                    LIMIT 1) AS fresh_from,
+                   (SELECT m.available_at
+                    FROM outbox.message AS m
+                    WHERE m.destination = loose.destination AND m.available_at >= loose.scheduled_from
+                      AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY m.available_at, m.id
+                    LIMIT 1) AS scheduled_from,
+                   (SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    FROM outbox.message AS m
+                    WHERE m.destination = loose.destination
+                      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= loose.since_from
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY 1
+                    LIMIT 1) AS since_from,
+                   coalesce(of_destination.groups, '{}') AS groups,
+                   least(loose.unlisted_from, of_destination.unlisted_from) AS unlisted_from
+            FROM loose
+            LEFT JOIN of_destination USING (destination)
+        )
+        SELECT jsonb_object_agg(destination, to_jsonb(tight) - 'destination')
+        FROM tight
+        WHERE num_nonnulls(fresh_from, scheduled_from, since_from, unlisted_from) > 0 OR groups <> '{}'
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.tighten_bounds IS 'Part of outbox.move_bookmark: each bound raised to the first unfinished message, and removed where there is none.';
+
+CREATE OR REPLACE FUNCTION outbox.list_more_groups(
+    bounds jsonb, unread_from bigint, most_ids numeric, most_groups integer, OUT new_bounds jsonb, OUT is_behind boolean
+) RETURNS record
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    crowded   record;
+    listed_to bigint;
+BEGIN
+    new_bounds := bounds;
+    is_behind := false;
+    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from IS NOT NULL) THEN
+        RETURN;
+    END IF;
+
+    new_bounds := outbox.tighten_bounds(bounds, most_groups);
+    SELECT counted.destination, counted.unlisted_from INTO crowded
+    FROM (
+        SELECT b.destination, b.unlisted_from, (SELECT count(*) FROM jsonb_object_keys(b.groups)) AS n_listed,
+               most_groups / count(*) OVER () + 1 AS share
+        FROM outbox.unpack_bounds(new_bounds) AS b
+        WHERE b.groups <> '{}' OR b.unlisted_from IS NOT NULL
+    ) AS counted
+    WHERE counted.unlisted_from IS NOT NULL AND counted.n_listed < counted.share * 0.75
+    ORDER BY counted.n_listed
+    LIMIT 1;
+    IF FOUND THEN
+        listed_to := least(crowded.unlisted_from + most_ids, unread_from);
+        is_behind := listed_to < unread_from;
+        new_bounds := jsonb_set(new_bounds, ARRAY[crowded.destination, 'unlisted_from'],
+                                CASE WHEN is_behind THEN to_jsonb(listed_to) ELSE 'null' END);
+        new_bounds := outbox.widen_bounds(new_bounds, crowded.unlisted_from, listed_to, NULL);
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_more_groups IS 'Part of outbox.move_bookmark: for one destination that had too many groups to list and now has room, reads its next unlisted messages.';
+
+-- from_id is the lowest id that a transaction can have written without a note. One that the stored bookmark does not list began after it.
+CREATE OR REPLACE FUNCTION outbox.list_open_transactions(stored outbox.relay_bookmark, snapshot pg_snapshot, own_xid xid8) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN coalesce((
+        SELECT jsonb_object_agg(t.xid, coalesce(stored.open_transactions -> t.xid, jsonb_build_object('from_id', stored.late_below)))
+        FROM (
+            -- A snapshot lists the open transactions only below its xmax.
+            SELECT pg_snapshot_xip(snapshot)::text
+            UNION ALL
+            SELECT generate_series(pg_snapshot_xmax(snapshot)::text::bigint, own_xid::text::bigint - 1)::text
+        ) AS t (xid)
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_open_transactions IS 'Part of outbox.move_bookmark: the transactions with a lower id than own_xid that are open in the snapshot.';
+
+CREATE OR REPLACE FUNCTION outbox.move_bookmark() RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_hashjoin = on SET jit = off
+SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    lowest_id   CONSTANT bigint := -9223372036854775808;
+    most_ids    CONSTANT numeric := 100000;
+    most_groups CONSTANT integer := 2000;
+    late_below  bigint;
+    own_xid     xid8;
+    mark        record;
+    next_id     bigint;
+    bounds      jsonb;
+    ids         bigint[];
+    is_behind   boolean;
+    still_open  jsonb;
+BEGIN
+    IF NOT outbox.lock_bookmark() THEN
+        RETURN false;
+    END IF;
+    -- These three must stay in this order.
+    late_below := nullif(pg_sequence_last_value('outbox.late_below'), 0);
+    own_xid := pg_current_xact_id();
+    mark := outbox.read_bookmark();
+    IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
+        RETURN false;
+    END IF;
+
+    -- Every id is unread at the start, and again after the end of a transaction that was open then.
+    IF mark.unread_from = lowest_id THEN
+        BEGIN
+            ids := outbox.unfinished_ids();
+        EXCEPTION WHEN query_canceled THEN
+            NULL; -- It ran into the statement's time limit, so read the table in steps.
+        END;
+    END IF;
+    IF ids IS NOT NULL THEN
+        next_id := late_below;
+        bounds := outbox.widen_bounds('{}', NULL, NULL, ids);
+        is_behind := true; -- Most of the transactions that are open now end in a moment.
+    ELSE
+        SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+        SELECT * INTO bounds, is_behind FROM outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
+        bounds := outbox.widen_bounds(bounds, mark.unread_from, next_id, mark.late_ids);
+    END IF;
+    bounds := outbox.tighten_bounds(bounds, most_groups);
+    still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);
+
+    DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
+    DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
+    INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
+    VALUES (own_xid, mark.trigger_version, late_below, next_id, still_open, bounds);
+    RETURN next_id < late_below OR is_behind;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,000 ids. Returns whether it is still behind.';
+
+-- It reads nothing of the bookmark, so it works however damaged that is. The next prepare_bookmark starts a new one or ends the notes.
+CREATE OR REPLACE FUNCTION outbox.drop_bookmark() RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- A move that is under way would write the bookmark again.
+    PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
+    DELETE FROM outbox.relay_bookmark;
+    RETURN FOUND;
+END
+$function$;
+COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is wrong or no longer needed. Returns whether there was one.';
+-- end sql/schema/bookmark_move.sql
 
 -- begin sql/schema/version.sql
 -- What every program checks at its start.
@@ -71,6 +1983,15 @@ COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; ev
 CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
 COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
 -- end sql/schema/version.sql
+
+EXIT;
+EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+    IF NOT has_tables OR attempt = 10 THEN
+        RAISE;
+    END IF;
+    PERFORM pg_sleep(0.5);
+END;
+END LOOP;
 
 -- ---------------------------------------------------------------------------------------------------------
 -- Owners and rights
@@ -83,6 +2004,7 @@ FOR statement IN
                c.relowner AS creator, c.relacl AS rights
         FROM pg_catalog.pg_class AS c
         WHERE c.relnamespace = outbox_schema AND c.relkind IN ('r', 'v', 'S') AND c.oid <> ALL (old_relations)
+          AND c.relname <> 'late_below' -- If it was restored above, it has its owner and its grants.
         UNION ALL
         SELECT 'ROUTINE', f.oid::regprocedure::text, f.proowner, coalesce(f.proacl, acldefault('f', f.proowner))
         FROM pg_catalog.pg_proc AS f
@@ -99,6 +2021,25 @@ FOR statement IN
         WHERE creator <> outbox_owner
     )
     SELECT command FROM steps ORDER BY step
+LOOP
+    EXECUTE statement;
+END LOOP;
+
+GRANT SELECT ON outbox.bookmark_state TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.unfinished_ids TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.drop_bookmark TO outbox_relay;
+
+-- A login with its own grant on a function gets what now goes with that function.
+FOR statement IN
+    SELECT DISTINCT format('GRANT %s TO %s', needs.new_right, a.grantee::regrole)
+    FROM (VALUES
+        ('bounds', 'SELECT ON outbox.bookmark_state'),
+        ('bounds', 'EXECUTE ON FUNCTION outbox.unfinished_ids'),
+        ('move_bookmark', 'EXECUTE ON FUNCTION outbox.drop_bookmark')
+    ) AS needs (old_function, new_right)
+    JOIN pg_catalog.pg_proc AS f ON f.pronamespace = outbox_schema AND f.proname = needs.old_function
+    CROSS JOIN aclexplode(f.proacl) AS a
+    WHERE a.grantee NOT IN (0, f.proowner)
 LOOP
     EXECUTE statement;
 END LOOP;

@@ -33,3 +33,11 @@ AS $function$
     SELECT m.id FROM outbox.message AS m WHERE m.message_id = chosen_for.message_id AND m.destination = chosen_for.destination
 $function$;
 COMMENT ON FUNCTION outbox.chosen_for IS 'Kept for the enqueue of schema version 8. The id of the row with this message id and destination.';
+
+-- An enqueue_many of version 18 or 19 that waits for the upgrade's lock calls this after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.is_plain_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS boolean
+LANGUAGE sql IMMUTABLE RETURN false;
+COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';

@@ -15,7 +15,7 @@ BEGIN
             WHEN insufficient_privilege THEN
                 RAISE insufficient_privilege USING
                     MESSAGE = format('role %s is missing, and %s may not create it', missing, current_user),
-                    HINT = 'Ask an administrator to run the output of `outbox migrate --print-sql --roles`.';
+                    HINT = E'Ask an administrator to run the output of `outbox migrate -\-print-sql -\-roles`.';
         END;
     END LOOP;
 END

@@ -74,6 +74,9 @@ COMMENT ON COLUMN outbox.message.replay_id IS 'Set in a copy that `outbox replay
 COMMENT ON COLUMN outbox.message.sent_as IS 'Set in a copy that keeps the message id of its original. The relay sends this id instead of message_id.';
 COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its payload and headers. It can''t be sent again.';
 
+-- ANALYZE would copy samples into pg_stats, where an erasure can't reach them.
+ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
+
 CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destination) WITH (fillfactor = 65);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
 CREATE INDEX message_dead_idx ON outbox.message (destination, id) WHERE dead_at IS NOT NULL;
@@ -197,7 +200,7 @@ CREATE TABLE outbox.run (
     CONSTRAINT run_report_length CHECK (octet_length(report::text) <= 8192),
     CONSTRAINT run_report_object CHECK (jsonb_typeof(report) = 'object')
 );
-COMMENT ON TABLE outbox.run IS 'The runs of the last seven days, but at most 50,000 of relays. Each function''s latest run stays. A run that was killed, or could not reach the database, has no row.';
+COMMENT ON TABLE outbox.run IS 'The runs of the last seven days, but at most 50,000 of relays. Each function''s latest run stays. A run that was killed, or could not reach the database, has no row. Idle runs of a relay share a row, which shows the latest. Its report has idle_since.';
 COMMENT ON COLUMN outbox.run.id IS 'Order in which they were written down.';
 COMMENT ON COLUMN outbox.run.function IS 'What ran: relay or purge, as a function or from the command line.';
 COMMENT ON COLUMN outbox.run.run_by IS 'Who ran it, for people; of a relay the same as in claimed_by.';

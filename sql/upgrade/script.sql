@@ -16,7 +16,7 @@ END IF;
 IF version < {from} THEN
     RAISE object_not_in_prerequisite_state USING
         MESSAGE = 'this SQL upgrades an outbox of version {from}, but found ' || coalesce('version ' || nullif(version, 0), 'no outbox'),
-        HINT = '`outbox migrate --print-sql' || coalesce(' --from ' || nullif(version, 0), '') || '` prints the SQL for this database.';
+        HINT = E'`outbox migrate -\-print-sql' || coalesce(E' -\-from ' || nullif(version, 0), '') || '` prints the SQL for this database.';
 END IF;
 
 {migrations}

@@ -27,8 +27,12 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
         (replaced, "function check_delete() has been changed"),
         ("ALTER FUNCTION outbox.next_ids SECURITY INVOKER", "function next_ids() has been changed"),
         ("DROP FUNCTION outbox.next_ids", "function next_ids() is missing"),
-        ("DROP FUNCTION outbox.broken_rule CASCADE", "trigger message_updated is missing"),
+        (
+            "DROP FUNCTION outbox.broken_rule, outbox.check_update CASCADE",
+            "trigger message_updated is missing",
+        ),
         ("DROP DOMAIN outbox.fallback_text CASCADE", "domain fallback_text is missing"),
+        ("DROP SEQUENCE outbox.late_below CASCADE", "sequence late_below is missing"),
         ("DROP VIEW outbox.dead_letter", "view dead_letter is missing"),
         (
             "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'outbox.message_group_idx'::regclass",
@@ -69,13 +73,29 @@ async fn migrate_rebuilds_everything_around_the_tables_in_a_schema_of_any_name()
                      UNION ALL
                      SELECT format('DROP %s %s', CASE relkind WHEN 'v' THEN 'VIEW' ELSE 'INDEX' END, c.oid::regclass)
                      FROM pg_class AS c, place
-                     WHERE relnamespace = place.oid AND (relkind = 'v' OR relkind = 'i' AND relname LIKE '%idx')";
+                     WHERE relnamespace = place.oid AND (relkind = 'v' OR relkind = 'i' AND relname LIKE '%idx')
+                     UNION ALL
+                     SELECT format('DROP SEQUENCE %I.late_below CASCADE', $1)";
         for row in db.client.query(drops, &[&name]).await.unwrap() {
             db.run(row.get(0)).await;
         }
         migrate(&mut client, &schema).await.unwrap();
         assert_same(&dump(&db).await, &before);
     }
+}
+
+#[tokio::test]
+async fn a_restored_sequence_starts_without_a_bookmark() {
+    let db = Database::fresh().await;
+    let n_bookmarks = "SELECT count(*) FROM outbox.relay_bookmark";
+    db.pending(3).await;
+    db.run("SELECT setval('outbox.late_below', 3)").await;
+    db.run("SELECT outbox.move_bookmark()").await;
+    assert_eq!(db.value::<i64>(n_bookmarks).await, 1);
+    db.run("DROP SEQUENCE outbox.late_below CASCADE").await;
+    migrate(&mut db.connect().await, &Schema::default()).await.unwrap();
+    assert_eq!(db.value::<i64>(n_bookmarks).await, 0);
+    assert_eq!(db.value::<i64>("SELECT pg_sequence_last_value('outbox.late_below')").await, 0);
 }
 
 #[tokio::test]

@@ -62,6 +62,15 @@ async fn the_expected_catalog_is_current() {
     assert_eq!(expected.len(), n_objects, "run `make schema`");
 }
 
+#[tokio::test]
+async fn every_definer_function_fixes_its_search_path_and_is_closed_to_public() {
+    let unsafe_ones = "SELECT ARRAY(
+        SELECT proname::text FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef
+        AND (has_function_privilege('public', oid, 'EXECUTE')
+             OR ('search_path=pg_catalog, pg_temp' = ANY (proconfig)) IS NOT TRUE))";
+    assert_eq!(Database::fresh().await.value::<Vec<String>>(unsafe_ones).await, [""; 0]);
+}
+
 /// An upgrade differs in one thing only: its producers may still receive, because their logins may be consumers too.
 pub(crate) async fn assert_same_as_a_new_install(upgraded: &Database) {
     let installed = Database::fresh().await;

@@ -8,10 +8,12 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 mod afterwards;
+mod from_19;
 mod groups;
 mod meanwhile;
 mod payloads;
 mod producers;
+mod stripped;
 mod subscription;
 
 /// Those that build an index without blocking producers.
@@ -53,7 +55,8 @@ fn the_psql_script_names_every_migration_after_version_8() {
     let names = migrations(&Schema::default()).into_iter().skip(8).map(|file| file.name);
     let places: Vec<_> = names.map(|name| script.find(name).expect(name)).collect();
     assert!(places.is_sorted());
-    assert_eq!(script.matches("\\ir ").count(), places.len());
+    let n_lines = |start: &str| script.matches(start).count();
+    assert_eq!(n_lines("\\ir upgrade/apply") + n_lines("\\ir migrations/"), places.len());
 }
 
 /// An empty outbox of that schema version.

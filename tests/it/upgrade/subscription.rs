@@ -83,11 +83,15 @@ impl Pair {
 }
 
 #[tokio::test]
-async fn a_subscription_outlasts_the_upgrade_from_version_8() {
-    let pair = Pair::at_version(8).await;
+async fn a_subscription_outlasts_the_upgrade_from_version_8_or_19() {
+    tokio::join!(upgrade_both(8, "applied V16"), upgrade_both(19, "applied V20"));
+}
+
+async fn upgrade_both(version: i32, applied: &str) {
+    let pair = Pair::at_version(version).await;
     for database in ["sub", "pub"] {
         let ended = pair.migrate(database, &[]).await;
-        assert!(ended.stdout.contains("applied V16"), "{}", ended.output);
+        assert!(ended.stdout.contains(applied), "{}", ended.output);
         pair.assert_replicates(database).await;
     }
 }
@@ -105,8 +109,17 @@ async fn a_subscriber_of_version_15_waits_for_its_publisher_and_loses_no_payload
     pair.assert_replicates("before").await;
 
     assert_eq!(pair.migrate("pub", &[]).await.code, Some(0));
+    let columns = "SELECT table_name, column_name FROM information_schema.columns NATURAL JOIN information_schema.tables
+                   WHERE table_schema = 'outbox' AND table_type = 'BASE TABLE'";
+    let prepared = pair.sql("sub", columns).await;
+    for column in pair.sql("pub", columns).await.lines() {
+        assert!(
+            prepared.lines().any(|it| it == column),
+            "add {column} to sql/upgrade/subscriber.sql"
+        );
+    }
     for sql in [
-        "SELECT outbox.prepare_bookmark(true)",
+        "SELECT setval('outbox.late_below', max(id)) FROM outbox.message",
         "SELECT outbox.move_bookmark()",
         "INSERT INTO outbox.destination (name, commit_order) VALUES ('orders', true)",
     ] {

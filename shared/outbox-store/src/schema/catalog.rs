@@ -2,6 +2,7 @@
 //!
 //! Objects that users have added are left alone. `catalog/cure.rs` decides what to do about each difference.
 
+mod comments;
 mod cure;
 
 use std::collections::BTreeMap;
@@ -55,6 +56,8 @@ enum Kind {
     Column,
     Default,
     NotNull,
+    Statistics,
+    Sequence,
     Constraint,
     Function,
     View,
@@ -165,8 +168,8 @@ impl Object {
     }
 }
 
-/// The text without what depends on the session or the installing tool: quotes, the schema's name, and line ends.
+/// The text without what depends on the session or the installing tool: quotes, the schema's name, comments and line ends.
 fn comparable(text: &str, schema: &Schema) -> String {
     let plain = |text: &str| text.replace('"', "").split_whitespace().collect::<Vec<_>>().join(" ");
-    plain(text).replace(&plain(&format!("{}.", schema.name())), "")
+    plain(&comments::strip(text)).replace(&plain(&format!("{}.", schema.name())), "")
 }

@@ -18,7 +18,7 @@ WITH place AS (
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relkind IN ('r', 'p', 'v')
 ), columns AS (
     SELECT r.name AS table_name, r.name || '.' || a.attname AS name, a.attrelid, a.attnum, a.atttypid, a.atttypmod, a.attcollation,
-           a.attidentity, a.attnotnull
+           a.attidentity, a.attnotnull, a.attname, a.attstattarget
     FROM relations AS r
     JOIN pg_catalog.pg_attribute AS a ON a.attrelid = r.oid AND a.attnum > 0 AND NOT a.attisdropped
     WHERE r.relkind <> 'v'
@@ -27,11 +27,12 @@ WITH place AS (
            NULL::text, NULL::text, NULL::text, NULL::oid
     FROM place
     UNION ALL
-    SELECT 1, 'table', name, NULL, CASE WHEN relpersistence = 'p' THEN 'LOGGED' ELSE 'UNLOGGED' END, NULL, NULL, NULL, relowner
+    SELECT 1, 'table', name, NULL, CASE WHEN relpersistence = 'p' THEN 'LOGGED' ELSE 'UNLOGGED' END, NULL,
+           obj_description(oid, 'pg_class'), NULL, relowner
     FROM relations
     WHERE relkind <> 'v'
     UNION ALL
-    SELECT 1, 'domain', t.typname::text, NULL, format_type(t.typbasetype, t.typtypmod), NULL, NULL, NULL, t.typowner
+    SELECT 1, 'domain', t.typname::text, NULL, format_type(t.typbasetype, t.typtypmod), NULL, obj_description(t.oid, 'pg_type'), NULL, t.typowner
     FROM place
     JOIN pg_catalog.pg_type AS t ON t.typnamespace = place.oid AND t.typtype = 'd'
     UNION ALL
@@ -48,6 +49,19 @@ WITH place AS (
     SELECT 4, 'not_null', name, table_name, 'NOT NULL', NULL, NULL, NULL, NULL
     FROM columns
     WHERE attnotnull
+    UNION ALL
+    SELECT 4, 'statistics', c.name, c.table_name,
+           CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_stats AS s
+                             WHERE s.schemaname = $1::text::name AND s.tablename = c.table_name::name AND s.attname = c.attname)
+                THEN 'off, with old samples' ELSE 'off' END,
+           NULL, NULL, NULL, NULL
+    FROM columns AS c
+    WHERE c.attstattarget = 0
+    UNION ALL
+    -- The other sequences are part of their identity columns.
+    SELECT 5, 'sequence', c.relname::text, 'relay_bookmark', '', NULL, obj_description(c.oid, 'pg_class'), NULL, NULL
+    FROM place
+    JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relkind = 'S' AND c.relname = 'late_below'
     UNION ALL
     SELECT 5, 'constraint', k.conname::text, r.name, pg_get_constraintdef(k.oid), NULL, NULL, NULL, NULL
     FROM relations AS r

@@ -11,7 +11,9 @@ use crate::error::Error;
 use crate::schema::installed::version;
 use crate::schema::name::Schema;
 use crate::schema::repair::{self, Repairs};
-use crate::schema::script::{FILES, INDEX_STATEMENTS, install_sql, upgrade_sql};
+use crate::schema::script::{
+    FILES, INDEX_STATEMENTS, LOCK_TABLES, PREPARE_SUBSCRIBER, install_sql, upgrade_sql,
+};
 
 /// Keeps two programs from migrating at once. The number is arbitrary.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
@@ -101,6 +103,8 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
             let applied = apply(client, schema, number).await;
             applied.migration_err(&format!("error applying migration {name}"), None)?;
             if version(client, schema).await? < number {
+                let prepare = schema.render(&[LOCK_TABLES, PREPARE_SUBSCRIBER].concat());
+                client.batch_execute(&prepare).await?;
                 done.unfinished.push(SUBSCRIBER_WAITS.to_owned());
                 return Ok(done);
             }

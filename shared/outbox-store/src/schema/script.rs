@@ -43,10 +43,15 @@ pub(crate) const FILES: &[(&str, &str)] = &[
 /// From this migration on, a file is one `DO` statement that takes its own locks.
 const FIRST_SELF_CONTAINED: i32 = 16;
 
+/// A logical subscriber stays at this version until its publisher has left it.
+const SUBSCRIBER_WAITS_AT: i32 = 15;
+
 /// This migration needs an index that is built beforehand.
 const NEEDS_INDEX: i32 = 12;
 
 pub(crate) const LOCK_TABLES: &str = sql!("upgrade/lock");
+pub(crate) const RESTORE_LATE_BELOW: &str = sql!("upgrade/late_below");
+pub(crate) const PREPARE_SUBSCRIBER: &str = sql!("upgrade/subscriber");
 pub(crate) const INDEX_STATEMENTS: &str = sql!("upgrade/index");
 
 /// A migration, rendered for a schema.
@@ -85,7 +90,12 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
     if let [(FIRST_SELF_CONTAINED.., only)] = pending.as_slice() {
         return only.sql.clone();
     }
-    let steps: Vec<_> = pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
+    let mut steps: Vec<_> =
+        pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
+    if from <= SUBSCRIBER_WAITS_AT && to == SCHEMA_VERSION {
+        let is_waiting = format!("outbox.schema_version() = {SUBSCRIBER_WAITS_AT}");
+        steps.push(schema.render(&format!("IF {is_waiting} THEN\n{PREPARE_SUBSCRIBER}END IF;\n")));
+    }
     let frame = sql!("upgrade/script").replace("{from}", &from.to_string());
     let frame = frame.replace("{to}", &to.to_string());
     let (start, end) = frame.split_once("{migrations}").expect("the frame has a place for them");

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::{Cure, Difference, Kind, Object, State};
 use crate::schema::name::Schema;
-use crate::schema::script::LOCK_TABLES;
+use crate::schema::script::{LOCK_TABLES, RESTORE_LATE_BELOW};
 
 const RESTORE: &str =
     "Restore it from a backup, or create it as `outbox migrate --print-sql` shows it";
@@ -28,6 +28,8 @@ pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> 
         Kind::NotNull => {
             (false, run(&format!("ALTER TABLE {table} ALTER {} SET NOT NULL", column(name))))
         }
+        Kind::Statistics => return Some(sampled(expected, "are on")),
+        Kind::Sequence => (true, create_late_below(expected, schema)),
         Kind::Constraint => (
             definition.starts_with("PRIMARY KEY"),
             run(&format!("ALTER TABLE {table} ADD CONSTRAINT {name} {definition}")),
@@ -47,7 +49,8 @@ pub(super) fn changed(expected: &Object, found: &Object, schema: &Schema) -> Opt
     let table = table_of(expected, schema);
     let object = qualified(name, schema);
     let (is_harmful, cure) = match kind {
-        Kind::Grant | Kind::NotNull => return None,
+        Kind::Grant | Kind::NotNull | Kind::Sequence => return None,
+        Kind::Statistics => return Some(sampled(expected, "have old samples")),
         Kind::Schema => return Some(owner_shut_out(found, schema)),
         Kind::Table => (true, run(&format!("ALTER TABLE {object} SET {definition}"))),
         Kind::Column => (true, Cure::ByHand(format!("Change it back to {definition}"))),
@@ -130,6 +133,12 @@ pub(super) fn extra_grants(grants: &[&Object]) -> Vec<Difference> {
     roles.into_iter().map(of_role).collect()
 }
 
+/// A team may want statistics for its own queries, so this is only a note.
+fn sampled(statistics: &Object, what: &str) -> Difference {
+    let advice = "An erasure leaves samples in pg_stats. To remove them, see docs/schema.md#planner-statistics";
+    difference(statistics, what, false, Cure::ByHand(advice.to_owned()))
+}
+
 fn owner_shut_out(found: &Object, schema: &Schema) -> Difference {
     let owner = found.right_owner.as_deref().unwrap_or_default();
     let sql = format!("GRANT USAGE ON SCHEMA {} TO {owner}", schema_name(schema));
@@ -161,6 +170,8 @@ const fn word(kind: Kind) -> &'static str {
         Kind::Column => "column",
         Kind::Default => "the default of",
         Kind::NotNull => "NOT NULL on",
+        Kind::Statistics => "the statistics of",
+        Kind::Sequence => "sequence",
         Kind::Constraint => "constraint",
         Kind::Function => "function",
         Kind::View => "view",
@@ -182,6 +193,14 @@ fn create_function(function: &Object, schema: &Schema) -> Cure {
     }
     statements.extend(comment(&object, function));
     migrate(format!("CREATE OR REPLACE {object}"), statements.join(";\n"))
+}
+
+/// The triggers that were dropped with it are differences of their own.
+fn create_late_below(sequence: &Object, schema: &Schema) -> Cure {
+    let object = format!("SEQUENCE {}", qualified(&sequence.name, schema));
+    let restore = schema.render(&[LOCK_TABLES, RESTORE_LATE_BELOW].concat());
+    let comment = comment(&object, sequence).unwrap_or_default();
+    migrate(format!("CREATE {object}"), restore + &comment)
 }
 
 fn create_view(view: &Object, schema: &Schema) -> Cure {

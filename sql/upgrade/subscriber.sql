@@ -1,0 +1,4 @@
+-- For a logical subscriber that waits at version 15 while its publisher upgrades. Its subscription would stop at the first row for a
+-- table or column that it lacks. Migration 16 creates those of versions 16 to 19, and later ones belong here, with IF NOT EXISTS.
+--
+-- Version 20 has none.
