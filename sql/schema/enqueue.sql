@@ -8,18 +8,21 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal text[];
+    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    enqueued_id bigint;
 BEGIN
-    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
-                                   correlation_id, traceparent, content_type)
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
-                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
-        END IF;
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
     END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => false);
@@ -85,7 +88,13 @@ COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uui
 
 -- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
 -- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
-CREATE DOMAIN outbox.fallback_text AS text;
+DO $domain$
+BEGIN
+    CREATE DOMAIN outbox.fallback_text AS text;
+EXCEPTION WHEN duplicate_object THEN
+    NULL; -- An earlier migration has created it.
+END
+$domain$;
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
@@ -148,18 +157,21 @@ CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal text[];
+    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    enqueued_id bigint;
 BEGIN
-    IF NOT outbox.is_plain_message(destination, message_type, payload, message_group, headers, available_at,
-                                   correlation_id, traceparent, content_type)
-    THEN
-        refusal := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                        correlation_id, traceparent, coalesce(content_type, 'application/json'));
-        IF refusal IS NOT NULL THEN
-            RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-                USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1],
-                      HINT = format('For example %s => %s', refusal[1], refusal[4]);
-        END IF;
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
     END IF;
     RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
                                  correlation_id, traceparent, tracestate, content_type, is_strict => true);

@@ -78,9 +78,7 @@ BEGIN
     FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
     CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
                                     m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
-    WHERE NOT outbox.is_plain_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                      m.correlation_id, m.traceparent, m.content_type)
-      AND checked.refusal IS NOT NULL
+    WHERE checked.refusal IS NOT NULL
     LIMIT 1;
     IF FOUND THEN
         RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]

@@ -1,24 +1,5 @@
 -- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
 
--- Postgres prepares each expression anew in every transaction. So a small, plain message is accepted by this one, and skips the many of
--- check_message. It must accept nothing that check_message refuses: 880 bytes and the attributes' names fit every limit.
--- Postgres inlines this function, so keep it one expression.
-CREATE OR REPLACE FUNCTION outbox.is_plain_message(
-    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
-    correlation_id text, traceparent text, content_type text
-) RETURNS boolean
-LANGUAGE sql STABLE
-AS $function$
-    SELECT (headers IS NULL AND available_at IS NULL AND payload <> '' AND destination <> '*'
-            AND octet_length(destination) <@ int4range '[1, 128]'
-            AND octet_length(message_type) <@ int4range '[1, 256]'
-            AND (message_group IS NULL OR octet_length(message_group) <@ int4range '[1, 1024]')
-            AND octet_length(concat(payload, message_type, correlation_id, traceparent, content_type)) <= 880
-            AND concat(payload, message_type, correlation_id, traceparent, content_type)
-                !~ E'[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]') IS TRUE
-$function$;
-COMMENT ON FUNCTION outbox.is_plain_message IS 'Part of outbox.enqueue: whether a message is so small and plain that it needs no further check.';
-
 -- It has the owner's rights, because a producer may not read a message's type.
 CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
@@ -70,15 +51,6 @@ AS $function$
 DECLARE
     enqueued_id bigint;
 BEGIN
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
-    END IF;
-
     INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
                                      correlation_id, traceparent, tracestate, content_type)
     VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
@@ -92,7 +64,7 @@ BEGIN
     RETURN enqueued_id;
 END
 $function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked, and returns its id.';
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
 
 -- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
 CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)

@@ -4,6 +4,7 @@ use outbox_tests::Database;
 use tokio_postgres::error::SqlState;
 
 use crate::roles::connect_as;
+use crate::upgrade::at_version;
 
 #[tokio::test]
 async fn a_row_that_breaks_a_rule_is_refused_as_by_a_constraint_of_that_name() {
@@ -42,6 +43,19 @@ async fn a_row_that_breaks_a_rule_is_refused_as_by_a_constraint_of_that_name() {
     }
     let nil = format!("UPDATE outbox.message SET message_id = '{}'", uuid::Uuid::nil());
     assert_breaks(&db, &nil, "id_given").await;
+    let error =
+        db.client.batch_execute("UPDATE outbox.message SET payload = NULL").await.unwrap_err();
+    assert_eq!(error.code(), Some(&SqlState::NOT_NULL_VIOLATION));
+
+    // A change of state always fires the trigger, so these start from a message that is dead already.
+    db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'").await;
+    for (rule, change) in [
+        ("dead_with_reason", "dead_reason = NULL"),
+        ("dispatched_or_dead", "dispatched_at = now()"),
+        ("holds_group_when_dead", "holds_group = true"),
+    ] {
+        assert_breaks(&db, &format!("UPDATE outbox.message SET {change}"), rule).await;
+    }
 }
 
 #[tokio::test]
@@ -68,34 +82,41 @@ async fn a_login_without_rights_on_the_schema_inserts_through_a_view() {
     assert_eq!(db.count("pending").await, 1);
 }
 
-/// `enqueue` accepts a small, plain message without calling `check_message`.
 #[tokio::test]
-async fn enqueue_accepts_exactly_what_check_message_accepts() {
-    let db = Database::fresh().await;
-    db.run("INSERT INTO outbox.destination (name, max_bytes) VALUES ('x', 1024)").await;
-    let check = "SELECT outbox.check_message($1, $2, $3, $4, NULL, NULL, $5, $6, coalesce($7, 'application/json')) IS NULL";
-    let enqueue = "SELECT outbox.enqueue($1::text, $2::text, $3::text, $4::text, correlation_id => $5, traceparent => $6,
-                                         content_type => $7)";
+async fn enqueue_refuses_the_same_messages_in_the_same_words_as_version_19() {
+    let (db, earlier) = tokio::join!(Database::fresh(), at_version(19));
+    for db in [&db, &earlier] {
+        db.run("INSERT INTO outbox.destination (name, max_bytes) VALUES ('x', 1024)").await;
+    }
     let mut rng = fastrand::Rng::with_seed(0);
     let mut n_accepted = 0;
     for _ in 0..600 {
-        let mut values = [(); 7].map(|()| Some("x".to_owned()));
+        let mut values = [(); 9].map(|()| Some("x".to_owned()));
+        if rng.bool() {
+            values[7] = None; // No header.
+        }
         for _ in 0..rng.usize(1..=2) {
             let lengths = [0, 128, 129, 256, 257, rng.usize(870..930), 1_024, 1_025];
-            values[rng.usize(..7)] = match rng.u8(..8) {
+            values[rng.usize(..9)] = match rng.u8(..8) {
                 0 => None,
                 1 => rng.choice(["*", "a\u{1}", "\u{ffff}", "é"]).map(str::to_owned),
                 _ => Some("x".repeat(rng.choice(lengths).unwrap())),
             };
         }
-        let params = values.each_ref().map(|value| value as _);
-        let is_valid: bool = db.client.query_one(check, &params).await.unwrap().get(0);
-        let refusal = db.client.execute(enqueue, &params).await.err();
-        let expected = (!is_valid).then_some(&SqlState::INVALID_PARAMETER_VALUE);
-        assert_eq!(refusal.as_ref().and_then(|error| error.code()), expected, "{values:?}");
-        n_accepted += i32::from(is_valid);
+        let (found, expected) = tokio::join!(refusal(&db, &values), refusal(&earlier, &values));
+        assert_eq!(found, expected, "{values:?}");
+        n_accepted += i32::from(found.is_none());
     }
     assert!((100..500).contains(&n_accepted), "{n_accepted}");
+}
+
+async fn refusal(db: &Database, values: &[Option<String>; 9]) -> Option<String> {
+    let enqueue = "SELECT outbox.enqueue($1::text, $2::text, $3::text, $4::text, correlation_id => $5, traceparent => $6,
+                       content_type => $7, headers => CASE WHEN $8::text IS NOT NULL THEN jsonb_build_object($8, $9::text) END)";
+    let error =
+        db.client.execute(enqueue, &values.each_ref().map(|value| value as _)).await.err()?;
+    assert_eq!(error.code(), Some(&SqlState::INVALID_PARAMETER_VALUE), "{values:?}");
+    Some(error.as_db_error().unwrap().to_string())
 }
 
 async fn assert_breaks(db: &Database, sql: &str, rule: &str) {

@@ -122,6 +122,7 @@ fn around_every_rule() -> Vec<NewMessage> {
     for text in
         ["\u{FFFD}", "\u{FFFE}", "\u{FFFF}", "\u{10000}", "\u{1FFFE}", "\u{10FFFF}", "\u{D7FF}"]
     {
+        fields.push(json!({ "headers": { "h": text } }));
         fields.extend(
             ["payload", "correlation_id", "traceparent", "content_type"]
                 .map(|name| json!({ name: text })),
@@ -148,6 +149,8 @@ fn around_every_rule() -> Vec<NewMessage> {
         "a.aws.b",
         "ä",
         "a b",
+        "a\n",
+        "a.\nb",
         "message_id",
         "message_type",
         "content_type",
@@ -161,7 +164,7 @@ fn around_every_rule() -> Vec<NewMessage> {
         fields.push(json!({ "headers": { name: "x" }, "correlation_id": "c", "traceparent": "t" }));
         fields.push(json!({ "headers": { name: "x" }, "content_type": "" }));
     }
-    for value in [json!(null), json!(true), json!([]), json!({}), json!("")] {
+    for value in [json!(null), json!(true), json!([]), json!(["x"]), json!({}), json!("")] {
         fields.push(json!({ "headers": { "h": value } }));
     }
     for n_headers in 4..=10 {
@@ -175,7 +178,7 @@ fn around_every_rule() -> Vec<NewMessage> {
 }
 
 /// Numbers around the rule for them, digit for digit.
-const NUMBERS: [&str; 15] = [
+const NUMBERS: [&str; 18] = [
     "0",
     "-0.0",
     "1.10",
@@ -187,6 +190,9 @@ const NUMBERS: [&str; 15] = [
     "0.9e-128",
     "1e-129",
     "0e9",
+    "99999999999999999999.999999999999999999",
+    "99999999999999999999.9999999999999999999",
+    "-999999999999999999999.999999999999999999",
     "12345678901234567890123456789012345678",
     "123456789012345678901234567890123456789",
     "123456789012345678901234567890123456780",
