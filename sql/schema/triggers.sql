@@ -5,8 +5,8 @@
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
 
--- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. Postgres inlines this function, so keep
--- it one expression. A new rule must also fit the shorter test in complete_message.
+-- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
+-- shorter test in complete_message, and the condition of the trigger message_updated.
 CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE
@@ -46,14 +46,16 @@ BEGIN
     IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
         -- UUID version 7 (RFC 9562). The time in 4,096ths of a millisecond has 15 hex digits, and the version goes before the last
         -- three. The variant and the 62 random bits are the second half of a random UUID.
-        NEW.message_id := overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
-                          || right(gen_random_uuid()::text, 17);
+        NEW.message_id := (overlay(lpad(to_hex((date_part('epoch', clock_timestamp()) * 4096000)::bigint), 15, '0') PLACING '7' FROM 13 FOR 0)
+                           || right(gen_random_uuid()::text, 17))::uuid;
         NEW.message_id_generated := true;
     END IF;
     -- Postgres turns bytes into hex when a plain INSERT or a cast makes them text. Hex is never JSON, so this restores the JSON in it.
-    IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
+    IF starts_with(NEW.payload, E'\\x') THEN
         BEGIN
-            NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+            IF left(NEW.payload, 4) IN (E'\\x7b', E'\\x5b') AND NEW.content_type ~* '[/+]json *(;|$)' THEN
+                NEW.payload := convert_from(NEW.payload::bytea, 'UTF8')::json::text;
+            END IF;
         EXCEPTION WHEN data_exception OR statement_too_complex THEN
             NULL;
         END;
@@ -100,7 +102,7 @@ BEGIN
     END IF;
     IF NEW.erased_at IS NOT NULL AND NEW.dispatched_at IS NULL AND NEW.dead_at IS NULL THEN
         RAISE check_violation USING MESSAGE = format('message %s was erased, so it can''t be sent again', NEW.id),
-            HINT = 'outbox discard --code erased deletes erased dead messages.';
+            HINT = E'outbox discard -\-code erased deletes erased dead messages.';
     END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
@@ -112,11 +114,25 @@ $function$;
 COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make. It keeps claimed_by through a redrive.';
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
+--
+-- It fires when a message dies, is redriven or breaks a rule. Postgres prepares this condition for every claim and mark, and a call of
+-- broken_rule would take much longer.
 DROP TRIGGER IF EXISTS message_updated ON outbox.message;
 CREATE TRIGGER message_updated AFTER UPDATE ON outbox.message FOR EACH ROW
-    WHEN ((OLD.dead_at IS NULL) <> (NEW.dead_at IS NULL)
+    WHEN (num_nulls(OLD.dead_at, NEW.dead_at, NEW.dead_reason) <> ALL ('{0, 3}')
           OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL
-          OR outbox.broken_rule(NEW) IS NOT NULL)
+          OR NEW.dispatched_at IS NOT NULL AND NEW.dead_at IS NOT NULL
+          OR NEW.holds_group AND (NEW.dead_at IS NULL OR NEW.message_group IS NULL)
+          OR NEW.payload IS NULL
+          OR NEW.message_id = '00000000-0000-0000-0000-000000000000'
+          OR NEW.destination = '' OR char_length(NEW.destination) > 128
+          OR NEW.message_type = '' OR char_length(NEW.message_type) > 256
+          OR octet_length(NEW.message_group) > 1024
+          OR jsonb_typeof(NEW.headers) <> 'object'
+          OR NOT isfinite(NEW.created_at)
+          OR NOT isfinite(NEW.first_failed_at)
+          OR least(NEW.attempts, NEW.lost_claims) < 0
+          OR greatest(NEW.attempts, NEW.lost_claims) > 1000000000)
     EXECUTE FUNCTION outbox.check_update();
 
 CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger
