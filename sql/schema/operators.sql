@@ -178,24 +178,65 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.oldest_transaction IS 'The oldest open transaction of this database, and how many sessions the owner of the schema is not allowed to look at.';
 
+-- An idle run found nothing due. It refreshes the row of an earlier idle run, whose report then gets idle_since: the start of the first
+-- run that the row stands for, in seconds since 1970. Each function or machine has its own row, and so do its woken runs.
+--
+-- A new session plans each statement when it first reaches it. So a woken run that sent something usually reaches only the INSERT.
 CREATE OR REPLACE FUNCTION outbox.record_run(function text, run_by text, duration_ms bigint, error_code text, report jsonb) RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' SET enable_seqscan = off
+SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan
 AS $function$
-#variable_conflict use_column
+#variable_conflict use_variable
+DECLARE
+    ended        CONSTANT timestamptz := clock_timestamp();
+    started      CONSTANT timestamptz := ended - least(greatest(duration_ms, '0'), 31536000000)::float8 * interval '1 millisecond';
+    earlier      record;
+    run_id       bigint;
+    deletes_old  boolean;
 BEGIN
-    IF pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on' THEN
+    IF current_setting('transaction_read_only')::boolean THEN -- It is always on during recovery.
         RETURN false;
     END IF;
-    INSERT INTO outbox.run (function, run_by, started_at, ended_at, error_code, report)
-    VALUES (function, left(run_by, 256), clock_timestamp() - least(greatest(duration_ms, 0), 31536000000) * interval '1 millisecond',
-            clock_timestamp(), left(error_code, 256), report);
-    -- Each call deletes up to a hundred rows, which keeps the table small at little cost. The new row always stays.
-    DELETE FROM outbox.run WHERE id = ANY (ARRAY(
-        SELECT id FROM outbox.run
-        WHERE id = ANY (ARRAY(SELECT id FROM outbox.run WHERE function = record_run.function ORDER BY ended_at LIMIT 100))
-          AND (ended_at < now() - interval '7 days' OR function = 'relay' AND id <= currval('outbox.run_id_seq') - 50000)
-        FOR UPDATE SKIP LOCKED));
+
+    IF error_code IS NULL AND report @> '{"claimed": 0, "dead": 0, "oldest_due_seconds": 0}' THEN
+        -- A row never spans an outage, a failed run or a message that was left waiting.
+        FOR earlier IN
+            SELECT r.id, r.ended_at,
+                   r.error_code IS NULL AND r.report @> '{"oldest_due_seconds": 0}' AS was_fine,
+                   split_part(r.run_by, '/', 1) = split_part(run_by, '/', 1)
+                       AND r.report - 'duration_ms' - 'idle_since' = report - 'duration_ms' AS is_alike
+            FROM outbox.run AS r
+            WHERE r.function = function
+              AND r.ended_at > started - interval '10 minutes' - coalesce((report -> 'interval_seconds')::float8, '0') * interval '1 second'
+            ORDER BY r.ended_at DESC
+            LIMIT 100
+        LOOP
+            EXIT WHEN NOT earlier.was_fine;
+            CONTINUE WHEN NOT earlier.is_alike;
+            UPDATE outbox.run AS r
+            SET run_by = left(run_by, 256), db_user = DEFAULT, started_at = started, ended_at = ended,
+                report = jsonb_set(report, '{idle_since}', coalesce(r.report -> 'idle_since', to_jsonb(date_part('epoch', r.started_at))))
+            WHERE r.id = earlier.id
+            RETURNING r.id, earlier.ended_at < date_bin('10 minutes', ended, 'epoch') INTO run_id, deletes_old;
+            EXIT;
+        END LOOP;
+    END IF;
+
+    IF run_id IS NULL THEN
+        INSERT INTO outbox.run AS r (function, run_by, started_at, ended_at, error_code, report)
+        VALUES (function, left(run_by, 256), started, ended, left(error_code, 256), report)
+        RETURNING r.id, NOT report ? 'woken' OR r.id % '50' = '0' INTO run_id, deletes_old;
+    END IF;
+
+    -- Deleting up to a hundred rows keeps the table small at little cost. It leaves room for the next fifty, and this run's row stays.
+    IF deletes_old THEN
+        DELETE FROM outbox.run WHERE id = ANY (ARRAY(
+            SELECT r.id FROM outbox.run AS r
+            WHERE r.id = ANY (ARRAY(SELECT o.id FROM outbox.run AS o WHERE o.function = function ORDER BY o.ended_at LIMIT 100))
+              AND (r.ended_at < now() - interval '7 days' OR r.function = 'relay' AND r.id <= run_id - 49950)
+            FOR UPDATE SKIP LOCKED));
+    END IF;
     RETURN true;
 END
 $function$;
-COMMENT ON FUNCTION outbox.record_run IS 'Writes down a run of the relay or the purge that has just ended, and forgets old ones. False where the database takes no writes.';
+COMMENT ON FUNCTION outbox.record_run IS 'Records a run of the relay or the purge that has just ended, and deletes old ones. Idle runs of a relay share a row. Returns false where the database takes no writes.';

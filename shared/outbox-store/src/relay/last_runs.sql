@@ -3,7 +3,7 @@
 -- Returns function, run_by, ended_at in UTC, ended_seconds_ago, duration_seconds, error_code and report; nothing for a
 -- function that has not run yet.
 -- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
--- Programs of schema version 15 add the key payloads_apart, which is no part of a report. Nor are the figures of figures.rs.
+-- Programs of schema version 15 add the key payloads_apart, which is no part of a report. Nor are idle_since and the figures of figures.rs.
 -- It goes through run_latest_idx, and reads at most the latest 100 runs of each function.
 SELECT latest.function,
        latest.run_by,
@@ -11,7 +11,7 @@ SELECT latest.function,
        extract(epoch FROM clock_timestamp() - latest.ended_at)::double precision AS ended_seconds_ago,
        extract(epoch FROM latest.ended_at - latest.started_at)::double precision AS duration_seconds,
        latest.error_code,
-       (latest.report - '{payloads_apart, by_destination, by_destination_cut}'::text[]) || coalesce(timer.report, '{}') AS report
+       (latest.report - '{payloads_apart, idle_since, by_destination, by_destination_cut}'::text[]) || coalesce(timer.report, '{}') AS report
 FROM (VALUES ('relay'), ('purge')) AS asked (function)
 CROSS JOIN LATERAL (
     SELECT *

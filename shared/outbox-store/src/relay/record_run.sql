@@ -1,5 +1,5 @@
 -- outbox.record_run
--- Write down a run that has just ended. It waits half a second for a lock, and no longer.
+-- Record a run that has just ended. Idle runs share a row. It waits half a second for a lock, and no longer.
 --   $1 text   relay or purge
 --   $2 text   who ran it, for people
 --   $3 bigint how long it took, in milliseconds

@@ -1,4 +1,4 @@
-//! Runs: each leaves a row, so that an operator learns from the database when the last one was and how it ended.
+//! Runs: the database records when the last one was and how it ended. Idle runs of a relay share a row.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
