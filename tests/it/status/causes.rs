@@ -136,6 +136,29 @@ async fn a_message_behind_a_retrying_one_points_to_it() {
     assert!(follow(&db, retrying).await.contains("AWS failed temporarily"));
 }
 
+/// There is no bookmark, and the oldest group alone fills the sample.
+#[tokio::test]
+async fn a_long_group_hides_no_other_cause() {
+    let db = Database::fresh().await;
+    ran(&db, "relay", 20, "NULL").await;
+    db.fill(
+        10_100,
+        "destination, message_group, created_at",
+        "'orders', 'a', now() - interval '1 day'",
+    )
+    .await;
+    db.run(
+        "UPDATE outbox.message SET available_at = now() + interval '1 day' WHERE id = 1;
+         INSERT INTO outbox.message (destination, message_type, payload, message_group, created_at, first_failed_at, available_at)
+         VALUES ('orders', 't', '{}', 'z', now() - interval '1 hour', NULL, NULL),
+                ('orders', 't', '{}', NULL, now() - interval '1 hour', now() - interval '1 hour', now() + interval '1 hour')",
+    )
+    .await;
+    assert_eq!(status(&db).await.1, ["due_too_long", "retrying", "behind_scheduled"]);
+    let counted = &db.store().destination_status(1_000).await.unwrap()[0];
+    assert_eq!((counted.backlog.retrying, counted.is_bounded), (1, true));
+}
+
 /// There are too many groups to list, and the stuck one is last by name.
 #[tokio::test]
 async fn a_scheduled_message_that_holds_its_group_is_found_among_many_groups() {

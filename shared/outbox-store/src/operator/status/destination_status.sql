@@ -143,15 +143,19 @@ CROSS JOIN LATERAL (
                coalesce(other.first_failed_at, greatest(other.created_at, other.available_at)),
                other.created_at
         FROM (
-            -- With too many groups to list, the oldest messages are counted.
-            (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
-             FROM outbox.message AS m
-             WHERE named.unlisted_from IS NOT NULL
-               AND m.destination = named.destination
-               AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= named.since_from
-               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-             LIMIT share.n_rows + 1)
+            -- Without a bookmark, or with too many groups to list, the oldest messages of groups are counted.
+            SELECT created_at, available_at, first_failed_at, locked_until
+            FROM (
+                SELECT m.message_group, m.created_at, m.available_at, m.first_failed_at, m.locked_until
+                FROM outbox.message AS m
+                WHERE named.unlisted_from IS NOT NULL
+                  AND m.destination = named.destination
+                  AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= named.since_from
+                  AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                LIMIT share.n_rows + 1
+            ) AS oldest
+            WHERE message_group IS NOT NULL
             UNION ALL
             -- Otherwise each group is counted by itself. A scan by age would visit all that was sent since the oldest got stuck.
             (SELECT m.*
@@ -170,8 +174,7 @@ CROSS JOIN LATERAL (
             UNION ALL
             (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
              FROM outbox.message AS m
-             WHERE named.unlisted_from IS NULL
-               AND m.destination = named.destination AND m.available_at >= named.scheduled_from
+             WHERE m.destination = named.destination AND m.available_at >= named.scheduled_from
                AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
              ORDER BY m.available_at, m.id
              LIMIT share.n_rows + 1)

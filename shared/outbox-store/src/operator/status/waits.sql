@@ -7,14 +7,19 @@
 -- the oldest one waits for, which may be itself: id, message_group, error_code and next_seconds (until its time comes).
 -- Uses message_fresh_idx, message_scheduled_idx, message_age_idx and message_group_idx.
 WITH named AS MATERIALIZED (
-    SELECT destination COLLATE "C" AS destination, fresh_from, scheduled_from, since_from, groups, unlisted_from,
-           greatest($2::bigint / count(*) OVER (), 100) AS n_rows,
-           (SELECT greatest(count(*), 1) FROM jsonb_object_keys(groups)) AS n_groups
-    FROM outbox.bounds($1::text[])
+    SELECT b.destination COLLATE "C" AS destination, b.fresh_from, b.scheduled_from, b.since_from, b.unlisted_from, b.n_rows,
+           b.groups || heads.groups AS groups, heads.n_groups
+    FROM (SELECT *, greatest($2::bigint / count(*) OVER (), 100) AS n_rows FROM outbox.bounds($1::text[])) AS b
+    -- Without a bookmark, the bounds list no groups.
+    CROSS JOIN LATERAL (
+        SELECT coalesce(jsonb_object_agg(head.message_group, head.id), '{}') AS groups, greatest(count(*), 1) AS n_groups
+        FROM outbox.group_heads(b.destination, b.groups, b.unlisted_from, '', least(b.n_rows, 2000)) AS head
+    ) AS heads
 ),
 sampled AS MATERIALIZED (
     SELECT named.destination, m.*,
            coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) AS since,
+           CASE WHEN m.message_group IS NULL THEN m.id END AS ungrouped_id,
            least((named.groups ->> m.message_group)::bigint, named.unlisted_from) AS group_from
     FROM named
     CROSS JOIN LATERAL (
@@ -26,7 +31,7 @@ sampled AS MATERIALIZED (
          ORDER BY m.destination, m.id
          LIMIT named.n_rows)
         UNION
-        -- A scan by age visits all that was sent since the oldest got stuck, so it goes on only if the groups are not listed.
+        -- A scan by age visits all that was sent since the oldest got stuck, so it goes on only if the bounds don't list all groups.
         (SELECT m.id, m.message_group, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
          FROM outbox.message AS m
          WHERE m.destination = named.destination
@@ -47,21 +52,26 @@ sampled AS MATERIALIZED (
              ORDER BY m.message_group, m.id
              LIMIT greatest(named.n_rows / named.n_groups, 5)
          ) AS m
-         WHERE named.unlisted_from IS NULL
          LIMIT named.n_rows)
         UNION
         (SELECT m.id, m.message_group, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
          FROM outbox.message AS m
-         WHERE named.unlisted_from IS NULL
-           AND m.destination = named.destination AND m.available_at >= named.scheduled_from
+         WHERE m.destination = named.destination AND m.available_at >= named.scheduled_from
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id
          LIMIT named.n_rows)
     ) AS m
 ),
--- A message of a group waits for whatever the group's first message waits for.
+-- A message of a group waits for whatever the group's first message waits for. So the oldest stands for its group.
+oldest AS (
+    SELECT DISTINCT ON (destination, message_group, ungrouped_id)
+           *, count(*) OVER (PARTITION BY destination, message_group, ungrouped_id) AS n_messages
+    FROM sampled
+    WHERE since <= now()
+    ORDER BY destination, message_group, ungrouped_id, since
+),
 explained AS (
-    SELECT sampled.destination, sampled.message_group, sampled.since, head.id, head.available_at, head.last_error_code,
+    SELECT oldest.destination, oldest.message_group, oldest.since, oldest.n_messages, head.id, head.available_at, head.last_error_code,
            CASE
                WHEN head.is_dead THEN 'behind_dead'
                WHEN head.first_failed_at IS NOT NULL THEN 'retrying'
@@ -69,27 +79,26 @@ explained AS (
                WHEN head.locked_until > now() THEN 'claimed'
                ELSE 'due'
            END AS reason
-    FROM sampled
+    FROM oldest
     CROSS JOIN LATERAL (
-        SELECT sampled.id, sampled.available_at, sampled.first_failed_at, sampled.locked_until, sampled.last_error_code,
+        SELECT oldest.id, oldest.available_at, oldest.first_failed_at, oldest.locked_until, oldest.last_error_code,
                false AS is_dead
-        WHERE sampled.message_group IS NULL
+        WHERE oldest.message_group IS NULL
         UNION ALL
         -- The scan needs no upper bound: it finds the message itself if no other is before it.
         (SELECT m.id, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code, m.dead_at IS NOT NULL
          FROM outbox.message AS m
-         WHERE sampled.message_group IS NOT NULL
-           AND m.destination = sampled.destination AND m.message_group IS NOT NULL
-           AND (m.message_group, m.id) >= (sampled.message_group, sampled.group_from)
+         WHERE oldest.message_group IS NOT NULL
+           AND m.destination = oldest.destination AND m.message_group IS NOT NULL
+           AND (m.message_group, m.id) >= (oldest.message_group, oldest.group_from)
            AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
          ORDER BY m.message_group, m.id
          LIMIT 1)
     ) AS head
-    WHERE sampled.since <= now()
 )
 SELECT DISTINCT ON (destination, reason)
        destination, reason,
-       count(*) OVER (PARTITION BY destination, reason) AS n_messages,
+       (sum(n_messages) OVER (PARTITION BY destination, reason))::bigint AS n_messages,
        (extract(epoch FROM now()) - extract(epoch FROM since))::double precision AS oldest_seconds,
        id, message_group, last_error_code AS error_code,
        -- Subtracting the times themselves would fail for an infinite one.
