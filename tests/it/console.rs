@@ -21,7 +21,7 @@ async fn set_up() -> (Database, Store) {
     (db, store)
 }
 
-async fn query(store: &Store, request: Value) -> Value {
+pub(crate) async fn query(store: &Store, request: Value) -> Value {
     Query::from_json(&request).unwrap().unwrap().execute(store).await.unwrap()
 }
 

@@ -10,9 +10,13 @@ use crate::cli::{answer, outbox};
 
 mod causes;
 mod database;
+mod idle;
+mod infinity;
 mod pause;
+mod producers;
 mod purge;
 mod runs;
+mod table;
 
 /// The status, the codes of its problems, and whether the program's exit code agrees.
 async fn status(db: &Database) -> (Value, Vec<String>) {

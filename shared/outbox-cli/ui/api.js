@@ -51,8 +51,8 @@ export function useLive(command, options = {}, seconds = 3) {
       if (!isCurrent) return;
       clearTimeout(timer);
       update(result);
-      // A slow database gets longer pauses.
-      const pause = Math.max(seconds * 1000, Math.min(10 * (performance.now() - began), 30_000));
+      // A slow database gets longer pauses, so that a tab keeps it busy a tenth of the time at most. Status may check the table for 15 s.
+      const pause = Math.max(seconds * 1000, Math.min(10 * (performance.now() - began), result.error ? 30_000 : 200_000));
       if (seconds) timer = setTimeout(again, pause);
     };
     send(command, options).then(

@@ -15,6 +15,10 @@ const severityOf = (problem) => problem.severity ?? "warning";
 /** The colour of the worst of them. @param {Problem[]} problems */
 export const toneOf = (problems) => TONES[Object.keys(TONES).find((severity) => problems.some((it) => severityOf(it) === severity)) ?? ""];
 
+/** Whether messages may wait that the counts leave out. @param {Status} status */
+export const mayMissMessages = ({ problems }) =>
+  problems.some((it) => ["rows_hidden", "bookmark_wrong", "table_unchecked"].includes(it.code));
+
 /** @param {Problem[]} problems @param {Status} status @param {string} [here] The destination whose page this is. */
 export function problemList(problems, status, here) {
   return html`<ol class="problems" aria-label="Problems">${problems.map((problem) => row(problem, status, here))}</ol>`;
@@ -57,6 +61,7 @@ function actionFor({ code, destination: name, message_id: id }, status) {
   const destination = name ?? undefined;
   /** @param {string} text @param {string} href */
   const open = (text, href) => html`<a class="button" href=${href}>${text}</a>`;
+  if (code === "bookmark_wrong") return null;
   if (id && code !== "dead") return open("Open message", link("message", { id }));
   if (code === "expired") return open("See them", link("dead", { destination, code }));
   if (code === "dead" || code === "groups_held") return open("See why", link("dead", { destination }));

@@ -21,6 +21,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use outbox_store::{Backlog, Login, Role, Store};
 use serde::{Deserialize, Serialize};
 
+use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
 #[cfg(feature = "destinations")]
 pub use destinations::address;
@@ -106,6 +107,14 @@ impl Doctor {
             if lacking.is_empty() {
                 let plans = or_finding(store.plans(role.into()).await, &mut findings)?;
                 findings.extend(plans::judge(&plans.unwrap_or_default(), schema));
+                if matches!(role, Login::Relay | Login::Admin) {
+                    findings.extend(BookmarkTrouble::find(store).await.map(|trouble| {
+                        Finding::problem(
+                            "bookmark",
+                            format!("{}; {}", trouble.text(), trouble.cure(schema)),
+                        )
+                    }));
+                }
                 if role == Login::Relay {
                     allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;
                 }

@@ -13,6 +13,7 @@
 mod advice;
 mod age;
 mod audit;
+mod bookmark;
 mod commit_order;
 mod doctor;
 mod erase;

@@ -7,12 +7,13 @@ pub(crate) mod problem;
 pub(crate) mod verdict;
 
 use outbox_store::{
-    ActivePause, COUNTED_ROWS, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker,
-    Store,
+    ActivePause, COUNTED_ROWS, Counted, DatabaseStatus, DeadCount, DestinationStatus, LastRuns,
+    OpenBreaker, Store,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::age::Age;
+use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
 use problem::Problem;
 use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS};
@@ -85,16 +86,22 @@ pub struct DestinationRow {
     pub is_unknown: bool,
 }
 
-/// Gathers the facts and judges them. It does a limited amount of work however long the backlog is.
+/// Gathers the facts and judges them. It does a limited amount of work however long the backlog is, except that it compares a bookmark
+/// with the table. That has a time limit.
 ///
 /// # Errors
 /// [`VerbError::Store`].
 pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, VerbError> {
     store.check_version().await?;
+    // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between, and wrong counts would pass.
+    let bookmark = BookmarkTrouble::find(store).await;
     let database = store.database_status().await?;
     let last_runs = store.last_runs().await?;
     let states = store.destination_states().await?;
-    let counted = store.count_destinations(COUNTED_ROWS).await?;
+    let counted = match bookmark {
+        Some(BookmarkTrouble::Unreadable) => Counted::default(),
+        _ => store.count_destinations(COUNTED_ROWS).await?,
+    };
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let facts = Facts {
         waits: store.waits(&stuck).await?,
@@ -107,11 +114,22 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
         database,
         repairs: store.repairs().await?,
         hidden_rows: store.hidden_rows().await?,
+        blocked_producers: store.blocked_producers().await?,
+        cached_ids: store.cached_ids().await?,
+        bookmark,
+        schema: store.schema().to_owned(),
     };
     Ok(Status::new(facts, options))
 }
 
 impl Status {
+    /// Whether the table may have waiting messages that the counts leave out, even if all counts are 0.
+    pub fn may_miss_messages(&self) -> bool {
+        self.problems
+            .iter()
+            .any(|problem| verdict::COUNTS_IN_DOUBT.contains(&problem.code.as_str()))
+    }
+
     fn new(facts: Facts, options: StatusOptions) -> Self {
         let problems = verdict::problems(&facts, options.limit_seconds());
         let notes = verdict::notes(&facts, &problems);

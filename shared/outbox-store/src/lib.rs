@@ -70,12 +70,16 @@ pub use operator::status::overview::{
     ActivePause, COUNTED_ROWS, Counted, DatabaseStatus, DestinationStates, DestinationStatus,
     FirstDead, OpenBreaker, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
 };
+#[doc(hidden)]
+pub use operator::status::producers::{BlockedProducers, Blocker};
 pub use operator::status::waits::Wait;
 #[doc(hidden)]
 pub use operator::walk::{Found, Sought, Walked};
 #[cfg(feature = "wake")]
 pub use outbox_wake::{WakeError, Waker};
 pub use producer::{Producer, enqueue, receive};
+#[doc(hidden)]
+pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};
 pub use relay::due::{Breaker, DueDestination};

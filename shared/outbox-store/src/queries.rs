@@ -74,7 +74,7 @@ queries! {
         isolate(UUID, INT8) -> [id];
         unlocked(INT8_ARRAY) -> [id];
         claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
-        unfinished() -> [any_unfinished];
+        unfinished(BOOL) -> [any_unfinished];
         hurry() -> [lock_timeout, statement_timeout];
         not_sent(TEXT_ARRAY, INT8, INT8) -> [
             destination, reason, error_code, n_messages, is_bounded, id, next_seconds, last_seconds
@@ -83,11 +83,9 @@ queries! {
             destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
             paused, failed_requests, breaker_open, probe_due
         ];
-        due_small() -> [
-            destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
-            paused, failed_requests, breaker_open, probe_due
-        ];
-        glance(INT4) -> [any_unfinished];
+        bookmark_state() -> [is_in_use, wasted_reads];
+        missed(INT8, INT8) -> [n_missed, first_id, next_id];
+        drop_bookmark() -> [existed];
         prepare_bookmark(BOOL) -> [is_needed];
         move_bookmark() -> [is_behind];
         next_wake(TEXT_ARRAY, INT8, INT8) -> [delay_seconds, key];
@@ -182,6 +180,10 @@ queries! {
             destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
             held_groups, held
         ];
+        blocked_producers() -> [
+            destination, n_producers, waited_seconds, pid, login, application_name, prepared_name, open_seconds
+        ];
+        cached_ids() -> [n_ids];
         destination_status(INT8) -> [
             destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
             held_groups, held, is_bounded, oldest_waiting_seconds, held_group, dead_codes, age_is_bounded,
@@ -268,6 +270,10 @@ pub const BEGIN_GUARDED: &str = "\
     SET LOCAL enable_indexscan = on; SET LOCAL enable_indexonlyscan = on; SET LOCAL enable_material = off; \
     SET LOCAL jit = off; SET LOCAL statement_timeout = '15s'; SET LOCAL lock_timeout = '2s'; \
     SET LOCAL idle_in_transaction_session_timeout = '20s'";
+
+/// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning them for their parameters.
+#[doc(hidden)]
+pub const KEEP_PLANS: &str = "SET LOCAL plan_cache_mode = force_generic_plan";
 
 impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the

@@ -1,4 +1,4 @@
-//! Every run leaves a row, and none fails or waits for it.
+//! Every run is recorded, and none fails or waits for it.
 
 use std::time::{Duration, Instant};
 

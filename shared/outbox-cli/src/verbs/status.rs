@@ -45,7 +45,8 @@ fn totals(all: &Summary<Status>) -> String {
     };
     let paused = all.names_where(|it| !it.pauses.is_empty());
     let paused = paused.map(|names| format!("with a pause: {names}\n")).unwrap_or_default();
-    format!("{paused}messages: {due} due{oldest}, {retrying} retrying, {dead} dead")
+    let least = if all.results().any(Status::may_miss_messages) { "at least " } else { "" };
+    format!("{paused}messages: {least}{due} due{oldest}, {retrying} retrying, {dead} dead")
 }
 
 impl Judged for Status {

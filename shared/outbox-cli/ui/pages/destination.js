@@ -25,7 +25,7 @@ function Named({ query, status }) {
     const problems = data.problems.filter((it) =>
       it.destination
         ? it.destination === destination
-        : it.severity === "critical" || it.code === "paused" || (row.due && NO_RELAY_SENDS.includes(it.code)),
+        : it.severity === "critical" || ["paused", "table_unchecked"].includes(it.code) || (row.due && NO_RELAY_SENDS.includes(it.code)),
     );
     return html`
       ${problems.length > 0 && html`<section class="verdict whole">${problemList(problems, data, destination)}</section>`}

@@ -4,7 +4,7 @@ import { buttons } from "../action.js";
 import { useKnownDestinations } from "../api.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, field, filters, loaded, table, useFirst } from "../parts.js";
-import { toneOf } from "../problems.js";
+import { mayMissMessages, toneOf } from "../problems.js";
 import { age, count, counted, link } from "../words.js";
 
 /** The problems that name no destination, but delay each one that has due messages. */
@@ -68,10 +68,12 @@ export function stateOf(row, status) {
   ].filter(Boolean);
   if (states.length) return states;
   const delays = status.problems.filter((problem) => problem.destination === destination && !["dead", "expired"].includes(problem.code));
+  if (delays.some((problem) => problem.code === "producers_blocked")) return badge("producers blocked", "bad");
   if (delays.length) return badge("late", toneOf(delays));
   const outages = status.problems.filter((problem) => NO_RELAY_SENDS.includes(problem.code));
   if (outages.length && row.due) return badge("waits for a relay", toneOf(outages));
   if (row.dead) return badge("has dead letters", "warn");
+  if (mayMissMessages(status)) return badge("messages may wait unseen", "warn");
   return waiting(row) ? badge("active", "good") : badge("nothing waiting");
 }
 

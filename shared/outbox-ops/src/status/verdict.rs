@@ -6,6 +6,7 @@ mod database;
 mod dead;
 mod destinations;
 mod overdue;
+mod producers;
 mod rank;
 mod runs;
 mod waiting;
@@ -14,11 +15,12 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use outbox_store::{
-    ActivePause, Counted, DatabaseStatus, DestinationStatus, FirstDead, HiddenRows, LastRun,
-    LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
+    ActivePause, BlockedProducers, Counted, DatabaseStatus, DestinationStatus, FirstDead,
+    HiddenRows, LastRun, LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
 };
 
 use super::problem::Problem;
+use crate::bookmark::BookmarkTrouble;
 pub use database::{SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS};
 pub use destinations::unknown_destination;
 pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
@@ -30,6 +32,9 @@ pub const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 /// The codes of the notes that say that a count or a list is incomplete.
 pub const CUT_NOTES: [&str; 3] =
     ["bounded", "more_unknown_destinations", "more_pauses_or_breakers"];
+
+/// The codes of the problems that can keep messages out of the counts. The console has the same list.
+pub(super) const COUNTS_IN_DOUBT: [&str; 3] = ["rows_hidden", "bookmark_wrong", "table_unchecked"];
 
 /// The `LIMIT` of `destination_states.sql`.
 const MOST_STATES: usize = 1_000;
@@ -57,6 +62,14 @@ pub(super) struct Facts {
     pub(super) repairs: Repairs,
     /// The tables whose rows row security hides.
     pub(super) hidden_rows: Vec<HiddenRows>,
+    /// The producers that wait for commit order.
+    pub(super) blocked_producers: Vec<BlockedProducers>,
+    /// How many message ids each session reserves.
+    pub(super) cached_ids: i64,
+    /// Set if the bookmark hides messages, or may.
+    pub(super) bookmark: Option<BookmarkTrouble>,
+    /// The name of the outbox's schema, for advice.
+    pub(super) schema: String,
 }
 
 impl Facts {
@@ -103,6 +116,7 @@ fn names_ten_unknown(run: &LastRun) -> bool {
 /// Returns the problems, the worst first.
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut problems = database::problems(facts);
+    problems.extend(producers::problems(facts, limit));
     problems.extend(runs::purge_failed(facts));
     problems.extend(destinations::problems(facts, limit));
     problems.extend(facts.destinations.iter().flat_map(|of| dead::problems(of, facts)));

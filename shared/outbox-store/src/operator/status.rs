@@ -4,4 +4,5 @@ pub(crate) mod activity;
 pub(crate) mod backlog;
 pub(crate) mod known;
 pub(crate) mod overview;
+pub(crate) mod producers;
 pub(crate) mod waits;

@@ -20,10 +20,13 @@ const MOST_CODES: usize = 12;
 
 pub(super) fn text(status: &Status, colour: Colour) -> String {
     let mut parts = Vec::new();
-    if status.destinations.is_empty() {
-        parts.push("nothing waits and nothing is dead".to_owned());
-    } else {
+    if !status.destinations.is_empty() {
         parts.push(waiting(status));
+    }
+    if status.may_miss_messages() {
+        parts.push("some messages may not have been counted; see the problems below".to_owned());
+    } else if status.destinations.is_empty() {
+        parts.push("nothing waits and nothing is dead".to_owned());
     }
     if !status.dead_letters.is_empty() {
         parts.push(most_dead(&status.dead_letters) + &uncounted_dead(status));

@@ -3,6 +3,7 @@
 use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
 
 use super::{Facts, exceeds};
+use crate::bookmark::BookmarkTrouble;
 use crate::repairs::{MIGRATE, hidden_rows, lost_ids, lost_rights};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -28,6 +29,7 @@ pub(super) fn problems(facts: &Facts) -> Vec<Problem> {
     let rights = rights_missing(facts).filter(|rights| Some(rights) != stopping.as_ref());
     let problems = [
         row_security(&facts.hidden_rows),
+        bookmark(facts),
         rights,
         ids,
         open_transaction(database),
@@ -65,6 +67,22 @@ fn row_security(hidden: &[HiddenRows]) -> Option<Problem> {
     Some(Problem::new(Critical, "rows_hidden", "Row security hides rows", text).advise(statements))
 }
 
+fn bookmark(facts: &Facts) -> Option<Problem> {
+    let trouble = facts.bookmark.as_ref()?;
+    let wrong =
+        || Problem::new(Critical, "bookmark_wrong", "Bookmark hides messages", trouble.text());
+    let problem = match trouble {
+        BookmarkTrouble::Hides { first_id, .. } => {
+            Problem { message_id: Some(*first_id), ..wrong() }
+        }
+        BookmarkTrouble::Unreadable => wrong(),
+        BookmarkTrouble::CheckTimedOut | BookmarkTrouble::CheckFailed(_) => {
+            Problem::new(Warning, "table_unchecked", "Could not check the table", trouble.text())
+        }
+    };
+    Some(problem.advise(trouble.cure(&facts.schema)))
+}
+
 fn open_transaction(database: &DatabaseStatus) -> Option<Problem> {
     let open = database.oldest_transaction.as_ref()?;
     let state = open.state.as_deref().unwrap_or("in an unknown state");
@@ -91,11 +109,13 @@ fn prepared_transaction(database: &DatabaseStatus) -> Option<Problem> {
         let age = age_in_words(prepared.age_seconds);
         let text = format!("the transaction {name} was prepared {age} ago and never ended");
         let title = "Prepared transaction blocks vacuum";
-        Problem::new(Warning, "old_prepared_transaction", title, text).advise(format!(
-            "COMMIT PREPARED or ROLLBACK PREPARED '{}', whichever its coordinator decided",
-            name.replace('\'', "''")
-        ))
+        Problem::new(Warning, "old_prepared_transaction", title, text).advise(end_prepared(name))
     })
+}
+
+pub(super) fn end_prepared(name: &str) -> String {
+    let name = name.replace('\'', "''");
+    format!("COMMIT PREPARED or ROLLBACK PREPARED '{name}', whichever its coordinator decided")
 }
 
 fn replication_slot(database: &DatabaseStatus) -> Option<Problem> {

@@ -151,5 +151,11 @@ pub(super) fn failure_title(code: &str) -> Option<&'static str> {
 
 /// `in 12 s`, or `right now`.
 pub(super) fn when(seconds: f64) -> String {
-    if seconds > 0.0 { format!("in {}", age_in_words(seconds)) } else { "right now".to_owned() }
+    if seconds.is_infinite() {
+        "never".to_owned()
+    } else if seconds > 0.0 {
+        format!("in {}", age_in_words(seconds))
+    } else {
+        "right now".to_owned()
+    }
 }

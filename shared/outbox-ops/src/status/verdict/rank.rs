@@ -7,17 +7,21 @@ use super::Facts;
 use crate::status::problem::{Problem, ProblemSeverity};
 
 /// The order within one severity. `rows_hidden` is first because every other figure may be wrong.
-const CODES: [&str; 21] = [
+const CODES: [&str; 25] = [
     "rows_hidden",
+    "bookmark_wrong",
     "read_only",
     "rights_missing",
     "relay_not_running",
     "relay_failed",
     "ids_behind",
+    "producers_blocked",
     "breaker_open",
     "unknown_destination",
     "groups_held",
     "due_too_long",
+    "table_unchecked",
+    "ids_cached",
     "dead",
     "retrying",
     "waiting_for_run",

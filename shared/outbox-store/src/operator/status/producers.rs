@@ -1,0 +1,72 @@
+//! What harms producers, and shows in no message: waits for commit order, and ids that are drawn out of order.
+
+use tokio_postgres::Row;
+
+use crate::error::Error;
+use crate::store::Store;
+
+/// The producers of one destination that wait for a lock of commit order.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub struct BlockedProducers {
+    /// The destination's logical name.
+    pub destination: String,
+    /// How many wait.
+    pub n_producers: i64,
+    /// The longest wait.
+    pub waited_seconds: f64,
+    /// The transaction that causes that wait.
+    pub blocker: Blocker,
+    /// That transaction's age, if this login can see it.
+    pub open_seconds: Option<f64>,
+}
+
+/// A transaction that holds a lock.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Blocker {
+    /// It is open in this session.
+    Session { pid: i32, login: Option<String>, application_name: Option<String> },
+    /// It was prepared under this name.
+    Prepared(String),
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Lists the destinations whose producers are waiting for commit order, however briefly.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn blocked_producers(&self) -> Result<Vec<BlockedProducers>, Error> {
+        let rows = self.query(include_str!("blocked_producers.sql"), &[]).await?;
+        Ok(rows.iter().filter_map(blocked_producers).collect())
+    }
+
+    /// How many message ids each session reserves at once. Order in a group needs 1.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn cached_ids(&self) -> Result<i64, Error> {
+        let rows = self.query(include_str!("cached_ids.sql"), &[]).await?;
+        Ok(rows[0].get("n_ids"))
+    }
+}
+
+/// Returns `None` if the blocker was a prepared transaction that ended during the query.
+fn blocked_producers(row: &Row) -> Option<BlockedProducers> {
+    let blocker = match row.get("pid") {
+        Some(pid) => Blocker::Session {
+            pid,
+            login: row.get("login"),
+            application_name: row.get("application_name"),
+        },
+        None => Blocker::Prepared(row.get::<_, Option<_>>("prepared_name")?),
+    };
+    Some(BlockedProducers {
+        destination: row.get("destination"),
+        n_producers: row.get("n_producers"),
+        waited_seconds: row.get("waited_seconds"),
+        blocker,
+        open_seconds: row.get("open_seconds"),
+    })
+}
