@@ -1,12 +1,11 @@
 //! What `outbox.enqueue` adds to an application's transaction, against the INSERT of a textbook outbox.
 
-use std::path::Path;
-
 use anyhow::Context;
+use serde_json::{Value, json};
 
 use super::{Bench, earlier};
 use crate::cluster::{Cluster, NO_CHECKPOINTS};
-use crate::figures::{Results, count, median};
+use crate::figures::{Results, count, median, median_ratio};
 use crate::load;
 use crate::pgbench::{self, Script};
 
@@ -15,73 +14,141 @@ pub(super) const TABLES: &str = include_str!("enqueue.sql");
 /// The application's own work in each transaction.
 pub(super) const INSERT_ORDER: &str = "INSERT INTO orders (customer, total) VALUES (7, 19.90);";
 
-/// Transactions of one round, of all three kinds together.
-const TRANSACTIONS: u64 = 6_000;
+/// Transactions of one round, of all scripts together.
+const TRANSACTIONS: u64 = 7_000;
 
-/// The average microseconds of the bare transaction, the one with the textbook INSERT, and the one with `outbox.enqueue`.
-type Round = [f64; 3];
+const USUAL_ARGUMENTS: &str = r#", message_group => 'customer-' || :customer, headers => '{"eventType": "order.placed"}',
+    traceparent => '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'"#;
+
+struct Message {
+    label: &'static str,
+    /// The start of its figures' names.
+    figure: &'static str,
+    payload: String,
+    /// The arguments after the payload.
+    arguments: &'static str,
+}
+
+/// The average microseconds of the bare transaction, and what each message adds to it.
+struct Round {
+    bare: f64,
+    textbook: Vec<f64>,
+    enqueue: Vec<f64>,
+}
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     // Waiting for the disk or for another core would hide the difference.
     let settings = [NO_CHECKPOINTS, &["fsync=off", "autovacuum=off"]].concat();
     let cluster = Cluster::start(&settings).await?;
     cluster.pin_to_first_core().await?;
-    let n_rounds = bench.size(15, 7);
-    let rounds = measure(&cluster, None, n_rounds).await?;
+    cluster.fresh("enqueue").await?.batch_execute(TABLES).await?;
+    let baseline = bench.baseline.as_deref();
+    if baseline.is_some() {
+        earlier::database(&cluster, "baseline", baseline).await?.batch_execute(TABLES).await?;
+    }
 
-    let head = ["transaction", "microseconds"];
+    let messages = messages();
+    let scripts = scripts(&messages)?;
+    let (mut rounds, mut baseline_rounds) = (Vec::new(), Vec::new());
+    for _ in 0..bench.size(7, 3) {
+        rounds.push(measure(&scripts, &cluster.url("enqueue")).await?);
+        if baseline.is_some() {
+            baseline_rounds.push(measure(&scripts, &cluster.url("baseline")).await?);
+        }
+    }
+
+    let head =
+        ["message", "payload bytes", "INSERT into a hand-written outbox", "`outbox.enqueue`"];
     let mut results = Results::new("What enqueue costs a producer", &head);
+    results.head.extend(baseline.map(|checkout| format!("ratio to {}", earlier::name(checkout))));
     results.about = format!(
-        "One client inserts a business row in each transaction, and a message of {} bytes. It shares a CPU with Postgres, and `fsync` \
-         is off, so this is CPU time. Figures are medians of {n_rounds} rounds of {} transactions.",
-        load::PAYLOAD_BYTES,
+        "One client inserts a business row in each transaction, which takes {} microseconds. The table shows the microseconds that a \
+         message adds. The usual message and the webhook have a group, a header and a trace context, which the hand-written outbox \
+         doesn't store. The client shares a CPU with Postgres, and `fsync` is off, so this is CPU time. Figures are medians of {} \
+         rounds of {} transactions.",
+        count(median(rounds.iter().map(|round| round.bare))),
+        rounds.len(),
         count(TRANSACTIONS as f64),
     );
-    let labels =
-        ["Without a message", "With an INSERT into a hand-written outbox", "With `outbox.enqueue`"];
-    for (kind, label) in labels.into_iter().enumerate() {
-        results.row(&[label.to_owned(), count(median(rounds.iter().map(|round| round[kind])))]);
-    }
-    results.figure("enqueue_over_textbook", over_textbook(&rounds));
-    if let Some(checkout) = &bench.baseline {
-        let rounds = measure(&cluster, Some(checkout), n_rounds).await?;
-        results.figure("baseline_enqueue_over_textbook", over_textbook(&rounds));
+    for (index, Message { label, figure, payload, .. }) in messages.iter().enumerate() {
+        let mut row = vec![
+            (*label).to_owned(),
+            count(payload.len() as f64),
+            count(median(rounds.iter().map(|round| round.textbook[index]))),
+            count(median(rounds.iter().map(|round| round.enqueue[index]))),
+        ];
+        let over_textbook = |round: &Round| round.enqueue[index] / round.textbook[index];
+        results
+            .figure(&format!("{figure}_over_textbook"), median(rounds.iter().map(over_textbook)));
+        if baseline.is_some() {
+            // The textbook INSERT is the same in both databases, so dividing by it cancels changes in the machine's speed.
+            let ratio = median_ratio(&rounds, &baseline_rounds, over_textbook);
+            results.figure(&format!("{figure}_over_baseline"), ratio);
+            let before = median(baseline_rounds.iter().map(over_textbook));
+            results.figure(&format!("baseline_{figure}_over_textbook"), before);
+            row.push(format!("{ratio:.2}"));
+        }
+        results.row(&row);
     }
     Ok(results)
 }
 
-/// Compares what the two kinds of message add to the bare transaction.
-fn over_textbook(rounds: &[Round]) -> f64 {
-    median(rounds.iter().map(|[bare, textbook, enqueue]| (enqueue - bare) / (textbook - bare)))
+/// A round mixes all scripts, which exposes them to the same noise.
+async fn measure(scripts: &[Script], url: &str) -> anyhow::Result<Round> {
+    let mut command = pgbench::command_on_first_core();
+    command.args(["--client=1", "--transactions", &TRANSACTIONS.to_string()]);
+    let micros = pgbench::run(&mut command, scripts, url).await?.micros_of_scripts();
+    anyhow::ensure!(micros.len() == scripts.len(), "pgbench left out a script's latency");
+    let (&bare, pairs) = micros.split_first().context("there is no script")?;
+    let (textbook, enqueue) = pairs.chunks(2).map(|pair| (pair[0] - bare, pair[1] - bare)).unzip();
+    Ok(Round { bare, textbook, enqueue })
 }
 
-/// Each round mixes the three kinds, which exposes them to the same noise.
-async fn measure(
-    cluster: &Cluster,
-    checkout: Option<&Path>,
-    n_rounds: u64,
-) -> anyhow::Result<Vec<Round>> {
-    earlier::database(cluster, "enqueue", checkout).await?.batch_execute(TABLES).await?;
-    let scripts = scripts()?;
-    let mut rounds = Vec::new();
-    for _ in 0..n_rounds {
-        let mut command = pgbench::command_on_first_core();
-        command.args(["--client=1", "--transactions", &TRANSACTIONS.to_string()]);
-        let report = pgbench::run(&mut command, &scripts, &cluster.url("enqueue")).await?;
-        let round = report.micros_of_scripts().try_into().ok();
-        rounds.push(round.context("pgbench reported no latency for each script")?);
+/// The bare transaction, and then for each message the textbook INSERT and the enqueue.
+fn scripts(messages: &[Message]) -> anyhow::Result<Vec<Script>> {
+    let mut statements = vec![String::new()];
+    for Message { payload, arguments, .. } in messages {
+        let values = format!("'orders', 'order.placed.v1', '{payload}'");
+        statements.extend([
+            format!("INSERT INTO textbook (destination, message_type, payload) VALUES ({values});"),
+            format!("SELECT outbox.enqueue({values}{arguments});"),
+        ]);
     }
-    Ok(rounds)
+    let start = format!("\\set customer random(1, 1000)\nBEGIN;\n{INSERT_ORDER}");
+    statements.iter().map(|it| Script::new(&format!("{start}\n{it}\nCOMMIT;\n"))).collect()
 }
 
-fn scripts() -> anyhow::Result<Vec<Script>> {
-    let payload = load::incompressible(load::PAYLOAD_BYTES as u64);
-    let values = format!("'orders', 'order.placed.v1', '{payload}'");
-    let messages = [
-        String::new(),
-        format!("INSERT INTO textbook (destination, message_type, payload) VALUES ({values});"),
-        format!("SELECT outbox.enqueue({values});"),
-    ];
-    let script = |message| Script::new(&format!("BEGIN;\n{INSERT_ORDER}\n{message}\nCOMMIT;\n"));
-    messages.into_iter().map(script).collect()
+fn messages() -> [Message; 3] {
+    let small = load::incompressible(load::PAYLOAD_BYTES as u64);
+    [
+        ("Small", "enqueue", small, ""),
+        ("Usual", "enqueue_usual", order().to_string(), USUAL_ARGUMENTS),
+        ("Webhook", "enqueue_webhook", webhook().to_string(), USUAL_ARGUMENTS),
+    ]
+    .map(|(label, figure, payload, arguments)| Message { label, figure, payload, arguments })
+}
+
+/// About 2 kB of JSON.
+fn order() -> Value {
+    let item = |_| json!({ "sku": load::incompressible(12), "title": load::incompressible(50), "cents": fastrand::u16(..) });
+    json!({ "id": fastrand::u32(..), "city": "Zürich", "items": (0..20).map(item).collect::<Value>() })
+}
+
+/// About 10 kB in the shape of a code host's webhook: nested objects with ids, many similar links, and some text that is not ASCII.
+fn webhook() -> Value {
+    let resource = |_| {
+        let url = format!("https://api.example.com/projects/{}", load::incompressible(16));
+        let link = |name| (format!("{name}_url"), format!("{url}/{name}"));
+        let links =
+            ["comments", "commits", "events", "issues", "labels", "members", "releases", "tags"];
+        json!({
+            "id": fastrand::u32(..),
+            "revision": load::incompressible(40),
+            "description": format!("Größe prüfen 📦 {}", load::incompressible(80)),
+            "created_at": "2026-01-15T09:30:00Z",
+            "closed_at": null,
+            "links": links.into_iter().map(link).collect::<Value>(),
+        })
+    };
+    json!({ "action": "edited", "resources": (0..12).map(resource).collect::<Value>() })
 }
