@@ -359,6 +359,18 @@ Groups:
       Setting: OUTBOX_BATCH_SIZE
     Concurrency:
       Setting: OUTBOX_CONCURRENCY
+      # Not a Number, which cannot be left empty.
+      Type: String
+      Add: From 1 to 256. The default is 64, or 16 for each source.
+      Default: ""
+      AllowedPattern: "^(0*([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-6]))?$"
+      Cdk: { Type: number }
+      Terraform:
+        Type: number
+        SkipLimits: true
+        Validations:
+          - Condition: 'var.concurrency == null ? true : var.concurrency >= 1 && var.concurrency <= 256 && var.concurrency % 1 == 0'
+            Message: concurrency must be a whole number from 1 to 256.
     MaxAttempts:
       Setting: OUTBOX_MAX_ATTEMPTS
     BackoffBaseMs:

@@ -332,11 +332,10 @@ Parameters:
     MinValue: 1
     MaxValue: 10000
   Concurrency:
-    Type: Number
-    Description: Maximum parallel requests to SQS and SNS.
-    Default: 16
-    MinValue: 1
-    MaxValue: 256
+    Type: String
+    Description: Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to 256. The default is 64, or 16 for each source.
+    Default: ""
+    AllowedPattern: "^(0*([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-6]))?$"
   MaxAttempts:
     Type: Number
     Description: A message is dead after this many failed attempts.

@@ -610,13 +610,12 @@ variable "batch_size" {
 }
 
 variable "concurrency" {
-  description = "Maximum parallel requests to SQS and SNS."
+  description = "Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to 256. The default is 64, or 16 for each source."
   type        = number
-  default     = 16
-  nullable    = false
+  default     = null
 
   validation {
-    condition     = var.concurrency >= 1 && var.concurrency <= 256 && var.concurrency % 1 == 0
+    condition     = var.concurrency == null ? true : var.concurrency >= 1 && var.concurrency <= 256 && var.concurrency % 1 == 0
     error_message = "concurrency must be a whole number from 1 to 256."
   }
 }

@@ -60,6 +60,7 @@ const EXAMPLES: Record<string, string> = {
   vpcId: 'vpc-0123456789abcdef0',
   claimCheckLocation: 's3://my-bucket/outbox',
   archiveLocation: 's3://my-archive/outbox',
+  concurrency: '16',
   reservedConcurrency: '2',
   sources: 'SELECT slug AS name, slug AS schema FROM tenant',
   sourceSecretPrefix: 'outbox/tenants',

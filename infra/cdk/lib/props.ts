@@ -216,8 +216,8 @@ export interface OutboxRelayProps {
    */
   readonly batchSize?: number;
   /**
-   * Maximum parallel requests to SQS and SNS. Allowed: 1 to 256.
-   * @default 16
+   * Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to
+   * 256. The default is 64, or 16 for each source.
    */
   readonly concurrency?: number;
   /**

@@ -42,6 +42,7 @@ const REFUSED: [prop: string, value: unknown, named?: string][] = [
   ['archiveLocation', 's3://my-archive/'],
   ['architecture', 'x86-64'],
   ['memorySize', 64],
+  ['concurrency', 257],
   ['reservedConcurrency', 0],
   ['logLevel', 'warning'],
   ['logRetentionDays', 31],
@@ -64,7 +65,7 @@ test('an example of an error is one that is allowed', () => {
   for (const [name, parameter] of Object.entries(PARAMETERS)) {
     const prop = name.charAt(0).toLowerCase() + name.slice(1);
     if (ofAnotherType.includes(prop) || prop.endsWith('UserArns') || prop === 'destinationsFile') continue;
-    const isNumber = typeof parameter.Default === 'number' || prop === 'reservedConcurrency';
+    const isNumber = typeof parameter.Default === 'number' || ['concurrency', 'reservedConcurrency'].includes(prop);
     const example = exampleOf(prop);
     const value = isNumber ? Number(example) : wordsOfBoolean(parameter) ? example === 'true' : example;
     assert.doesNotThrow(() => stackOf({ ...LEAST, [prop]: value, relaySecretArn: 'a', adminSecretArn: 'b' }), prop);

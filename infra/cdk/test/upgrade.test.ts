@@ -34,10 +34,11 @@ for (const release of releases()) {
   });
 
   // SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
-  test(`no default has changed since ${release}, except the alarm period`, () => {
+  test(`no default has changed since ${release}, except the alarm period and the concurrency`, () => {
     const now = defaults(today);
     for (const [name, before] of Object.entries(defaults(released))) {
       if (name === 'AlarmPeriodSeconds') assert.ok(['180', '300'].includes(before));
+      else if (name === 'Concurrency') assert.ok(['16', ''].includes(before));
       else assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
     }
   });
@@ -51,6 +52,17 @@ test('a stack that kept the alarm period of 300 seconds gets the same hourly set
       .map(({ Properties }) => resolver.resolve(Properties));
   };
   assert.deepEqual(resources({ AlarmPeriodSeconds: '300' }), resources({}));
+});
+
+// The template can't tell a kept 16 from one that the user chose to protect a consumer.
+test('a stack that kept the concurrency of 16 keeps that limit, and a new one lets the relay choose', () => {
+  const setting = (given: Record<string, string>) => {
+    const resolver = new Resolver(today, { ...parameters(LEAST as never), ...given });
+    const environment = resolver.resolve(today.Resources.RelayFunction.Properties.Environment);
+    return (environment as { Variables: Record<string, string> }).Variables.OUTBOX_CONCURRENCY;
+  };
+  assert.match('16', new RegExp(included.Parameters.Concurrency.AllowedPattern));
+  assert.deepEqual([setting({ Concurrency: '16' }), setting({})], ['16', '']);
 });
 
 test('an alarm period of 300 seconds still goes with wakes and a fast schedule', () => {

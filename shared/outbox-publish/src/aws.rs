@@ -14,6 +14,7 @@ use tracing::Instrument;
 use crate::bus::Buses;
 use crate::echo::{code_without, without_echoes};
 use crate::request_error::RequestError;
+use crate::retries::{NoteRetries, note_retry};
 use crate::run_trace::WithoutRunTrace;
 use crate::{
     Inspection, Properties, Publish, address, custom_bus, inspect, send_permission, sns, span, sqs,
@@ -71,6 +72,7 @@ impl LazyBuses {
             let config = aws_sdk_eventbridge::config::Builder::from(&self.config)
                 .retry_config(retries())
                 .timeout_config(timeouts())
+                .interceptor(NoteRetries)
                 .interceptor(WithoutRunTrace);
             Buses::new(config.build())
         })
@@ -81,6 +83,7 @@ impl LazyBuses {
             let config = aws_sdk_eventbridgev2::config::Builder::from(&self.config)
                 .retry_config(retries())
                 .timeout_config(timeouts())
+                .interceptor(NoteRetries)
                 .interceptor(WithoutRunTrace);
             aws_sdk_eventbridgev2::Client::from_conf(config.build())
         })
@@ -108,10 +111,12 @@ impl AwsPublisher {
         let sqs = aws_sdk_sqs::config::Builder::from(config)
             .retry_config(retries())
             .timeout_config(timeouts())
+            .interceptor(NoteRetries)
             .interceptor(WithoutRunTrace);
         let sns = aws_sdk_sns::config::Builder::from(config)
             .retry_config(retries())
             .timeout_config(timeouts())
+            .interceptor(NoteRetries)
             .interceptor(WithoutRunTrace);
         Self {
             sqs: aws_sdk_sqs::Client::from_conf(sqs.build()),
@@ -233,6 +238,7 @@ impl AwsPublisher {
                     error.r#type = code_without(error.code(), request),
                     "batch refused, possibly because of one entry; sending its entries one by one"
                 );
+                note_retry();
                 self.send_one_by_one(destination, request).await
             }
             Err(error) => vec![error.into_outcome(); request.len()],

@@ -32,6 +32,7 @@ mod custom_bus;
 mod echo;
 mod inspect;
 mod request_error;
+mod retries;
 mod run_trace;
 mod send_permission;
 mod sns;
@@ -48,6 +49,8 @@ use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
 pub use aws::AwsPublisher;
 pub use codes::CODES;
 pub use inspect::{CustomBus, Inspection, Keeping, Properties};
+#[doc(hidden)]
+pub use retries::watch_retries;
 
 /// Sends batch requests to queues, topics and event buses.
 pub trait Publish: Send + Sync {

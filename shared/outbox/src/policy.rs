@@ -16,7 +16,7 @@ pub struct RunPolicy {
     pub batch_size: u32,
     /// Most bytes of one claim's payloads and headers. A run holds two claims, and each byte of them up to three times.
     pub claim_bytes: u64,
-    /// Requests to SQS and SNS in flight at once.
+    /// Most requests in flight at once. A destination gets more than 16 only while it keeps up with them.
     pub concurrency: usize,
     /// How long a claim keeps its messages from other relays.
     pub lease: Duration,
@@ -37,7 +37,7 @@ impl Default for RunPolicy {
         Self {
             batch_size: 500,
             claim_bytes: 16 << 20,
-            concurrency: 16,
+            concurrency: 64,
             lease: Duration::from_mins(2),
             max_attempts: 10,
             backoff: Backoff::default(),

@@ -102,6 +102,13 @@ fn each_function_is_told_every_setting_that_it_understands_and_no_other() {
     }
 }
 
+/// The numbers below 10,000 that a parameter's pattern allows.
+fn numbers_matching(pattern: &str) -> Vec<u32> {
+    let args = ["-c", r#"seq 0 9999 | grep -E "$0""#, pattern];
+    let output = std::process::Command::new("sh").args(args).output().unwrap();
+    String::from_utf8(output.stdout).unwrap().lines().map(|it| it.parse().unwrap()).collect()
+}
+
 /// A parameter that is a setting allows what the setting does, or less, and leaves it at its default.
 #[test]
 fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() {
@@ -115,6 +122,14 @@ fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() 
             };
             let (setting, parameter) = (setting(name), &template["Parameters"][parameter]);
             match &setting.allowed {
+                Allowed::Whole(range) if parameter["Type"] == "String" => {
+                    let pattern = parameter["AllowedPattern"].as_str().unwrap();
+                    assert_eq!(
+                        numbers_matching(pattern),
+                        Vec::from_iter(range.clone()),
+                        "{id}: {name}"
+                    );
+                }
                 Allowed::Whole(range) => {
                     assert_eq!(parameter["MinValue"], *range.start(), "{id}: {name}");
                     assert_eq!(parameter["MaxValue"], *range.end(), "{id}: {name}");

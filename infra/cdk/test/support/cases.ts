@@ -174,6 +174,7 @@ const CHANGED: OutboxRelayProps = {
   namePrefix: 'shop-outbox',
   rolePath: '/apps/',
   codeSigningConfigArn: `arn:aws:lambda:${ACCOUNT}:code-signing-config:csc-0123456789abcdef0`,
+  concurrency: 32,
 };
 
 /** Sets of props that together meet each condition of the template both ways. */

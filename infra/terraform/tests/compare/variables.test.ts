@@ -120,7 +120,7 @@ function samples(parameter: string, limits: Attributes): [Value, boolean][] {
     for (const value of [...AllowedValues, 999]) found.push([value, value !== 999]);
   }
   if (typeof AllowedPattern === 'string') {
-    const values = parameter === 'ReservedConcurrency' ? ['0', '1', '1.5'] : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
+    const values = parameter.endsWith('Concurrency') ? ['0', '1', '1.5', '256', '257'] : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
     for (const value of values) found.push([value, new RegExp(AllowedPattern).test(value)]);
   }
   return found;

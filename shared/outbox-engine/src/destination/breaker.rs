@@ -3,11 +3,15 @@
 //! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its probes. The copy
 //! reacts to answers at once, and keeps the changes that are still to be written.
 
+mod request_limit;
+
 use std::time::Duration;
 
-use outbox::{ClaimToken, FAILURES_TO_OPEN, Failure, Outcome, blame_request};
+use outbox::{ClaimToken, FAILURES_TO_OPEN, Failure, FailureClass, Outcome, blame_request};
 use outbox_store::{DueDestination, FailedRequests};
 use tokio::time::Instant;
+
+use request_limit::RequestLimit;
 
 /// A destination counts as working for this long after it accepted a message.
 const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
@@ -17,6 +21,9 @@ const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
 pub(crate) struct LocalBreaker {
     /// Requests in flight.
     n_requests: usize,
+    limit: RequestLimit,
+    /// Whether the last answer was throttling that the breaker did not count. Requests then go one at a time.
+    is_backing_off: bool,
     /// A fault of this relay. It never opens the shared breaker.
     own_fault: Option<Failure>,
     is_open: bool,
@@ -38,6 +45,9 @@ struct Changes {
 }
 
 impl LocalBreaker {
+    /// How many requests at once a destination starts with, once it has accepted one.
+    pub(crate) const FIRST_LIMIT: usize = request_limit::LOWEST;
+
     /// Whether requests may be sent at all. Only a probe passes an open breaker.
     pub(crate) fn allows(&self, is_probe: bool) -> bool {
         self.own_fault.is_none() && (is_probe || !self.is_open)
@@ -55,7 +65,7 @@ impl LocalBreaker {
 
     /// Whether another request may start, if `limit` may be in flight at once.
     pub(crate) fn has_free_request(&self, limit: usize) -> bool {
-        self.n_requests < limit && !self.is_at_limit()
+        self.n_requests < limit.min(self.limit.get()) && !self.is_at_limit()
     }
 
     /// Counts a request as in flight until it is [`answered`](Self::answered).
@@ -63,9 +73,17 @@ impl LocalBreaker {
         self.n_requests += 1;
     }
 
+    /// Notes that a request in flight had to be sent again, which usually means throttling.
+    pub(crate) fn request_retried(&mut self, now: Instant) {
+        self.limit.halve(self.n_requests, now);
+    }
+
     /// Until a destination has accepted something, and after a failure, it gets only as many requests as would open its
     /// breaker. Returns whether those are all in flight.
     pub(crate) fn is_at_limit(&self) -> bool {
+        if self.is_backing_off {
+            return self.n_requests > 0;
+        }
         let is_healthy = self.accepted_at.is_some() && self.failed_in_row == 0;
         let limit = FAILURES_TO_OPEN.saturating_sub(self.failed_in_row).max(1);
         !is_healthy && self.n_requests >= limit as usize
@@ -88,7 +106,15 @@ impl LocalBreaker {
         probe: Option<ClaimToken>,
         now: Instant,
     ) -> bool {
+        let is_throttled =
+            outcomes.iter().filter_map(failure).any(|it| it.class == FailureClass::Throttled);
+        if is_throttled {
+            self.limit.halve(self.n_requests, now);
+        } else if outcomes.iter().all(|it| failure(it).is_none()) {
+            self.limit.raise(self.n_requests, now);
+        }
         self.n_requests -= 1;
+        self.is_backing_off = false;
         self.changed_at = Some(now);
         let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
             // At least one entry was accepted.
@@ -107,6 +133,10 @@ impl LocalBreaker {
             // A message's own failure shows only that the destination answers.
             self.failed_in_row = 0;
             self.unwritten.n_failed = 0;
+            return false;
+        }
+        if is_throttled && probe.is_none() && self.limit.was_too_high(now) {
+            self.is_backing_off = true;
             return false;
         }
         self.failed_in_row += 1;

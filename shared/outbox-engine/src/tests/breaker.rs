@@ -1,4 +1,4 @@
-use outbox::FailureClass::{DestinationFault, Permanent, Transient};
+use outbox::FailureClass::{DestinationFault, Permanent, Throttled, Transient};
 
 use super::*;
 use crate::destination::LocalBreaker;
@@ -80,4 +80,104 @@ fn failed_entries_are_to_blame_while_the_destination_is_known_to_work() {
     assert!(is_blamed(&breaker, 1, SECOND) && !is_blamed(&breaker, 2, SECOND));
     answer(&mut breaker, accepted());
     assert!(is_blamed(&breaker, 2, SECOND) && !is_blamed(&breaker, 1, 11 * SECOND));
+}
+
+/// A destination with a backlog, so a request starts whenever one may.
+struct Busy {
+    breaker: LocalBreaker,
+    setting: usize,
+    n_in_flight: usize,
+    now: Instant,
+}
+
+impl Busy {
+    fn after_accepting(n: usize, setting: usize) -> Self {
+        let breaker = LocalBreaker::default();
+        let mut busy = Self { breaker, setting, n_in_flight: 0, now: Instant::now() };
+        busy.start_requests();
+        busy.answer(n, &[accepted()]);
+        busy
+    }
+
+    fn start_requests(&mut self) {
+        while self.breaker.allows(false) && self.breaker.has_free_request(self.setting) {
+            self.breaker.request_started();
+            self.n_in_flight += 1;
+        }
+    }
+
+    /// Answers `n` requests, one every millisecond. Returns how many are in flight then.
+    fn answer(&mut self, n: usize, outcomes: &[Outcome]) -> usize {
+        for _ in 0..n {
+            self.now += Duration::from_millis(1);
+            self.breaker.answered(outcomes, None, self.now);
+            self.n_in_flight -= 1;
+            self.start_requests();
+        }
+        self.n_in_flight
+    }
+}
+
+#[test]
+fn parallel_requests_rise_from_16_and_never_pass_the_setting() {
+    assert_eq!(Busy::after_accepting(1, 64).n_in_flight, 16);
+    assert_eq!(Busy::after_accepting(200, 64).n_in_flight, 64);
+    for setting in [1, 16, 64, 256] {
+        assert_eq!(Busy::after_accepting(5_000, setting).n_in_flight, setting);
+    }
+}
+
+#[test]
+fn light_traffic_does_not_raise_the_limit() {
+    let mut busy = Busy::after_accepting(1_000, 2);
+    busy.setting = 64;
+    assert_eq!(busy.answer(1, &[accepted()]), 16);
+}
+
+#[test]
+fn a_retry_or_a_throttled_entry_halves_the_requests_and_they_recover_slowly() {
+    let mut busy = Busy::after_accepting(1_000, 64);
+    busy.breaker.request_retried(busy.now);
+    assert_eq!(busy.answer(100, &[accepted()]), 32);
+    assert_eq!(busy.answer(100, &[accepted(), failed(Throttled)]), 16);
+    assert_eq!(busy.answer(1_200, &[accepted()]), 18);
+    assert_eq!(busy.answer(25_000, &[accepted()]), 64);
+}
+
+#[test]
+fn throttling_after_many_parallel_requests_does_not_open_the_breaker() {
+    let mut busy = Busy::after_accepting(1_000, 64);
+    assert_eq!(busy.answer(100, &[failed(Throttled)]), 1);
+    assert!(busy.breaker.allows(false) && !busy.breaker.has_changes());
+    assert_eq!(busy.answer(1, &[accepted()]), 16);
+}
+
+#[test]
+fn lasting_throttling_and_other_failures_still_open_the_breaker() {
+    let mut busy = Busy::after_accepting(1_000, 64);
+    busy.answer(100, &[failed(Throttled)]);
+    busy.now += 5 * SECOND;
+    busy.answer(3, &[failed(Throttled)]);
+    assert!(!busy.breaker.allows(false));
+
+    for (setting, class) in [(16, Throttled), (64, DestinationFault)] {
+        let mut busy = Busy::after_accepting(1_000, setting);
+        busy.answer(3, &[failed(class)]);
+        assert!(!busy.breaker.allows(false), "{class:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_sends_64_requests_at_once_unless_they_are_large_for_its_memory() {
+    for (claim_bytes, expected) in [(16 << 20, 64), (10_000, 16)] {
+        let mut rig = rig::Rig::default();
+        rig.policy.claim_bytes = claim_bytes;
+        rig.enqueue_many(4_000, rig::SLOW);
+        rig.run().await;
+        let starts: Vec<_> = (1..=4_000).step_by(10).flat_map(|id| rig.sent_at(id)).collect();
+        let at_once = |&from: &Instant| {
+            starts.iter().filter(|&at| (from..from + SECOND).contains(at)).count()
+        };
+        assert_eq!(starts.iter().map(at_once).max(), Some(expected));
+    }
 }

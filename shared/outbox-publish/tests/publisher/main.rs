@@ -171,6 +171,15 @@ async fn throttling_of_a_request_is_asked_three_times_and_blames_no_message() {
     assert_eq!(stub.calls(), 3);
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_the_call_that_the_sdk_retried_counts_as_retried() {
+    let throttling = sqs(403, r#"{"__type": "com.amazonaws.sqs#RequestThrottled"}"#);
+    let missing = sqs(400, r#"{"__type": "com.amazonaws.sqs#QueueDoesNotExist"}"#);
+    let was_retried =
+        async |stub| outbox_publish::watch_retries(Box::pin(publish(stub, QUEUE, 1))).await.1;
+    assert_eq!(tokio::join!(was_retried(&throttling), was_retried(&missing)), (true, false));
+}
+
 /// Case B13: with a page of some proxy, and with nothing.
 #[tokio::test(start_paused = true)]
 async fn a_status_without_a_code_is_judged_by_the_status() {

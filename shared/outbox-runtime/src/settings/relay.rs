@@ -10,6 +10,9 @@ use crate::file;
 use crate::settings::reader::Reader;
 use crate::settings::{Program, Sources, table};
 
+/// Up to eight sources send at once, and share the process's memory and file descriptors.
+const CONCURRENCY_OF_A_SOURCE: usize = 16;
+
 /// Settings of the relay.
 #[derive(Clone, Debug)]
 pub struct Relay {
@@ -112,7 +115,7 @@ fn policy(reader: &mut Reader) -> RunPolicy {
     let policy = RunPolicy {
         batch_size: reader.whole(&table::BATCH_SIZE),
         claim_bytes: claim_bytes(reader.memory_mib),
-        concurrency: reader.whole(&table::CONCURRENCY) as usize,
+        concurrency: concurrency(reader),
         lease: seconds(reader.whole(&table::LEASE)),
         max_attempts: reader.whole(&table::MAX_ATTEMPTS),
         backoff: Backoff {
@@ -125,6 +128,14 @@ fn policy(reader: &mut Reader) -> RunPolicy {
     };
     check_together(reader, &policy);
     policy
+}
+
+fn concurrency(reader: &mut Reader) -> usize {
+    match reader.whole_if_given(&table::CONCURRENCY) {
+        Some(given) => given as usize,
+        None if Sources::are_set(reader) => CONCURRENCY_OF_A_SOURCE,
+        None => RunPolicy::default().concurrency,
+    }
 }
 
 /// A sixteenth of the function's memory: two claims, each byte up to three times, are less than half of it. Never so little

@@ -74,3 +74,13 @@ fn destinations_come_from_a_file_or_from_the_setting_and_not_from_both() {
     let error = Settings::from_vars(Program::Relay, [LEAST[0], file]).unwrap_err().to_string();
     assert!(error.contains(path_text) && error.contains("cannot be read"), "{error}");
 }
+
+#[test]
+fn a_source_gets_fewer_parallel_requests_unless_a_number_is_set() {
+    let concurrency = |vars: &[(&str, &str)]| read(vars).unwrap().relay.policy.concurrency;
+    let sources = ("OUTBOX_SOURCES", "SELECT name FROM tenant");
+    assert_eq!(concurrency(&[("OUTBOX_CONCURRENCY", "")]), 64);
+    assert_eq!(concurrency(&[("OUTBOX_CONCURRENCY", "16")]), 16);
+    assert_eq!(concurrency(&[sources]), 16);
+    assert_eq!(concurrency(&[sources, ("OUTBOX_CONCURRENCY", "64")]), 64);
+}

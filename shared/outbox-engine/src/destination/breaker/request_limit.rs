@@ -1,0 +1,59 @@
+//! How many requests a destination gets at once. The limit rises while the destination keeps up, and falls when it throttles.
+//!
+//! `OUTBOX_CONCURRENCY` applies as well, so the lower of the two counts.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The limit starts here, and never falls below it. The SDK's waits between retries slow this many requests down enough.
+pub(super) const LOWEST: usize = 16;
+
+/// The limit rises by one for this many accepted requests, which is a quarter in each round trip.
+const ACCEPTED_FOR_A_STEP: usize = 4;
+
+/// Once the destination has throttled, each step also needs this much time without throttling.
+const TIME_FOR_A_STEP: Duration = Duration::from_millis(500);
+
+/// After too many requests, throttling can last this long. The SDK retries for up to three seconds, and the quota must refill.
+const TIME_TO_RECOVER: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct RequestLimit {
+    above_lowest: usize,
+    n_accepted: usize,
+    next_step_at: Option<Instant>,
+    recovered_at: Option<Instant>,
+}
+
+impl RequestLimit {
+    pub(super) fn get(&self) -> usize {
+        LOWEST + self.above_lowest
+    }
+
+    /// Counts an accepted request. A limit that is mostly unused doesn't rise, because nothing has tested it.
+    pub(super) fn raise(&mut self, n_in_flight: usize, now: Instant) {
+        if n_in_flight * 2 < self.get() || self.next_step_at.is_some_and(|at| now < at) {
+            return;
+        }
+        self.n_accepted += 1;
+        if self.n_accepted.is_multiple_of(ACCEPTED_FOR_A_STEP) {
+            self.above_lowest += 1;
+            self.next_step_at = self.next_step_at.map(|_| now + TIME_FOR_A_STEP);
+        }
+    }
+
+    /// Counts a request that was throttled or retried.
+    pub(super) fn halve(&mut self, n_in_flight: usize, now: Instant) {
+        self.above_lowest = (self.get().min(n_in_flight) / 2).saturating_sub(LOWEST);
+        self.next_step_at = Some(now + TIME_FOR_A_STEP);
+        if n_in_flight > LOWEST {
+            self.recovered_at = Some(now + TIME_TO_RECOVER);
+        }
+    }
+
+    /// Whether the raised limit may be why the destination throttles now.
+    pub(super) fn was_too_high(&self, now: Instant) -> bool {
+        self.recovered_at.is_some_and(|at| now < at)
+    }
+}
