@@ -24,6 +24,7 @@ mod parts;
 mod peers;
 mod pgbench;
 mod plot;
+mod pooler;
 mod process;
 mod producer;
 mod programs;
@@ -49,7 +50,10 @@ enum Command {
     Worker(worker::Args),
     /// The peer `PgQ`.
     #[command(hide = true)]
-    Pgq(peers::pgq::Args),
+    Pgq(peers::Args),
+    /// The textbook poller.
+    #[command(hide = true)]
+    Poller(peers::Args),
     /// Installs the schema for the part `wake`.
     #[command(hide = true)]
     Migrate,
@@ -70,6 +74,7 @@ async fn main() -> anyhow::Result<()> {
     match command {
         Some(Command::Worker(args)) => worker::run(args).await,
         Some(Command::Pgq(args)) => peers::pgq::run(args).await,
+        Some(Command::Poller(args)) => peers::poller::run(args).await,
         Some(Command::Migrate) => producer::migrate().await,
         Some(Command::Console { url }) => {
             let results = parts::console::measure(&url).await?;

@@ -5,6 +5,7 @@ mod busy_group;
 mod catch_up;
 mod commit_order;
 pub(crate) mod console;
+mod database_load;
 mod day;
 mod earlier;
 mod enqueue;
@@ -44,7 +45,7 @@ pub(crate) struct Options {
     /// Write the tables into this page, and the plots beside it.
     #[arg(long)]
     page: Option<PathBuf>,
-    /// A checkout of an earlier commit to compare with. Its `bench` and `outbox` must be built.
+    /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be built.
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// Also take the peers through the hour, one after the other.
@@ -59,6 +60,8 @@ pub(crate) enum Part {
     Day,
     /// How fast each of them clears a backlog.
     CatchUp,
+    /// The database's CPU under live traffic, and for a woken run.
+    Load,
     /// Millions of messages under one open snapshot.
     Pinned,
     /// One group with a backlog.
@@ -128,9 +131,8 @@ impl Bench {
 pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     std::fs::create_dir_all(&options.to)?;
     let (commit, machine) = (report::commit(), report::machine());
-    let parts = options.parts();
     let mut failed = Vec::new();
-    for &part in &parts {
+    for part in options.parts() {
         eprintln!("bench: {}", part.name());
         let began = Instant::now();
         report::forget(&options.to, part)?;
@@ -140,7 +142,11 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
                     eprintln!("  {name} {value}");
                 }
                 let (commit, machine, quick) = (commit.clone(), machine.clone(), options.quick);
-                report::save(&options.to, part, &Results { commit, machine, quick, ..results })?;
+                let results = Results { commit, machine, quick, ..results };
+                report::save(&options.to, part, &results)?;
+                if let Some(page) = &options.page {
+                    report::write_page(page, part, &results)?;
+                }
             }
             Err(error) => {
                 eprintln!("  failed: {error:#}");
@@ -148,9 +154,6 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
             }
         }
         eprintln!("  took {} s", began.elapsed().as_secs());
-    }
-    if let Some(page) = &options.page {
-        report::write_page(page, &options.to, &parts, &commit)?;
     }
     anyhow::ensure!(failed.is_empty(), "these parts failed: {}", failed.join(", "));
     Ok(())
@@ -185,6 +188,7 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     match part {
         Part::Day => day::short(bench).await,
         Part::CatchUp => catch_up::run(bench).await,
+        Part::Load => database_load::run(bench).await,
         Part::Pinned => pinned::run(bench).await,
         Part::BusyGroup => busy_group::run(bench).await,
         Part::Wake => wake::run(bench).await,

@@ -1,6 +1,7 @@
 //! Other systems that do the relay's job. `make bench-peers` installs them, and benches/peers/README.md describes their programs.
 
 pub(crate) mod pgq;
+pub(crate) mod poller;
 
 use std::path::Path;
 use std::process::Stdio;
@@ -22,6 +23,18 @@ pub(crate) enum Peer {
     GraphileWorker,
     OutboxCore,
     Pgq,
+    /// The yardstick of the part `load`. It is no product, so it is not in [`Self::ALL`].
+    Poller,
+}
+
+/// The arguments of the peers that are part of this program.
+#[derive(clap::Args, Debug)]
+pub(crate) struct Args {
+    database: String,
+    queue: String,
+    /// Their settings are the same for all.
+    workload: Workload,
+    purge_seconds: u64,
 }
 
 /// What a peer chooses its settings for.
@@ -45,11 +58,12 @@ impl Peer {
             Self::GraphileWorker => "graphile-worker",
             Self::OutboxCore => "outbox-core",
             Self::Pgq => "PgQ",
+            Self::Poller => "poller",
         }
     }
 
     pub(crate) fn has_groups(self) -> bool {
-        self != Self::OutboxCore
+        !matches!(self, Self::OutboxCore | Self::Poller)
     }
 
     fn is_installed(self) -> bool {
@@ -60,6 +74,7 @@ impl Peer {
             }
             Self::OutboxCore => Path::new(OUTBOX_CORE).exists(),
             Self::Pgq => Path::new(pgq::SCHEMA_FILE).exists(),
+            Self::Poller => true,
         }
     }
 
@@ -76,7 +91,9 @@ impl Peer {
                 (NODE.into(), Some(format!("benches/peers/{}.mjs", self.name())))
             }
             Self::OutboxCore => (OUTBOX_CORE.into(), None),
-            Self::Pgq => (std::env::current_exe()?, Some("pgq".to_owned())),
+            Self::Pgq | Self::Poller => {
+                (std::env::current_exe()?, Some(self.name().to_lowercase()))
+            }
         };
         let workload = workload.to_possible_value().context("a workload has a name")?;
         let mut command = Command::new(program);

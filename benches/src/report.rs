@@ -15,27 +15,6 @@ use crate::parts::Part;
 
 type Measured = BTreeMap<Part, Results>;
 
-/// A stretch of the page that one command writes.
-struct Section {
-    command: &'static str,
-    has: fn(Part) -> bool,
-}
-
-const SECTIONS: [Section; 4] = [
-    Section {
-        command: "make bench",
-        has: |part| {
-            !matches!(
-                part,
-                Part::Replay | Part::Sources | Part::Console | Part::Baseline | Part::Hour
-            )
-        },
-    },
-    Section { command: "make bench ONLY=replay", has: |part| part == Part::Replay },
-    Section { command: "make bench ONLY=sources", has: |part| part == Part::Sources },
-    Section { command: "make bench-hour", has: |part| part == Part::Hour },
-];
-
 fn file(folder: &Path, part: Part) -> PathBuf {
     folder.join(part.name()).with_extension("json")
 }
@@ -77,60 +56,30 @@ fn summarize(folder: &Path) -> anyhow::Result<()> {
     Ok(std::fs::write(folder.join("summary.json"), text + "\n")?)
 }
 
-/// Rewrites each section of which a part has just run, if all its parts were measured at this commit.
-pub(crate) fn write_page(
-    page: &Path,
-    folder: &Path,
-    just_run: &[Part],
-    commit: &str,
-) -> anyhow::Result<()> {
-    let measured = load(folder)?;
-    for section in SECTIONS.iter().filter(|it| just_run.iter().copied().any(it.has)) {
-        let lacking = section.lacking(&measured, commit);
-        if lacking.is_empty() {
-            section.write(page, &measured, commit)?;
-        } else {
-            let (page, lacking) = (page.display(), lacking.join(","));
-            eprintln!(
-                "bench: {page} is unchanged. For commit {commit} it still needs ONLY={lacking}"
-            );
-        }
-    }
-    Ok(())
+/// Rewrites a part's section of the page, and names the commit at which it was measured.
+pub(crate) fn write_page(page: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
+    let Some(command) = section(part, results.quick) else { return Ok(()) };
+    let mut text = markdown(results, write_plot(page, part, results)?.as_deref());
+    let Results { commit, machine, .. } = results;
+    _ = writeln!(text, "`{command}` measured the above at commit {commit}, on {machine}.");
+    Ok(std::fs::write(page, replace_section(&std::fs::read_to_string(page)?, &command, &text)?)?)
 }
 
-impl Section {
-    fn parts(&self) -> impl Iterator<Item = Part> {
-        Part::value_variants().iter().copied().filter(|&part| (self.has)(part))
+/// The command that writes the part's section, if it has one. A quick hour is no hour.
+fn section(part: Part, is_quick: bool) -> Option<String> {
+    match part {
+        Part::Console | Part::Baseline => None,
+        Part::Hour => (!is_quick).then(|| "make bench-hour".to_owned()),
+        _ => Some(format!("make bench ONLY={}", part.name())),
     }
+}
 
-    /// The names of its parts that were not measured at this commit. A quick hour is no hour.
-    fn lacking(&self, measured: &Measured, commit: &str) -> Vec<String> {
-        let is_current = |part: Part| {
-            let results = measured.get(&part);
-            results.is_some_and(|it| it.commit == commit && !(part == Part::Hour && it.quick))
-        };
-        self.parts().filter(|&part| !is_current(part)).map(Part::name).collect()
-    }
-
-    fn write(&self, page: &Path, measured: &Measured, commit: &str) -> anyhow::Result<()> {
-        let command = self.command;
-        let machines: BTreeSet<&str> = self.parts().map(|part| &*measured[&part].machine).collect();
-        let machines = Vec::from_iter(machines).join(" and ");
-        let mut text = String::new();
-        for part in self.parts() {
-            text +=
-                &markdown(&measured[&part], write_plot(page, part, &measured[&part])?.as_deref());
-        }
-        _ = writeln!(text, "`{command}` measured the above at commit {commit}, on {machines}.\n");
-
-        let begin = format!("<!-- Written by {command}. -->");
-        let end = format!("<!-- End of what {command} writes. -->");
-        let old = std::fs::read_to_string(page)?;
-        let (before, rest) = old.split_once(&begin).with_context(|| format!("no line {begin}"))?;
-        let (_, after) = rest.split_once(&end).with_context(|| format!("no line {end}"))?;
-        Ok(std::fs::write(page, format!("{before}{begin}\n\n{text}{end}{after}"))?)
-    }
+fn replace_section(page: &str, command: &str, text: &str) -> anyhow::Result<String> {
+    let begin = format!("<!-- Written by {command}. -->");
+    let end = format!("<!-- End of what {command} writes. -->");
+    let (before, rest) = page.split_once(&begin).with_context(|| format!("no line {begin}"))?;
+    let (_, after) = rest.split_once(&end).with_context(|| format!("no line {end}"))?;
+    Ok(format!("{before}{begin}\n\n{text}\n{end}{after}"))
 }
 
 /// Returns the name of the picture, if the part has one.
@@ -182,24 +131,20 @@ pub(crate) fn machine() -> String {
 mod tests {
     use super::*;
 
-    fn at(commit: &str) -> Results {
-        Results { commit: commit.to_owned(), ..Results::default() }
-    }
-
     #[test]
-    fn the_page_needs_all_its_parts_from_one_commit() {
-        let [bench, ..] = &SECTIONS;
-        let mut measured: Measured = bench.parts().map(|part| (part, at("new"))).collect();
-        assert!(bench.lacking(&measured, "new").is_empty());
-        measured.insert(Part::Pinned, at("old"));
-        measured.remove(&Part::Wake);
-        assert_eq!(bench.lacking(&measured, "new"), ["pinned", "wake"]);
+    fn each_part_rewrites_only_its_own_section_of_the_page() -> anyhow::Result<()> {
+        let commands: Vec<_> =
+            Part::value_variants().iter().filter_map(|&part| section(part, false)).collect();
+        let mut page = include_str!("../../docs/performance.md").to_owned();
+        for command in commands.iter().chain(&commands) {
+            page = replace_section(&page, command, "NEW TABLE")?;
+        }
+        assert_eq!(page.matches("NEW TABLE").count(), commands.len());
+        Ok(())
     }
 
     #[test]
     fn a_quick_run_of_the_hour_stays_off_the_page() {
-        let [.., hour] = &SECTIONS;
-        let measured = Measured::from([(Part::Hour, Results { quick: true, ..at("new") })]);
-        assert_eq!(hour.lacking(&measured, "new"), ["hour"]);
+        assert_eq!(section(Part::Hour, true), None);
     }
 }

@@ -24,6 +24,7 @@ pub(crate) struct Producers {
     clients: Vec<Client>,
     per_second: u64,
     groups: Groups,
+    due: Schedule,
 }
 
 impl Producers {
@@ -34,7 +35,12 @@ impl Producers {
         groups: Groups,
     ) -> anyhow::Result<Self> {
         let clients = try_join_all((0..CONNECTIONS).map(|_| cluster::connect(url))).await?;
-        Ok(Self { clients, per_second, groups })
+        Ok(Self { clients, per_second, groups, due: evenly })
+    }
+
+    /// Commits at random moments, so that the traffic can't fall into step with a sender's polls.
+    pub(crate) fn irregular(self) -> Self {
+        Self { due: irregularly, ..self }
     }
 
     /// Commits each message in a transaction of its own, and waits for all of them at the endpoint.
@@ -59,6 +65,7 @@ impl Producers {
         let arrivals = arrivals.into_iter().map(|at| Some(at? - began)).collect();
         Ok(Deliveries {
             per_second: self.per_second,
+            due: self.due,
             arrivals,
             gave_up_at: deadline - began,
             producers_late_by,
@@ -73,7 +80,7 @@ impl Producers {
     ) -> anyhow::Result<()> {
         let enqueue = client.prepare("SELECT bench_enqueue($1, $2)").await?;
         for number in numbers {
-            tokio::time::sleep_until((began + due(number, self.per_second)).into()).await;
+            tokio::time::sleep_until((began + (self.due)(number, self.per_second)).into()).await;
             let (body, group) = (load::numbered_body(number), self.groups.of_message(number));
             client.execute(&enqueue, &[&body, &group]).await?;
         }
@@ -81,13 +88,24 @@ impl Producers {
     }
 }
 
-fn due(number: u64, per_second: u64) -> Duration {
+/// When the message with a number is due, at a rate per second.
+type Schedule = fn(u64, u64) -> Duration;
+
+/// Each connection commits once in a period, at a moment that depends only on the message's number.
+fn irregularly(number: u64, per_second: u64) -> Duration {
+    let n = CONNECTIONS as u64;
+    let chance = fastrand::Rng::with_seed(number).fork().f64();
+    evenly(number - number % n, per_second) + evenly(n, per_second).mul_f64(chance)
+}
+
+fn evenly(number: u64, per_second: u64) -> Duration {
     Duration::from_micros(number * 1_000_000 / per_second)
 }
 
 /// When each message arrived. All times count from the start of the traffic.
 pub(crate) struct Deliveries {
     per_second: u64,
+    due: Schedule,
     arrivals: Vec<Option<Duration>>,
     gave_up_at: Duration,
     /// How far the producers were behind their schedule at the end.
@@ -130,7 +148,7 @@ impl Deliveries {
     fn times(&self, seconds: Range<u64>) -> impl Iterator<Item = Duration> {
         (seconds.start * self.per_second..seconds.end * self.per_second).map(|number| {
             let arrived = self.arrivals[number as usize].unwrap_or(self.gave_up_at);
-            arrived.saturating_sub(due(number, self.per_second))
+            arrived.saturating_sub((self.due)(number, self.per_second))
         })
     }
 }
@@ -145,6 +163,7 @@ mod tests {
         let arrivals = arrivals.map(|ms| ms.map(Duration::from_millis)).into();
         Deliveries {
             per_second: 2,
+            due: evenly,
             arrivals,
             gave_up_at: Duration::from_secs(10),
             producers_late_by: Duration::ZERO,

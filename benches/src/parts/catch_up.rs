@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::Bench;
 use super::system::{Setup, System};
+use super::{Bench, earlier};
 use crate::endpoint::LIKE_SQS;
 use crate::figures::{Results, count, median, median_ratio};
 use crate::load::{self, Groups};
@@ -18,8 +18,8 @@ const LIMIT: Duration = Duration::from_secs(10);
 const PURGE_SECONDS: u64 = 60;
 
 /// A system's rate in each round, for each of [`GROUPS`].
-struct Series {
-    system: System,
+struct Series<'a> {
+    system: System<'a>,
     name: String,
     rates: [Vec<f64>; 2],
 }
@@ -30,15 +30,16 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Catching up", &head);
     results.about = format!(
         "Each system starts with {} messages waiting, and has the settings of the day above. The endpoint answers in {} ms, so the \
-         number of parallel requests matters. The relay's default is 16, and the other systems may send 64. The time runs from the \
+         number of parallel requests matters. The relay rises to 64 by default, and its peers may send as many. The time runs from the \
          start to the last message. Figures are medians of {n_rounds} alternating rounds.",
         count(n as f64),
         LIKE_SQS.as_millis(),
     );
     let peers = peers::installed(&Peer::ALL, &mut results);
-    let systems = [System::Relay, System::TunedRelay].into_iter();
+    let systems =
+        std::iter::once(System::Relay).chain(bench.baseline.as_deref().map(System::Baseline));
     let systems = systems.chain(peers.iter().copied().map(System::Peer));
-    let mut all: Vec<Series> = systems
+    let mut all: Vec<Series<'_>> = systems
         .map(|system| Series { system, name: String::new(), rates: Default::default() })
         .collect();
     for _ in 0..n_rounds {
@@ -60,9 +61,18 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         }
         results.row(&row);
     }
+    if let Some(checkout) = &bench.baseline {
+        let mut row = vec![format!("Relay against {}", earlier::name(checkout))];
+        for (index, groups) in GROUPS.into_iter().enumerate() {
+            let ratio = median_ratio(&all[0].rates[index], &all[1].rates[index], |rate| *rate);
+            results.figure(&format!("catch_up_over_baseline_{}", groups.key()), ratio);
+            row.push(format!("{ratio:.1} times"));
+        }
+        results.row(&row);
+    }
     if peers.len() == Peer::ALL.len() {
-        let (tuned_relay, peers) = (&all[1], &all[2..]);
-        let pairs = peers.iter().flat_map(|peer| tuned_relay.rates.iter().zip(&peer.rates));
+        let (relay, peers) = (&all[0], &all[all.len() - peers.len()..]);
+        let pairs = peers.iter().flat_map(|peer| relay.rates.iter().zip(&peer.rates));
         let ratios = pairs
             .filter(|(_, peer)| !peer.is_empty())
             .map(|(relay, peer)| median_ratio(relay, peer, |rate| *rate));
@@ -71,7 +81,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     Ok(results)
 }
 
-impl Series {
+impl Series<'_> {
     async fn measure_round(&mut self, bench: &Bench, n: u64) -> anyhow::Result<()> {
         for (groups, rates) in GROUPS.into_iter().zip(&mut self.rates) {
             if !self.system.supports(groups) {

@@ -40,7 +40,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let seconds = bench.size(45, 8);
     let case = Case::new(bench, n, n_replayed).await?;
     let service = case.programs.service()?;
-    case.live(seconds).await?; // Meanwhile the relay builds its bookmark.
+    case.live(seconds).await?; // A warm-up.
     let usual = case.live(seconds).await?;
     let replay =
         case.beside_live(seconds + n_replayed / REPLAY_PER_SECOND, case.replay(n_replayed));

@@ -2,7 +2,7 @@
 //! delay the others?
 
 mod connections;
-mod functions;
+pub(super) mod functions;
 mod live;
 mod sweep;
 mod tenants;
@@ -30,8 +30,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Many outboxes", &["", "measured", "limit"]);
     results.about = String::from(
         "The relay function serves [sources](sources.md) that it lists with a query. Each source has a queue of its own, \
-                     and every message is checked to arrive there. All but the one with a backlog are \
-                     [small](sources.md#how-many-wakes-a-server-takes). Logins use no password and no TLS.",
+                     and every message is checked to arrive there. Logins use no password and no TLS.",
     );
 
     // These servers are gone before the schemas are made, which halves the disk that the part needs.

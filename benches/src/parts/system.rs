@@ -1,29 +1,35 @@
 //! The relay or a peer on a database of its own, sending to an endpoint that takes as long as SQS.
 
+use std::path::Path;
+
 use tokio_postgres::Client;
 
+use super::earlier;
 use crate::cluster::Cluster;
 use crate::endpoint::{Endpoint, LIKE_SQS};
 use crate::load::{self, Groups};
 use crate::peers::{About, Peer, Process, Workload};
+use crate::pooler::Pooler;
 use crate::programs::{Programs, Service};
 
 pub(super) const DATABASE: &str = "day";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum System {
+pub(super) enum System<'a> {
     /// `outbox relay` with default settings.
     Relay,
-    /// The same with as many requests at once as the peers may have.
-    TunedRelay,
+    /// The same through `PgBouncer`.
+    PooledRelay,
+    /// The relay of this checkout of an earlier commit, on that commit's schema.
+    Baseline(&'a Path),
     Peer(Peer),
 }
 
-impl System {
+impl System<'_> {
     pub(super) fn supports(self, groups: Groups) -> bool {
         match self {
             Self::Peer(peer) => groups == Groups::None || peer.has_groups(),
-            Self::Relay | Self::TunedRelay => true,
+            Self::Relay | Self::PooledRelay | Self::Baseline(_) => true,
         }
     }
 
@@ -31,7 +37,8 @@ impl System {
     pub(super) fn key(self) -> String {
         match self {
             Self::Relay => "relay".to_owned(),
-            Self::TunedRelay => "tuned_relay".to_owned(),
+            Self::PooledRelay => "pooled_relay".to_owned(),
+            Self::Baseline(_) => "baseline".to_owned(),
             Self::Peer(peer) => peer.name().to_lowercase().replace('-', "_"),
         }
     }
@@ -43,6 +50,7 @@ pub(super) struct Setup {
     pub(super) client: Client,
     pub(super) endpoint: Endpoint,
     sender: Sender,
+    _pooler: Option<Pooler>,
 }
 
 enum Sender {
@@ -53,7 +61,7 @@ enum Sender {
 impl Setup {
     pub(super) async fn new(
         cluster: &Cluster,
-        system: System,
+        system: System<'_>,
         groups: Groups,
         purge_seconds: u64,
     ) -> anyhow::Result<Self> {
@@ -66,19 +74,33 @@ impl Setup {
             cluster.empty(DATABASE).await?;
             let process = peer.prepare(&url, &queue, workload, purge_seconds).await?;
             let (about, client) = (process.about.clone(), cluster.client_of(DATABASE).await?);
-            return Ok(Self { about, client, endpoint, sender: Sender::Peer(process) });
+            return Ok(Self {
+                about,
+                client,
+                endpoint,
+                sender: Sender::Peer(process),
+                _pooler: None,
+            });
         }
-        let client = cluster.fresh(DATABASE).await?;
-        load::define_enqueue(&client).await?;
-        let programs = Programs::new(&url, &endpoint, &queue).with("OUTBOX_RETENTION_HOURS", "0");
-        let (programs, name) = match system {
-            System::TunedRelay => {
-                (programs.with("OUTBOX_CONCURRENCY", "64"), "Relay with `OUTBOX_CONCURRENCY=64`")
+        let (name, checkout) = match system {
+            System::Baseline(checkout) => {
+                (format!("Relay of {}", earlier::name(checkout)), Some(checkout))
             }
-            _ => (programs, "Relay"),
+            System::PooledRelay => ("Relay through PgBouncer".to_owned(), None),
+            _ => ("Relay".to_owned(), None),
         };
-        let about = About { name: name.to_owned(), settings: "default settings".to_owned() };
-        Ok(Self { about, client, endpoint, sender: Sender::Relay(programs, None) })
+        let client = earlier::database(cluster, DATABASE, checkout).await?;
+        load::define_enqueue(&client).await?;
+        let pooler = match system {
+            System::PooledRelay => Some(Pooler::start(cluster, DATABASE).await?),
+            _ => None,
+        };
+        let url = pooler.as_ref().map_or(&url, |pooler| &pooler.url);
+        let programs = Programs::new(url, &endpoint, &queue)
+            .of_checkout(checkout)
+            .with("OUTBOX_RETENTION_HOURS", "0");
+        let about = About { name, settings: "default settings".to_owned() };
+        Ok(Self { about, client, endpoint, sender: Sender::Relay(programs, None), _pooler: pooler })
     }
 
     pub(super) async fn start(&mut self) -> anyhow::Result<()> {

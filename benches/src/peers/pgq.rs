@@ -7,7 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio_postgres::Client;
 use uuid::Uuid;
 
-use super::{About, Workload};
+use super::{About, Args};
 use crate::cluster::connect;
 use crate::worker::wire::{self, Outgoing};
 
@@ -18,15 +18,6 @@ const VERSION_FILE: &str = ".local/bench/pgq-version";
 const TICK: Duration = Duration::from_millis(50);
 const POLL: Duration = Duration::from_millis(10);
 const REQUESTS: usize = 64;
-
-#[derive(clap::Args, Debug)]
-pub(crate) struct Args {
-    database: String,
-    queue: String,
-    /// The consumer is the same for all.
-    workload: Workload,
-    purge_seconds: u64,
-}
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let client = connect(&args.database).await?;

@@ -36,7 +36,7 @@ impl Schedule {
 
 /// One system's day.
 pub(super) struct Day {
-    pub(super) system: System,
+    pub(super) system: System<'static>,
     pub(super) about: About,
     pub(super) groups: Groups,
     pub(super) deliveries: Deliveries,
@@ -48,7 +48,7 @@ pub(super) struct Day {
 /// The server makes checkpoints as Postgres does by default.
 pub(super) async fn measure(
     schedule: &Schedule,
-    system: System,
+    system: System<'static>,
     groups: Groups,
 ) -> anyhow::Result<Day> {
     let naptime = format!("autovacuum_naptime={}", schedule.purge_seconds);

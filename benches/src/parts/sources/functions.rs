@@ -20,7 +20,7 @@ pub(super) const AT_ONCE: usize = 10;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-pub(super) struct Functions {
+pub(crate) struct Functions {
     programs: Programs,
     idle: RefCell<Vec<Function>>,
 }
@@ -31,7 +31,7 @@ impl Functions {
     }
 
     /// They send their own wakes to the endpoint.
-    pub(super) fn with_wake_ups(programs: Programs, endpoint: &Endpoint) -> Self {
+    pub(crate) fn with_wake_ups(programs: Programs, endpoint: &Endpoint) -> Self {
         Self::new(programs.with("OUTBOX_WAKE_QUEUE_URL", &(endpoint.queue_url() + "_wakes")))
     }
 
@@ -41,7 +41,7 @@ impl Functions {
     }
 
     /// An invocation by the wake queue. Returns its report.
-    pub(super) async fn wake(&self, bodies: &[String]) -> anyhow::Result<Value> {
+    pub(crate) async fn wake(&self, bodies: &[String]) -> anyhow::Result<Value> {
         let attributes = json!({ "SentTimestamp": UNIX_EPOCH.elapsed()?.as_millis().to_string() });
         let record =
             |body| json!({ "eventSource": "aws:sqs", "body": body, "attributes": attributes });

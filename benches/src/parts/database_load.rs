@@ -1,0 +1,174 @@
+//! How much of the database's CPU each sender takes, when it is idle and under live traffic.
+
+mod cpu;
+mod woken;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use super::system::{DATABASE, Setup, System};
+use super::{Bench, earlier};
+use crate::endpoint::LIKE_SQS;
+use crate::figures::{Results, count};
+use crate::load::Groups;
+use crate::peers::{self, Peer};
+use crate::traffic::Producers;
+
+/// Messages a second.
+const RATES: [u64; 4] = [0, 10, 100, 500];
+
+const POLLER: System<'_> = System::Peer(Peer::Poller);
+
+/// No purge runs during a measurement.
+const PURGE_SECONDS: u64 = 60;
+
+/// One system with one kind of groups.
+struct Series<'a> {
+    system: System<'a>,
+    groups: Groups,
+    name: String,
+    by_rate: BTreeMap<u64, Sample>,
+}
+
+struct Sample {
+    /// For each second.
+    cpu_ms: f64,
+    /// `None` without traffic.
+    p50_ms: Option<f64>,
+    n_missing: usize,
+}
+
+pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
+    let mut results = Results::new("Load on the database", &["system", "groups", "idle"]);
+    results.head.extend(RATES[1..].iter().map(|rate| format!("{rate} a second")));
+    let (seconds, peer_seconds) = (bench.size(5, 1), bench.size(2, 1));
+    results.about = format!(
+        "Milliseconds of CPU that Postgres spends on the sender's sessions in each second, so 1,000 is one core. The median latency is \
+         in brackets. Producers, vacuum and PgBouncer itself don't count. Messages come at random moments, and the endpoint answers in \
+         {} ms. The poller claims and marks with one unprepared statement each, and keeps no order. A figure covers {seconds} s, or \
+         {peer_seconds} s for the other products. Those have the settings of the day above, which favour latency over load.",
+        LIKE_SQS.as_millis(),
+    );
+    let baseline = bench.baseline.as_deref().map(System::Baseline);
+    let ours = [POLLER, System::Relay, System::PooledRelay].into_iter().chain(baseline);
+    let peers = peers::installed(&Peer::ALL, &mut results).into_iter().map(System::Peer);
+    let mut all = Vec::new();
+    for (system, seconds) in ours.map(|it| (it, seconds)).chain(peers.map(|it| (it, peer_seconds)))
+    {
+        for groups in [Groups::None, Groups::THOUSAND] {
+            if system.supports(groups) {
+                let series = Series::measure(bench, system, groups, seconds).await?;
+                series.report(&mut results);
+                all.push(series);
+            }
+        }
+    }
+
+    let of = |system| all.iter().filter(move |it| it.system == system);
+    for relay in of(System::Relay).chain(of(System::PooledRelay)) {
+        relay.compare(&all[0], "the poller", &mut results);
+    }
+    if let Some(checkout) = &bench.baseline {
+        for (now, then) in of(System::Relay).zip(of(System::Baseline(checkout))) {
+            now.compare(then, &earlier::name(checkout), &mut results);
+        }
+    }
+    woken::measure(bench, &mut results).await?;
+    Ok(results)
+}
+
+impl<'a> Series<'a> {
+    async fn measure(
+        bench: &Bench,
+        system: System<'a>,
+        groups: Groups,
+        seconds: u64,
+    ) -> anyhow::Result<Self> {
+        let mut setup = Setup::new(&bench.cluster, system, groups, PURGE_SECONDS).await?;
+        setup.start().await?;
+        live(bench, &setup, groups, 50, 1).await?; // A warm-up.
+        let mut by_rate = BTreeMap::new();
+        if groups == Groups::None {
+            by_rate.insert(0, idle(&setup, seconds).await?);
+        }
+        for &rate in &RATES[1..] {
+            let sample = live(bench, &setup, groups, rate, seconds).await?;
+            let n_missing = sample.n_missing;
+            if n_missing > 0 {
+                let is_peer = matches!(system, System::Peer(peer) if peer != Peer::Poller);
+                anyhow::ensure!(is_peer, "{} did not send {n_missing} messages", setup.about.name);
+            }
+            by_rate.insert(rate, sample);
+            if n_missing > 0 {
+                break; // They would count at the next rate.
+            }
+        }
+        let name = setup.about.name.clone();
+        setup.stop().await?;
+        Ok(Self { system, groups, name, by_rate })
+    }
+
+    fn key(&self, rate: u64) -> String {
+        format!("load_{}_{}_{rate}", self.system.key(), self.groups.key())
+    }
+
+    fn row(&self, title: String, mut cell: impl FnMut(u64, &Sample) -> String) -> Vec<String> {
+        let cells =
+            RATES.map(|rate| self.by_rate.get(&rate).map(|it| cell(rate, it)).unwrap_or_default());
+        [title, self.groups.label()].into_iter().chain(cells).collect()
+    }
+
+    fn report(&self, results: &mut Results) {
+        let row = self.row(self.name.clone(), |rate, &Sample { cpu_ms, p50_ms, n_missing }| {
+            if n_missing > 0 {
+                return "fell behind".to_owned();
+            }
+            results.figure(&format!("{}_cpu_ms", self.key(rate)), cpu_ms);
+            let Some(p50_ms) = p50_ms else { return format!("{cpu_ms:.1}") };
+            results.figure(&format!("{}_p50_ms", self.key(rate)), p50_ms);
+            format!("{} ({})", count(cpu_ms), count(p50_ms))
+        });
+        results.row(&row);
+    }
+
+    fn compare(&self, other: &Self, other_name: &str, results: &mut Results) {
+        let row = self.row(format!("{} against {other_name}", self.name), |rate, sample| {
+            let ratio = sample.cpu_ms / other.by_rate[&rate].cpu_ms;
+            results.figure(&format!("{}_over_{}", self.key(rate), other.system.key()), ratio);
+            format!("{ratio:.2} times")
+        });
+        results.row(&row);
+    }
+}
+
+async fn idle(setup: &Setup, seconds: u64) -> anyhow::Result<Sample> {
+    let wait = async |seconds| {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        anyhow::Ok(())
+    };
+    wait(1).await?; // A sender may poll faster just after traffic.
+    let ((), cpu_ms) = cpu::measure(&setup.client, wait(seconds)).await?;
+    Ok(Sample { cpu_ms: cpu_ms / seconds as f64, p50_ms: None, n_missing: 0 })
+}
+
+/// The CPU counts until the last message has arrived, so a sender gains nothing by falling behind.
+async fn live(
+    bench: &Bench,
+    setup: &Setup,
+    groups: Groups,
+    rate: u64,
+    seconds: u64,
+) -> anyhow::Result<Sample> {
+    let url = format!("{}?application_name={}", bench.cluster.url(DATABASE), cpu::PRODUCER);
+    let producers = Producers::connect(&url, rate, groups).await?.irregular();
+    let traffic = async {
+        let whole_time = tokio::time::sleep(Duration::from_secs(seconds));
+        tokio::join!(producers.run(Instant::now(), seconds, &setup.endpoint), whole_time).0
+    };
+    let (deliveries, cpu_ms) = cpu::measure(&setup.client, traffic).await?;
+    Ok(Sample {
+        cpu_ms: cpu_ms / seconds as f64,
+        p50_ms: Some(deliveries.latency(0..seconds).p50_ms),
+        n_missing: deliveries.n_missing(),
+    })
+}

@@ -1,0 +1,99 @@
+//! The database's CPU for a run of the function that is woken for one message.
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc;
+use tokio_postgres::Client;
+
+use super::cpu;
+use crate::endpoint::{Endpoint, LIKE_SQS};
+use crate::figures::Results;
+use crate::load;
+use crate::parts::sources::functions::Functions;
+use crate::parts::{Bench, earlier};
+use crate::programs::Programs;
+
+/// Runs that don't count. Postgres plans a prepared statement anew for its first five calls.
+const WARM_UP: u64 = 8;
+
+/// Lets the function notice that its connections have ended.
+const PAUSE: Duration = Duration::from_millis(30);
+
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
+    let (wakes, _unread) = mpsc::unbounded_channel();
+    let endpoint = Endpoint::with_wakes(LIKE_SQS, Some(wakes))?;
+    let mut relays = vec![Relay::new(bench, &endpoint, "woken", None).await?];
+    if let Some(checkout) = &bench.baseline {
+        relays.push(Relay::new(bench, &endpoint, "woken_baseline", Some(checkout)).await?);
+    }
+    let n_runs = bench.size(30, 5);
+    let mut note = format!(
+        "The database's CPU for a woken run that sends one message, as the mean of {n_runs} runs:\n"
+    );
+    for (connection, is_new) in [("warm", false), ("new", true)] {
+        let mut means = [0.0; 2];
+        for _ in 0..n_runs {
+            for (relay, mean) in relays.iter().zip(&mut means) {
+                if is_new {
+                    relay.disconnect().await?;
+                }
+                *mean += relay.send_one(&endpoint).await? / n_runs as f64;
+            }
+        }
+        let [now, then] = means;
+        results.figure(&format!("load_woken_{connection}_cpu_ms"), now);
+        _ = write!(note, "\n- On a {connection} connection: {now:.1} ms.");
+        if let Some(checkout) = &bench.baseline {
+            let (ratio, name) = (now / then, earlier::name(checkout));
+            results.figure(&format!("load_woken_{connection}_over_baseline"), ratio);
+            _ = write!(note, " That is {ratio:.2} times the {then:.1} ms of {name}.");
+        }
+    }
+    results.note(note);
+    Ok(())
+}
+
+/// The function, with a database of its own.
+struct Relay {
+    client: Client,
+    functions: Functions,
+}
+
+impl Relay {
+    async fn new(
+        bench: &Bench,
+        endpoint: &Endpoint,
+        database: &str,
+        checkout: Option<&Path>,
+    ) -> anyhow::Result<Self> {
+        let client = earlier::database(&bench.cluster, database, checkout).await?;
+        load::define_enqueue(&client).await?;
+        let programs = Programs::new(&bench.cluster.url(database), endpoint, &endpoint.queue_url());
+        let functions = Functions::with_wake_ups(programs.of_checkout(checkout), endpoint);
+        let relay = Self { client, functions };
+        for _ in 0..WARM_UP {
+            relay.send_one(endpoint).await?;
+        }
+        Ok(relay)
+    }
+
+    /// Returns the run's milliseconds of CPU.
+    async fn send_one(&self, endpoint: &Endpoint) -> anyhow::Result<f64> {
+        self.client.execute("SELECT bench_enqueue($1, NULL)", &[&load::numbered_body(0)]).await?;
+        let (_, cpu_ms) =
+            cpu::measure(&self.client, self.functions.wake(&["wake".to_owned()])).await?;
+        let n_sent = endpoint.collect(1, Instant::now()).await.n_messages;
+        anyhow::ensure!(n_sent == 1, "a woken run did not send its message");
+        Ok(cpu_ms)
+    }
+
+    async fn disconnect(&self) -> anyhow::Result<()> {
+        while let Some(pid) = cpu::sessions(&self.client).await?.first() {
+            self.client.execute("SELECT pg_terminate_backend($1)", &[pid]).await?;
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+}
