@@ -9,13 +9,16 @@
 //!
 //! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
 //! `canceller.rs` the cancels, `faults.rs` the faults, `wakes.rs` the wake queue, `catalogue.rs` the sources; `log.rs` writes the history.
+//! `bookmark.rs` makes the bookmark come and go, and `damage.rs` damages that of another outbox.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 
+mod bookmark;
 mod broker;
 mod canceller;
 mod catalogue;
 mod cluster;
+mod damage;
 mod destination;
 mod event;
 mod faults;
@@ -104,6 +107,11 @@ impl Args {
         Round::share(self.seconds)
     }
 
+    /// Whether the campaign must have had some of everything.
+    fn is_long(&self) -> bool {
+        self.messages.is_some() || self.seconds >= summary::ENOUGH_SECONDS
+    }
+
     /// How `make fault` is told the length and the stack.
     fn length(&self) -> String {
         let length = match self.messages {
@@ -143,6 +151,9 @@ async fn main() -> anyhow::Result<ExitCode> {
         println!("a round with {}", if round.has_sources { "sources" } else { "one outbox" });
         let round_began = Instant::now();
         let world = begin(seed, &args, round).await?;
+        let bookmark = tokio::spawn(bookmark::come_and_go(Arc::clone(&world)));
+        let damage = (args.is_long() && !round.has_sources)
+            .then(|| tokio::spawn(damage::run(world.rng("damage"), world.enough.clone())));
         run(&world, &args, round, round_began).await?;
         write(&world).await?;
         let n_transactions = world.n_transactions.load(Ordering::Relaxed);
@@ -150,6 +161,18 @@ async fn main() -> anyhow::Result<ExitCode> {
             &mut counted,
             json!({ "transactions": n_transactions, "wakes": world.wakes.counts() }),
         );
+        let n_wrong = world.n_wrong_bookmarks.load(Ordering::Relaxed);
+        let name = summary::BOOKMARKS[usize::from(round.has_sources)];
+        summary::add(&mut counted, json!({ name: bookmark.await?, "wrong_bookmarks": n_wrong }));
+        if let Some(damage) = damage {
+            match damage.await? {
+                Ok(figures) => summary::add(&mut counted, figures),
+                Err(error) => {
+                    println!("a trial with a damaged bookmark failed: {error:#}");
+                    summary::add(&mut counted, json!({ "failed_damage_trials": 1 }));
+                }
+            }
+        }
         crashes.append(&mut world.crashes.lock().unwrap_or_else(PoisonError::into_inner));
     }
     // The checker is a program of its own, which knows the files only.
@@ -161,10 +184,13 @@ async fn main() -> anyhow::Result<ExitCode> {
 fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
     summary.write(&args.to)?;
     summary.print();
-    let is_long = args.messages.is_some() || args.seconds >= summary::ENOUGH_SECONDS;
+    let is_long = args.is_long();
     summary.ensure_enough(is_long)?;
     if summary.number("rounds_with_sources") > 0 {
         summary.ensure_sources()?;
+    }
+    if is_long {
+        summary.ensure_bookmarks()?;
     }
     // Spread over many sources, no group is sure to be busy.
     if is_long && args.stack == Stack::Endpoint && !args.sources {
@@ -211,6 +237,7 @@ async fn begin(
         slots,
         clock: ClockShift::build().await,
         crashes: Mutex::default(),
+        n_wrong_bookmarks: AtomicUsize::new(0),
         n_committed: AtomicUsize::new(0),
         n_transactions: AtomicU64::new(0),
         backlog: AtomicUsize::new(0),

@@ -126,6 +126,7 @@ async fn process(world: &World, slot: &Slot, login: &str, mut command: Command) 
             _ = tokio::time::timeout(Duration::from_secs(20), process.ended_at_last()).await;
         }
     }
+    world.read_log(&process);
 }
 
 /// The function `relay`, invoked again and again with little time, and ended at its deadline as Lambda does.
@@ -138,7 +139,7 @@ async fn function(world: &World, slot: &Slot, login: &str, command: Command) {
     // A container is taken away after some invocations.
     for _ in 0..rng.u32(5..40) {
         if world.over.is_cancelled() {
-            return;
+            break;
         }
         let time = Duration::from_millis(rng.u64(3000..9000));
         let (time, for_runs) = if world.has_sources {
@@ -162,10 +163,11 @@ async fn function(world: &World, slot: &Slot, login: &str, command: Command) {
             } else {
                 world.log.fatal_fault("out_of_time", login, invoked_at);
             }
-            return;
+            break;
         }
         tokio::time::sleep(Duration::from_millis(rng.u64(0..300))).await;
     }
+    world.read_log(&function.process);
 }
 
 fn command(world: &World, slot: &Slot, login: &str, aws_port: u16) -> Command {

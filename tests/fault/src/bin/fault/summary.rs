@@ -34,6 +34,20 @@ const VIOLATIONS: [&str; 15] = [
     "wrong_cancels",
 ];
 
+/// These must be 0 too. The campaign counts them itself, and a short one has no damage.
+const BOOKMARK_VIOLATIONS: [&str; 6] = [
+    "wrong_bookmarks",
+    "failed_damage_trials",
+    "lost_after_damage",
+    "stuck_after_damage",
+    "surplus_after_damage",
+    "reordered_after_damage",
+];
+
+/// How often the bookmark came and went in the round with one outbox, and in the round with sources.
+pub(crate) const BOOKMARKS: [&str; 2] = ["bookmark", "bookmarks_of_sources"];
+const ENOUGH_BOOKMARKS: u64 = 3;
+
 /// From how long on a campaign must have had some of everything, and how much that is.
 pub(crate) const ENOUGH_SECONDS: u64 = 120;
 const ENOUGH_KINDS: u64 = 14;
@@ -96,7 +110,25 @@ impl Summary {
     }
 
     pub(crate) fn is_clean(&self) -> bool {
-        VIOLATIONS.iter().all(|name| self.number(name) == 0)
+        self.violations().all(|name| self.number(name) == 0)
+    }
+
+    fn violations(&self) -> impl Iterator<Item = &'static str> {
+        let counted = BOOKMARK_VIOLATIONS.into_iter().filter(|&name| self.0.contains_key(name));
+        VIOLATIONS.into_iter().chain(counted)
+    }
+
+    /// The bookmark must have come and gone, and some damage must have hidden a message.
+    pub(crate) fn ensure_bookmarks(&self) -> anyhow::Result<()> {
+        for counts in BOOKMARKS.into_iter().filter_map(|name| self.0.get(name)) {
+            let n_ended = counts["ended"].as_u64();
+            ensure!(n_ended >= Some(ENOUGH_BOOKMARKS), "too few bookmarks came and went: {counts}");
+        }
+        if let Some(damage) = self.0.get("damage") {
+            ensure!(damage["hidden"].as_u64() > Some(0), "no damage hid a message");
+            ensure!(damage["errors_logged"].as_u64() > Some(0), "no relay logged the damage");
+        }
+        Ok(())
     }
 
     /// A campaign in which nothing happened proves nothing, whatever the checker finds.
@@ -183,6 +215,10 @@ impl Summary {
         for (title, name) in [
             ("faults by kind", "faults_by_kind"),
             ("wakes", "wakes"),
+            ("the bookmark", BOOKMARKS[0]),
+            ("the bookmarks of sources", BOOKMARKS[1]),
+            ("damage to the bookmark of another outbox", "damage"),
+            ("hidden messages by kind of damage", "hidden_by_damage"),
             ("requests with ten or more messages of one group", "full_requests"),
             ("copies by window", "copies_by_window"),
         ] {
@@ -193,7 +229,7 @@ impl Summary {
         }
         println!("{:>22}  {}", "copies", self.number("copies"));
         println!("must be 0");
-        for name in VIOLATIONS {
+        for name in self.violations() {
             println!("{name:>22}  {}", self.number(name));
         }
         for (of, examples) in self.0["examples"].as_object().into_iter().flatten() {

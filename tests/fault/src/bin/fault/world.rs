@@ -1,12 +1,13 @@
 //! What all parts of a round share.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use outbox_tests::{ClockShift, Ended};
+use outbox_tests::{ClockShift, Ended, Process};
 use rustix::process::Signal;
 use tokio_util::sync::CancellationToken;
 
+use crate::bookmark;
 use crate::broker::Broker;
 use crate::cluster::Cluster;
 use crate::destination::Destination;
@@ -32,6 +33,8 @@ pub(crate) struct World {
     pub(crate) clock: ClockShift,
     /// Relays that ended by themselves, with their last words.
     pub(crate) crashes: Mutex<Vec<String>>,
+    /// How often relays found the bookmark wrong. They repair it, so the checker might not notice.
+    pub(crate) n_wrong_bookmarks: AtomicUsize,
     /// Messages whose transaction was committed.
     pub(crate) n_committed: AtomicUsize,
     pub(crate) n_transactions: AtomicU64,
@@ -57,6 +60,11 @@ impl World {
                 format!("{login}: code {:?}, signal {:?}: {last_words}", ended.code, ended.signal);
             self.crashes.lock().unwrap_or_else(PoisonError::into_inner).push(crash);
         }
+    }
+
+    /// Reads the log of a relay that has done its work.
+    pub(crate) fn read_log(&self, relay: &Process) {
+        self.n_wrong_bookmarks.fetch_add(bookmark::n_errors(&relay.output()), Ordering::Relaxed);
     }
 
     /// A random source of its own for each part, so that what one does leaves the others' as they are.

@@ -1,0 +1,73 @@
+//! Compares what the damaged outbox holds with what the endpoint has accepted.
+
+use std::collections::HashMap;
+
+pub(super) struct Enqueued {
+    pub(super) id: String,
+    pub(super) body: String,
+    pub(super) group: Option<String>,
+    pub(super) was_hidden: bool,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Verdict {
+    /// Messages that did not arrive as they were enqueued.
+    pub(super) lost: usize,
+    /// Copies, and messages that nobody enqueued.
+    pub(super) surplus: usize,
+    /// Messages that a later one of their group overtook, although they were not hidden.
+    pub(super) reordered: usize,
+    /// This is the only thing that damage excuses.
+    pub(super) hidden_and_overtaken: usize,
+}
+
+/// `enqueued` is in the table's order. `accepted` has ids and bodies in the order of arrival.
+pub(super) fn judge(enqueued: &[Enqueued], accepted: &[(&str, &str)]) -> Verdict {
+    let places: HashMap<_, _> =
+        accepted.iter().enumerate().rev().map(|(place, &it)| (it, place)).collect();
+    let mut verdict = Verdict { surplus: accepted.len(), ..Verdict::default() };
+    let mut first_of_later: HashMap<&str, usize> = HashMap::new();
+    for message in enqueued.iter().rev() {
+        let Some(&place) = places.get(&(&*message.id, &*message.body)) else {
+            verdict.lost += 1;
+            continue;
+        };
+        verdict.surplus -= 1;
+        let Some(group) = &message.group else { continue };
+        let first = first_of_later.entry(group).or_insert(place);
+        if place <= *first {
+            *first = place;
+        } else if message.was_hidden {
+            verdict.hidden_and_overtaken += 1;
+        } else {
+            verdict.reordered += 1;
+        }
+    }
+    verdict
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One group has the messages a, b and c, and b was hidden.
+    fn verdict(arrivals: &str) -> Verdict {
+        let enqueued = ["a", "b", "c"].map(|id| Enqueued {
+            id: id.into(),
+            body: String::new(),
+            group: Some("g".into()),
+            was_hidden: id == "b",
+        });
+        judge(&enqueued, &arrivals.split(' ').map(|id| (id, "")).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_hidden_message_may_be_overtaken_and_nothing_else_is_excused() {
+        let clean = Verdict::default;
+        assert_eq!(verdict("a b c"), clean());
+        assert_eq!(verdict("a c b"), Verdict { hidden_and_overtaken: 1, ..clean() });
+        assert_eq!(verdict("b a c"), Verdict { reordered: 1, ..clean() });
+        assert_eq!(verdict("a c"), Verdict { lost: 1, ..clean() });
+        assert_eq!(verdict("a b c b x"), Verdict { surplus: 2, ..clean() });
+    }
+}
