@@ -3,14 +3,16 @@
 -- While any snapshot is open, the indexes keep an entry for every message sent since. A query that starts at the beginning of an index
 -- has to visit them all. The bookmark holds a lower bound for each index, and relays move it forward as they work.
 --
--- It is never a guess. In every snapshot, each unfinished message is in at least one of these places:
+-- On an ordinary day there is none. A relay starts it when plain scans have become slow, and drops it when they are quick again.
+-- Meanwhile relays compare it with the table, so a wrong bookmark can only delay a message.
+--
+-- In every snapshot, each unfinished message is in at least one of these places:
 --
 --   1. Within the bookmark's bounds.
 --   2. At an id that the bookmark has not read yet: next_id or higher.
 --   3. In outbox.late_message. Triggers note each message that is inserted or changed with an id below outbox.late_below.
 --   4. At an id that a transaction could write without such a note, because it began before late_below was raised. The bookmark lists
 --      the transactions that were open. Once one has ended, the ids from its bound on count as unread again.
---      bookmark_transactions.sql keeps that list.
 --
 -- Without a valid bookmark, queries start at the beginning of each index. bookmark_read.sql reads it, and bookmark_move.sql moves it.
 
@@ -25,10 +27,10 @@ CREATE TABLE IF NOT EXISTS outbox.relay_bookmark (
     bounds            jsonb NOT NULL,
     PRIMARY KEY (moved_by)
 );
-COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. Deleting its row is safe: relays make a new one.';
+COMMENT ON TABLE outbox.relay_bookmark IS 'Where the unfinished messages are, so that relays skip those already sent. It is empty unless plain scans are slow. Deleting its row is safe.';
 COMMENT ON COLUMN outbox.relay_bookmark.moved_by IS 'The transaction that wrote it. Each move inserts a new row, because an open snapshot would make readers visit every updated version.';
 COMMENT ON COLUMN outbox.relay_bookmark.moved_at IS 'When it was written; for people.';
-COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog rows of the two triggers that fill outbox.late_message. If one was disabled since, it differs and the bookmark is ignored.';
+COMMENT ON COLUMN outbox.relay_bookmark.trigger_version IS 'The catalog rows of the two triggers that fill outbox.late_message, and the file of that table. If a trigger was disabled or the table truncated since, it differs and the bookmark is ignored.';
 COMMENT ON COLUMN outbox.relay_bookmark.late_below IS 'The value of the sequence outbox.late_below when it was written.';
 COMMENT ON COLUMN outbox.relay_bookmark.next_id IS 'The first id that it has not read.';
 COMMENT ON COLUMN outbox.relay_bookmark.open_transactions IS 'For each transaction that was open, the lowest id that it can have written without a row in outbox.late_message.';
@@ -41,14 +43,28 @@ CREATE TABLE IF NOT EXISTS outbox.late_message (
     PRIMARY KEY (written_by, note_id)
 );
 COMMENT ON TABLE outbox.late_message IS 'Messages that were inserted or changed behind the bookmark, such as retries and redrives. Relays delete the rows. If you delete any, delete the bookmark too.';
-COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message, or a long one that may have.';
+COMMENT ON COLUMN outbox.late_message.written_by IS 'The transaction that wrote the message.';
 COMMENT ON COLUMN outbox.late_message.id IS 'The id of the message.';
 COMMENT ON COLUMN outbox.late_message.note_id IS 'Random, so that the rows of a subscriber never collide with those of its publisher.';
 
 -- A sequence, because every transaction sees its new value at once, whatever its isolation level.
-CREATE SEQUENCE outbox.late_below MINVALUE -9223372036854775808 OWNED BY outbox.relay_bookmark.late_below;
-COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It numbers nothing.';
-DO $start$ BEGIN PERFORM setval('outbox.late_below', -9223372036854775808); END $start$;
+CREATE SEQUENCE IF NOT EXISTS outbox.late_below MINVALUE 0 OWNED BY outbox.relay_bookmark.late_below;
+COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It is 0 while there is no bookmark, and numbers nothing.';
+DO $start$ BEGIN PERFORM setval('outbox.late_below', 0); END $start$;
+
+-- wasted_reads counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
+-- needs such entries, it skips them, but still reads their pages until the next vacuum. Each of those pages counts as four entries.
+-- A scan is allowed four pages to find its start, and one for every ten unfinished messages.
+--
+-- Postgres resets these counters only between transactions, so the difference within one is exact.
+CREATE OR REPLACE VIEW outbox.bookmark_state AS
+SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, false) AS is_in_use,
+       (SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)
+                            + 4 * (pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i)
+                                   - pg_stat_get_xact_tuples_fetched(i) / 10)), 0)::bigint
+        FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
+                          to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i) AS wasted_reads;
+COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
@@ -56,7 +72,7 @@ AS $function$
 BEGIN
     -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
     -- a login that may not read it gets no error.
-    IF NEW.id < pg_sequence_last_value('outbox.late_below') THEN
+    IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN
         INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
     END IF;
     RETURN NULL;
@@ -65,15 +81,23 @@ $function$;
 COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
 
 -- AFTER, so that the transaction has its id before it reads late_below. Every enqueue prepares this condition anew, so keep it short.
-CREATE TRIGGER message_inserted_late AFTER INSERT ON outbox.message FOR EACH ROW
+CREATE OR REPLACE TRIGGER message_inserted_late AFTER INSERT ON outbox.message FOR EACH ROW
     WHEN ((NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
     EXECUTE FUNCTION outbox.note_late_message();
 
--- The bounds depend on these columns. A claim changes none of them.
-CREATE TRIGGER message_updated_late
-    AFTER UPDATE OF id, destination, message_group, created_at, available_at, first_failed_at, dispatched_at, dead_at, holds_group
-    ON outbox.message FOR EACH ROW
-    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
+-- The bounds depend on these columns, and a claim changes none of them. UPDATE OF would miss the changes that another trigger or
+-- pglogical makes.
+CREATE OR REPLACE TRIGGER message_updated_late AFTER UPDATE ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE
+          AND (OLD.dispatched_at IS NOT NULL
+               OR NEW.id <> OLD.id
+               OR NEW.destination <> OLD.destination
+               OR NEW.message_group IS DISTINCT FROM OLD.message_group
+               OR NEW.created_at <> OLD.created_at
+               OR NEW.available_at IS DISTINCT FROM OLD.available_at
+               OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
+               OR NEW.dead_at IS DISTINCT FROM OLD.dead_at
+               OR NEW.holds_group <> OLD.holds_group))
     EXECUTE FUNCTION outbox.note_late_message();
 
 ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late, ENABLE ALWAYS TRIGGER message_updated_late;

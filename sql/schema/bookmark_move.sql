@@ -1,4 +1,5 @@
--- Moves the bookmark of bookmark.sql. A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
+-- Starts, moves and drops the bookmark of bookmark.sql.
+-- A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
 --
 -- It takes two transactions because the second one's id must be drawn after late_below was raised. Every writer that saw the old
 -- late_below then has a lower transaction id, so the move can list it as open.
@@ -14,11 +15,56 @@ BEGIN
     IF current_setting('transaction_read_only') = 'on' OR row_security_active('outbox.message') THEN
         RETURN false;
     END IF;
+    -- A table that was rewritten looks empty to an earlier snapshot, so the lock must come before the snapshots of the move.
+    LOCK outbox.message, outbox.late_message, outbox.relay_bookmark IN ACCESS SHARE MODE;
     SET LOCAL synchronous_commit = off; -- If a crash loses the move, the bookmark before it is still valid.
     RETURN pg_try_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
 END
 $function$;
-COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for nobody.';
+COMMENT ON FUNCTION outbox.lock_bookmark IS 'Part of outbox.move_bookmark: whether this transaction may change the bookmark. It waits for no other relay.';
+
+CREATE OR REPLACE FUNCTION outbox.scans_are_slow() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    slow_from    CONSTANT integer := 4000;
+    certain_from CONSTANT integer := 200000;
+    at_start     bigint;
+    wasted       bigint;
+    names        text[];
+BEGIN
+    -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+    FOR pass IN 1..2 LOOP
+        SELECT wasted_reads INTO at_start FROM outbox.bookmark_state;
+        names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
+        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
+        EXIT WHEN wasted >= certain_from;
+
+        -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
+        PERFORM sum(sample.attempts)
+        FROM unnest(names) AS name
+        CROSS JOIN LATERAL (
+            (SELECT m.attempts FROM outbox.message AS m
+             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+             LIMIT 1000)
+            UNION ALL
+            (SELECT m.attempts FROM outbox.message AS m
+             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) DESC
+             LIMIT 1000)
+        ) AS sample;
+        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
+        EXIT WHEN wasted NOT BETWEEN slow_from AND certain_from;
+    END LOOP;
+    RETURN wasted >= slow_from;
+EXCEPTION WHEN query_canceled THEN
+    RETURN true; -- It ran into the statement's time limit.
+END
+$function$;
+COMMENT ON FUNCTION outbox.scans_are_slow IS 'Part of outbox.prepare_bookmark: whether scans without a bookmark pass thousands of finished messages.';
 
 CREATE OR REPLACE FUNCTION outbox.prepare_bookmark(is_stale boolean) RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
@@ -31,7 +77,9 @@ DECLARE
     n_unread     numeric;
     n_deleted    bigint;
 BEGIN
-    IF NOT outbox.lock_bookmark() THEN
+    IF NOT (is_stale OR (SELECT is_in_use FROM outbox.bookmark_state)) THEN
+        RETURN false;
+    ELSIF NOT outbox.lock_bookmark() THEN
         RETURN false;
     END IF;
     mark := outbox.read_bookmark();
@@ -50,13 +98,14 @@ BEGIN
         -- The bookmark is invalid, or the ids were restarted. It must be gone before a later call lowers late_below.
         DELETE FROM outbox.relay_bookmark;
         RETURN false;
-    ELSIF mark.trigger_version IS NULL OR last_id IS NULL THEN
-        RETURN false;
     ELSE
-        -- The first bookmark reads every message, so it needs no notes.
+        -- A new bookmark reads every unfinished message, so it needs no notes.
         DELETE FROM outbox.late_message WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox.late_message LIMIT most_deleted));
         GET DIAGNOSTICS n_deleted = ROW_COUNT;
         IF n_deleted = most_deleted THEN
+            RETURN false;
+        ELSIF mark.trigger_version IS NULL OR coalesce(last_id, 0) <= 0 OR NOT outbox.scans_are_slow() THEN
+            PERFORM setval('outbox.late_below', 0) FROM outbox.bookmark_state WHERE is_in_use;
             RETURN false;
         END IF;
     END IF;
@@ -64,7 +113,7 @@ BEGIN
     RETURN true;
 END
 $function$;
-COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale.';
+COMMENT ON FUNCTION outbox.prepare_bookmark IS 'Whether to call outbox.move_bookmark next. That is so if many messages are new, or if the caller has sent many and says is_stale. Without a bookmark, it is so only if scans are slow.';
 
 CREATE OR REPLACE FUNCTION outbox.tighten_bounds(bounds jsonb, most_groups integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE
@@ -158,12 +207,31 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.list_more_groups IS 'Part of outbox.move_bookmark: for one destination that had too many groups to list and now has room, reads its next unlisted messages.';
 
+-- from_id is the lowest id that a transaction can have written without a note. One that the stored bookmark does not list began after it.
+CREATE OR REPLACE FUNCTION outbox.list_open_transactions(stored outbox.relay_bookmark, snapshot pg_snapshot, own_xid xid8) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    RETURN coalesce((
+        SELECT jsonb_object_agg(t.xid, coalesce(stored.open_transactions -> t.xid, jsonb_build_object('from_id', stored.late_below)))
+        FROM (
+            -- A snapshot lists the open transactions only below its xmax.
+            SELECT pg_snapshot_xip(snapshot)::text
+            UNION ALL
+            SELECT generate_series(pg_snapshot_xmax(snapshot)::text::bigint, own_xid::text::bigint - 1)::text
+        ) AS t (xid)
+    ), '{}');
+END
+$function$;
+COMMENT ON FUNCTION outbox.list_open_transactions IS 'Part of outbox.move_bookmark: the transactions with a lower id than own_xid that are open in the snapshot.';
+
 CREATE OR REPLACE FUNCTION outbox.move_bookmark() RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_hashjoin = on SET jit = off
 SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
+    lowest_id   CONSTANT bigint := -9223372036854775808;
     most_ids    CONSTANT numeric := 100000;
     most_groups CONSTANT integer := 2000;
     late_below  bigint;
@@ -171,33 +239,59 @@ DECLARE
     mark        record;
     next_id     bigint;
     bounds      jsonb;
-    listed      record;
+    ids         bigint[];
+    is_behind   boolean;
     still_open  jsonb;
 BEGIN
     IF NOT outbox.lock_bookmark() THEN
         RETURN false;
     END IF;
     -- These three must stay in this order.
-    late_below := pg_sequence_last_value('outbox.late_below');
+    late_below := nullif(pg_sequence_last_value('outbox.late_below'), 0);
     own_xid := pg_current_xact_id();
     mark := outbox.read_bookmark();
     IF late_below IS NULL OR mark.trigger_version IS NULL OR NOT mark.is_valid AND (mark.stored).moved_by IS NOT NULL THEN
         RETURN false;
     END IF;
 
-    SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
-    listed := outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
-    bounds := outbox.widen_bounds(listed.new_bounds, mark.unread_from, next_id, mark.late_ids);
+    -- Every id is unread at the start, and again after the end of a transaction that was open then.
+    IF mark.unread_from = lowest_id THEN
+        BEGIN
+            ids := outbox.unfinished_ids();
+        EXCEPTION WHEN query_canceled THEN
+            NULL; -- It ran into the statement's time limit, so read the table in steps.
+        END;
+    END IF;
+    IF ids IS NOT NULL THEN
+        next_id := late_below;
+        bounds := outbox.widen_bounds('{}', NULL, NULL, ids);
+        is_behind := true; -- Most of the transactions that are open now end in a moment.
+    ELSE
+        SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
+        SELECT * INTO bounds, is_behind FROM outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
+        bounds := outbox.widen_bounds(bounds, mark.unread_from, next_id, mark.late_ids);
+    END IF;
     bounds := outbox.tighten_bounds(bounds, most_groups);
-
     still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);
-    still_open := outbox.narrow_long_transaction(still_open, next_id);
 
     DELETE FROM outbox.late_message WHERE ctid = ANY (mark.late_rows);
     DELETE FROM outbox.relay_bookmark AS b WHERE b.moved_by = (mark.stored).moved_by;
     INSERT INTO outbox.relay_bookmark (moved_by, trigger_version, late_below, next_id, open_transactions, bounds)
     VALUES (own_xid, mark.trigger_version, late_below, next_id, still_open, bounds);
-    RETURN next_id < late_below OR listed.is_behind;
+    RETURN next_id < late_below OR is_behind;
 END
 $function$;
 COMMENT ON FUNCTION outbox.move_bookmark IS 'Moves the bookmark past up to 100,000 ids. Returns whether it is still behind.';
+
+-- It reads nothing of the bookmark, so it works however damaged that is. The next prepare_bookmark starts a new one or ends the notes.
+CREATE OR REPLACE FUNCTION outbox.drop_bookmark() RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- A move that is under way would write the bookmark again.
+    PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
+    DELETE FROM outbox.relay_bookmark;
+    RETURN FOUND;
+END
+$function$;
+COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is wrong or no longer needed. Returns whether there was one.';

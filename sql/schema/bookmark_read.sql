@@ -14,7 +14,10 @@ DECLARE
     ended     xid8[];
 BEGIN
     snapshot := pg_current_snapshot();
-    SELECT string_agg(t.oid || '/' || t.xmin, ' ' ORDER BY t.tgname) INTO trigger_version
+    -- TRUNCATE and rewrites hide the notes from this snapshot, and give the table a new file. This query locks it, so none can follow.
+    PERFORM FROM outbox.late_message LIMIT 0;
+    SELECT string_agg(t.oid || '/' || t.xmin, ' ' ORDER BY t.tgname) || ' ' || pg_relation_filenode('outbox.late_message')
+    INTO trigger_version
     FROM pg_catalog.pg_trigger AS t
     WHERE t.tgrelid = 'outbox.message'::regclass AND t.tgname IN ('message_inserted_late', 'message_updated_late') AND t.tgenabled = 'A'
     HAVING count(*) = 2;
@@ -50,6 +53,25 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored bookmark, and the messages that it does not cover in this snapshot.';
+
+CREATE OR REPLACE FUNCTION outbox.unfinished_ids() RETURNS bigint[]
+LANGUAGE sql STABLE
+AS $function$
+    SELECT CASE WHEN count(*) <= 100000 THEN coalesce(array_agg(id), '{}') END
+    FROM (
+        (SELECT m.id FROM outbox.message AS m
+         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, m.id)
+        UNION ALL
+        (SELECT m.id FROM outbox.message AS m
+         WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)))
+        UNION ALL
+        (SELECT m.id FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
+        LIMIT 100001
+    ) AS unfinished
+$function$;
+COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages, or NULL if there are over 100,000. It saves reading the whole table.';
 
 CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
     bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
@@ -129,29 +151,41 @@ LANGUAGE plpgsql STABLE ROWS 1
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    highest_id CONSTANT bigint := 9223372036854775807;
-    mark       CONSTANT record := outbox.read_bookmark();
-    known      jsonb;
+    unread_from bigint := -9223372036854775808;
+    known       jsonb := '{}';
+    mark        record;
+    ids         bigint[];
+    tight       jsonb;
 BEGIN
-    IF mark.is_valid THEN
-        -- Comparing ids is quicker than counting. The offset allows for a few rows that were imported with high ids.
-        PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id OFFSET most_unread / 100 LIMIT 1;
-        IF NOT FOUND THEN
-            known := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, highest_id, mark.late_ids);
-            RETURN QUERY SELECT * FROM outbox.unpack_bounds(known) AS b WHERE names IS NULL OR b.destination = ANY (names);
+    IF pg_sequence_last_value(to_regclass('outbox.late_below')) > 0 THEN
+        mark := outbox.read_bookmark();
+        IF mark.is_valid AND mark.unread_from = unread_from THEN
+            -- A transaction has ended that is older than the bookmark, so it can have written any id.
+            ids := outbox.unfinished_ids();
+            tight := CASE WHEN ids IS NOT NULL THEN outbox.widen_bounds('{}', NULL, NULL, ids) END;
+        ELSIF mark.is_valid THEN
+            -- Comparing ids is quicker than counting. The offset allows for a few rows that were imported with high ids.
+            PERFORM FROM outbox.message AS m WHERE m.id >= mark.unread_from + most_unread ORDER BY m.id OFFSET most_unread / 100 LIMIT 1;
+            IF NOT FOUND THEN
+                tight := outbox.widen_bounds((mark.stored).bounds, mark.unread_from, 9223372036854775807, mark.late_ids);
+            END IF;
+        END IF;
+        IF tight IS NOT NULL THEN
+            RETURN QUERY SELECT * FROM outbox.unpack_bounds(tight) AS b WHERE names IS NULL OR b.destination = ANY (names);
             RETURN;
         END IF;
+        unread_from := mark.unread_from;
+        known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
     END IF;
 
-    -- There is too much to read, so an unread message can be in any destination, group or time. Only its id is bounded.
-    known := outbox.widen_bounds((mark.stored).bounds, NULL, NULL, mark.late_ids);
+    -- There is no bookmark, or too much to read. So an unread message can be in any destination, group or time.
     IF names IS NULL THEN
         WITH RECURSIVE fresh (name) AS (
             SELECT '' COLLATE "C"
             UNION ALL
             SELECT (SELECT m.destination
                     FROM outbox.message AS m
-                    WHERE m.destination > fresh.name AND m.id >= mark.unread_from
+                    WHERE m.destination > fresh.name AND m.id >= unread_from
                       AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
                     ORDER BY m.destination, m.id
                     LIMIT 1)
@@ -175,9 +209,9 @@ BEGIN
         WHERE found.name <> '';
     END IF;
     RETURN QUERY
-        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, mark.unread_from),
+        SELECT name, least((known #>> ARRAY[name, 'fresh_from'])::bigint, unread_from),
                timestamptz '-infinity', timestamptz '-infinity', coalesce(known #> ARRAY[name, 'groups'], '{}'),
-               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, mark.unread_from)
+               least((known #>> ARRAY[name, 'unlisted_from'])::bigint, unread_from)
         FROM (SELECT DISTINCT unnest(names)) AS asked (name);
 END
 $function$;

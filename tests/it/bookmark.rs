@@ -1,7 +1,8 @@
 //! The bookmark hides no unfinished message, whoever writes it and however late. `plan/pinned.rs` shows what it saves.
 
+mod damaged;
+mod on_demand;
 mod random;
-mod small;
 
 use outbox_store::{GroupQuota, Store, Wanted};
 use outbox_tests::Database;
@@ -9,11 +10,18 @@ use tokio_postgres::Client;
 
 use crate::claim::{TERMS, quota, try_claim_of};
 
-/// A database whose bookmark lists only its own open transactions.
+/// A database in which any move starts a bookmark, as if scans were slow.
+pub(crate) async fn slow_database() -> Database {
+    let db = Database::fresh().await;
+    db.run("CREATE OR REPLACE FUNCTION outbox.scans_are_slow() RETURNS boolean LANGUAGE sql RETURN true").await;
+    db
+}
+
+/// A slow database whose bookmark lists only its own open transactions.
 ///
 /// The real list has those of the whole server. One of another test could end at any time, and make read messages unread again.
 pub(crate) async fn undisturbed_database() -> Database {
-    let db = Database::fresh().await;
+    let db = slow_database().await;
     db.run(include_str!("bookmark/own_transactions.sql")).await;
     db
 }
@@ -40,14 +48,6 @@ async fn traffic_passes(db: &Database, store: &Store) {
         .await;
     catch_up(store).await;
     assert_eq!(db.value::<i64>("SELECT next_id FROM outbox.relay_bookmark").await, ids[299]);
-}
-
-/// Makes a transaction count as long at once, and after a few ids.
-async fn narrow_early(db: &Database) {
-    let function: String =
-        db.value("SELECT pg_get_functiondef('outbox.narrow_long_transaction'::regproc)").await;
-    let eager = function.replace("'5 seconds'", "'0'").replace("numeric := 5000", "numeric := 1");
-    db.run(&eager).await;
 }
 
 async fn claimed_ids(store: &Store, destination: &str) -> Vec<i64> {
@@ -83,56 +83,96 @@ async fn a_long_transaction_that_enqueued_is_found_at_its_commit_and_keeps_its_p
     assert_eq!(claimed_ids(&store, "orders").await, [302]);
 }
 
-/// Opens a transaction that runs `sql`, and lets 600 messages pass. Returns it, and the first id that its end makes unread.
-async fn outlast(db: &Database, store: &Store, sql: &str) -> (Client, i64) {
-    let long = db.connect().await;
-    long.batch_execute(&format!("BEGIN; {sql}")).await.unwrap();
-    let xid: String =
-        long.query_one("SELECT pg_current_xact_id()::text", &[]).await.unwrap().get(0);
-    traffic_passes(db, store).await;
-    traffic_passes(db, store).await;
-    let from_id = format!(
-        "SELECT (open_transactions #>> '{{{xid},from_id}}')::bigint FROM outbox.relay_bookmark"
-    );
-    (long, db.value(&from_id).await)
+#[tokio::test]
+async fn the_writes_of_a_long_transaction_are_found_whether_it_is_older_than_the_bookmark_or_not() {
+    for is_older in [false, true] {
+        let db = undisturbed_database().await;
+        let store = db.store();
+        db.pending(302).await;
+        db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+        if !is_older {
+            catch_up(&store).await;
+        }
+        let long = db.connect().await;
+        long.batch_execute(&format!(
+            "BEGIN; UPDATE outbox.message SET dispatched_at = NULL WHERE id = 1;
+             DELETE FROM outbox.message WHERE id = 302;
+             INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (302, 'orders', 't', '1');
+             SAVEPOINT inner_part; {INSERT} VALUES ('orders', 't', '2', NULL)"
+        ))
+        .await
+        .unwrap();
+        traffic_passes(&db, &store).await;
+        traffic_passes(&db, &store).await;
+
+        long.batch_execute("COMMIT").await.unwrap();
+        assert_eq!(uncovered(&db.client).await, [0; 0]);
+        catch_up(&store).await;
+        assert_eq!(uncovered(&db.client).await, [0; 0]);
+        assert_eq!(claimed_ids(&store, "orders").await, [1, 302, 303]);
+    }
 }
 
 #[tokio::test]
-async fn the_end_of_a_long_transaction_finds_its_writes_without_reading_what_was_sent_since() {
+async fn with_too_many_unfinished_messages_to_list_the_bookmark_is_built_in_steps() {
+    let db = undisturbed_database().await;
+    let function: String =
+        db.value("SELECT pg_get_functiondef('outbox.unfinished_ids'::regproc)").await;
+    db.run(&function.replace("100000", "10").replace("100001", "11")).await;
+    let long = db.connect().await;
+    long.batch_execute(&format!("BEGIN; {INSERT} VALUES ('other', 't', '1', 'g')")).await.unwrap();
+    db.insert(30, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
+    traffic_passes(&db, &db.store()).await;
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+    long.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+}
+
+#[tokio::test]
+async fn a_message_that_another_trigger_makes_due_is_found() {
     let db = undisturbed_database().await;
     let store = db.store();
-    narrow_early(&db).await;
+    db.run(
+        "CREATE FUNCTION make_due() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.available_at := NULL; RETURN NEW; END';
+         CREATE TRIGGER make_due BEFORE UPDATE OF correlation_id ON outbox.message FOR EACH ROW EXECUTE FUNCTION make_due();
+         SELECT outbox.enqueue('orders', 't', '{}', available_at => now() + interval '1 day')",
+    )
+    .await;
     traffic_passes(&db, &store).await;
-    db.pending(2).await;
-    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 300").await;
-    let writes = format!(
-        "UPDATE outbox.message SET dispatched_at = NULL WHERE id = 301;
-         DELETE FROM outbox.message WHERE id = 302;
-         INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (302, 'orders', 't', '1');
-         SAVEPOINT inner_part; {INSERT} VALUES ('orders', 't', '2', NULL)"
-    );
-    let (long, from_id) = outlast(&db, &store, &writes).await;
-    assert!(from_id > 900, "{from_id}");
-
-    long.batch_execute("COMMIT").await.unwrap();
+    db.run("UPDATE outbox.message SET correlation_id = 'paid' WHERE id = 1").await;
     assert_eq!(uncovered(&db.client).await, [0; 0]);
     catch_up(&store).await;
-    assert_eq!(uncovered(&db.client).await, [0; 0]);
-    assert_eq!(claimed_ids(&store, "orders").await, [301, 302, 303]);
+    assert_eq!(claimed_ids(&store, "orders").await, [1]);
+    assert_eq!(
+        db.value::<i64>("SELECT count(*) FROM outbox.late_message").await,
+        0,
+        "a claim needs no note"
+    );
 }
 
 #[tokio::test]
-async fn a_long_transaction_with_too_many_writes_to_note_is_read_again_from_its_start() {
-    let db = undisturbed_database().await;
-    let store = db.store();
-    narrow_early(&db).await;
-    traffic_passes(&db, &store).await;
-    let bulk = format!("{INSERT} SELECT 'orders', 't', '1', NULL FROM generate_series(1, 20001)");
-    let (long, from_id) = outlast(&db, &store, &bulk).await;
-    assert_eq!(from_id, 300);
-
-    long.batch_execute("COMMIT").await.unwrap();
-    assert_eq!(uncovered(&db.client).await, [0; 0]);
+async fn a_move_or_a_scan_that_waits_for_a_rewrite_of_the_notes_misses_none() {
+    for query in ["SELECT outbox.move_bookmark()", "SELECT FROM outbox.bounds(NULL)"] {
+        let db = undisturbed_database().await;
+        traffic_passes(&db, &db.store()).await;
+        db.run("UPDATE outbox.message SET dispatched_at = NULL WHERE id = 1").await;
+        let (rewriter, relay) = (db.connect().await, db.connect().await);
+        rewriter
+            .batch_execute("BEGIN; ALTER TABLE outbox.late_message SET UNLOGGED")
+            .await
+            .unwrap();
+        let commit = async {
+            let waits = "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation')";
+            outbox_tests::eventually("the wait", async || {
+                db.value::<bool>(waits).await.then_some(())
+            })
+            .await;
+            rewriter.batch_execute("COMMIT").await.unwrap();
+        };
+        let (n_rows, ()) = tokio::join!(relay.execute(query, &[]), commit);
+        assert_eq!(n_rows.unwrap(), 1, "{query}");
+        assert_eq!(uncovered(&db.client).await, [0; 0], "{query}");
+    }
 }
 
 #[tokio::test]
@@ -159,6 +199,7 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
         "ALTER TABLE outbox.message DISABLE TRIGGER message_inserted_late; {old};
          ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late",
         "ALTER SEQUENCE outbox.late_below RESTART; {old}",
+        "{old}; TRUNCATE outbox.late_message",
         "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at", // As a replicated row.
         "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.relay_bookmark",
     ] {

@@ -62,3 +62,16 @@ async fn a_message_that_waits_is_found_behind_any_number_of_scheduled_ones() {
     let left = left(&db, Duration::ZERO).await;
     assert_eq!(left[&("orders".to_owned(), Reason::Due)], 1, "{left:?}");
 }
+
+#[tokio::test]
+async fn infinite_times_break_no_query_of_the_relay() {
+    let db = Database::fresh().await;
+    db.insert(5, "'orders'", "CASE WHEN i > 2 THEN 'g' || i / 4 END").await;
+    db.run("UPDATE outbox.message SET available_at = CASE id % 2 WHEN 0 THEN 'infinity' ELSE '-infinity' END::timestamptz").await;
+    let left = left(&db, Duration::ZERO).await;
+    let counts = [Reason::Scheduled, Reason::BehindScheduled, Reason::Due]
+        .map(|it| left[&("orders".to_owned(), it)]);
+    assert_eq!(counts, [2, 1, 2]);
+    assert_eq!(db.store().due().await.unwrap().len(), 1);
+    assert!(db.store().next_wake(&["orders".to_owned()], None, 0).await.unwrap().is_some());
+}

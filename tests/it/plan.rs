@@ -10,6 +10,7 @@ use crate::claim::{claim, claim_of_both, quota};
 use crate::statement;
 
 mod blocked;
+mod kept;
 mod million;
 mod pinned;
 
@@ -127,12 +128,11 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ("unlocked", vec![ids.to_owned()]),
         ("isolate", vec![format!("{TOKEN}, 1")]),
         ("claimable", vec!["ARRAY['orders'], 100, 50".to_owned()]),
-        ("unfinished", vec![String::new()]),
+        ("unfinished", vec!["true".to_owned()]),
         ("not_sent", vec!["ARRAY['orders'], 10000, 1000".to_owned()]),
         ("next_wake", vec!["ARRAY['orders'], 0, 0".to_owned()]),
         ("due", vec![String::new()]),
-        ("due_small", vec![String::new()]),
-        ("glance", vec!["0".to_owned()]),
+        ("missed", vec!["NULL, 1000".to_owned(), "7, 1000".to_owned()]),
     ]
 }
 

@@ -197,12 +197,12 @@ impl Shared {
     }
 
     /// Takes note of the steps that begin in these bytes, and hands out the trap that one of them springs.
-    fn passes(&self, bytes: &[u8]) -> Option<Arc<Snare>> {
+    fn passes(&self, bytes: &[u8], prepared: &steps::Prepared) -> Option<Arc<Snare>> {
         let (mut armed, mut seen) = (lock(&self.armed), lock(&self.seen));
         if armed.is_none() && seen.is_none() {
             return None;
         }
-        for step in steps::begun_in(bytes) {
+        for step in steps::begun_in(bytes, prepared) {
             if let Some(seen) = seen.as_mut() {
                 seen.push(step.clone());
             }
@@ -261,13 +261,15 @@ async fn requests(
     awaited: &Mutex<Option<Arc<Snare>>>,
 ) -> io::Result<()> {
     let mut buffer = vec![0; 16 * 1024];
+    let mut prepared = steps::Prepared::default();
     loop {
         let n = from.read(&mut buffer).await?;
         if n == 0 {
             return to.shutdown().await;
         }
         shared.passable().await;
-        match shared.passes(&buffer[..n]) {
+        prepared.learn(&buffer[..n]);
+        match shared.passes(&buffer[..n], &prepared) {
             Some(snare) if snare.side == Side::Request => snare.hold().await?,
             other => {
                 if other.is_some() {

@@ -21,6 +21,7 @@ use crate::run::Run;
 use crate::sender::Sender;
 use crate::span;
 use crate::store::RelayStore;
+use crate::table_check::TableChecker;
 use crate::targets::TargetRecorder;
 
 /// A run that lasts this long records the targets beside its work. A shorter one does so at its end, on the same connection.
@@ -32,6 +33,7 @@ pub(crate) struct Engine<P, S> {
     version_checked: OnceCell<()>,
     memory: Mutex<Memory>,
     targets: TargetRecorder,
+    checker: TableChecker,
 }
 
 impl<P: Publish, S: RelayStore> Engine<P, S> {
@@ -41,6 +43,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             version_checked: OnceCell::new(),
             memory: Mutex::default(),
             targets: TargetRecorder::default(),
+            checker: TableChecker::default(),
         }
     }
 
@@ -79,7 +82,9 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         let mut report = FullReport::default();
         let work = async {
             self.drain(times, stop, &mut report).await?;
-            self.report_ages(&mut report, times).await;
+            if report.counts.oldest_due_seconds.is_none() {
+                self.report_ages(&mut report, times).await;
+            }
             Ok::<(), Error>(())
         };
         let span = span::run();
@@ -109,11 +114,15 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         let check = self.version_checked.get_or_try_init(|| self.calls.store.check_version());
         within(times.claim_until, check).await.map_err(Error::Claim)?;
 
+        // Wakes can come many times a second. Every other run checks the table before it says that it is drained.
+        if !self.calls.store.is_woken() {
+            self.checker.make_due();
+        }
         let mut destinations = DestinationStates::new(std::mem::take(&mut *self.memory()));
         // The run cancels this token when it fails, which must not stop the caller.
         let stop = stop.child_token();
         let sender = Sender::new(&self.calls, times, &stop, &mut destinations, report);
-        let ended = Run::new(&self.calls, times, sender).drain().await;
+        let ended = Run::new(&self.calls, &self.checker, times, sender).drain().await;
         *self.memory() = destinations.into_memory();
         ended
     }
@@ -124,8 +133,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
 
     /// Adds the backlog's age. If the query fails the age stays absent, because a zero would look healthy.
     async fn report_ages(&self, report: &mut FullReport, times: Times) {
-        match within(times.query_until, self.calls.store.due()).await {
-            Ok(due) => report.ages(due, &self.calls.destinations),
+        match within(times.query_until, self.calls.store.scan()).await {
+            Ok((due, _)) => report.ages(due, &self.calls.destinations),
             Err(error) => {
                 tracing::warn!(error.r#type = error.code(), "age of the oldest message is unknown");
             }

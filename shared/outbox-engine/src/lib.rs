@@ -7,9 +7,11 @@
 //! relay.rs             Relay: the public methods
 //!   engine.rs          starts a run and reports it (targets.rs: records the destinations of the settings)
 //!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
-//!     run/bookmark.rs  when to move the bookmark, which keeps queries fast during a long transaction
+//!     run/scan.rs      starts a round, with a scan or with the result of the last one
+//!     run/bookmark.rs  when to start and move the bookmark, which keeps queries fast during a long transaction
 //!     run/expire.rs    marks messages dead that are older than their destination's max_age
 //!     run/suspects.rs  the phase for messages whose relays died
+//!   table_check.rs     compares the bookmark with the table, and drops it
 //!   sender.rs          starts requests, uploads and marks, and handles their results
 //!     overtaken.rs     logs and counts messages that lost their place in a FIFO group
 //!   progress.rs        what the loop and the sender report while they work
@@ -43,6 +45,7 @@ mod run;
 mod sender;
 mod span;
 mod store;
+mod table_check;
 mod targets;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! When a run scans again: while it is busy, while it is idle, and after a failed query.
+//! When a run scans again: with a backlog, with steady traffic, while it is idle, and after a failed query.
 
 use std::time::Duration;
 
@@ -12,8 +12,12 @@ const RESCAN: Duration = Duration::from_secs(1);
 /// Slow scans, as with thousands of destinations, are spaced out up to this interval.
 const SLOWEST_RESCAN: Duration = Duration::from_secs(4);
 
-/// After finding messages a run polls this many times as often as the policy says, then slows down again.
-const EAGER: u32 = 8;
+/// For a while after finding messages, a run polls this many times as often as the policy says. Then it slows down again.
+const EAGER: u32 = 4;
+const EAGER_FOR: Duration = Duration::from_secs(5);
+
+/// With steady traffic, a run waits up to this long between rounds. A round costs the database nearly the same for one message as for ten.
+const LONGEST_GAP: Duration = Duration::from_millis(50);
 
 /// A scan follows each mark anyway, so a poll waits for it. It stops waiting in case somebody has locked a row.
 const MARK_BEFORE_POLL: Duration = Duration::from_millis(500);
@@ -34,6 +38,12 @@ pub(crate) struct Pace {
     pub(crate) queried_at: Instant,
     /// The error that is being retried. The run fails with it if time runs out first.
     pub(crate) last_error: Option<Error>,
+    /// Set between two rounds: no query starts before this time.
+    pub(crate) gap_until: Option<Instant>,
+    /// Messages that this round has claimed. A round is a scan and the claims that follow it.
+    pub(crate) n_in_round: usize,
+    next_round_at: Option<Instant>,
+    found_at: Option<Instant>,
     poll: Duration,
     pause: Duration,
     has_succeeded: bool,
@@ -50,11 +60,31 @@ impl Pace {
             sweep_at: now,
             queried_at: now,
             last_error: None,
+            gap_until: None,
+            n_in_round: 0,
+            next_round_at: None,
+            found_at: None,
             poll,
             pause: poll / EAGER,
             has_succeeded: false,
             n_failed: 0,
         }
+    }
+
+    pub(crate) fn start_round(&mut self) {
+        self.n_in_round = 0;
+        self.next_round_at = None;
+    }
+
+    /// The round has claimed all that it can. Returns when the gap ends, if one follows.
+    pub(crate) fn end_round(&mut self, now: Instant) -> Option<Instant> {
+        self.gap_until = self.next_round_at.take().filter(|&at| now < at);
+        self.gap_until
+    }
+
+    /// For how long the result of a scan may be used again.
+    pub(crate) fn scan_lifetime(&self) -> Duration {
+        self.poll.min(RESCAN)
     }
 
     pub(crate) fn scanned(&mut self, took: Duration, now: Instant) {
@@ -66,18 +96,27 @@ impl Pace {
 
     /// When to poll. A run that only waits for room in a queue is not eager.
     pub(crate) fn poll_at(&self, is_backed_up: bool, marking_since: Option<Instant>) -> Instant {
-        let pause = if is_backed_up { self.poll.min(RESCAN) } else { self.pause };
+        let pause = if is_backed_up { self.scan_lifetime() } else { self.pause };
         let at = self.queried_at + pause;
         marking_since.map_or(at, |since| at.max(since + MARK_BEFORE_POLL))
     }
 
-    pub(crate) fn slow_down(&mut self) {
-        self.pause = (self.pause * 2).min(self.poll);
+    pub(crate) fn slow_down(&mut self, now: Instant) {
+        if self.found_at.is_none_or(|at| now >= at + EAGER_FOR) {
+            self.pause = (self.pause * 2).min(self.poll);
+        }
     }
 
-    pub(crate) fn found_messages(&mut self) {
+    /// Counts a claim that got messages. No gap follows a round with `many`, because more are probably waiting. None follows the run's
+    /// first messages either, so that a woken run ends at once.
+    pub(crate) fn claimed(&mut self, n_messages: usize, many: usize, now: Instant) {
         self.pause = self.poll / EAGER;
-        self.succeeded();
+        self.n_in_round += n_messages;
+        if self.found_at.replace(now).is_none() || self.n_in_round >= many {
+            self.next_round_at = None;
+        } else {
+            self.next_round_at.get_or_insert(now + self.pause.min(LONGEST_GAP));
+        }
     }
 
     /// The run claimed something, or found that there is nothing. A scan alone proves too little: a standby answers it.

@@ -4,6 +4,7 @@
 
 mod bookmark;
 mod expire;
+mod scan;
 pub(crate) mod suspects;
 
 use futures_util::FutureExt;
@@ -19,8 +20,10 @@ use crate::pace::Pace;
 use crate::progress::Progress;
 use crate::sender::Sender;
 use crate::store::{Answer, RelayStore};
+use crate::table_check::TableChecker;
 
 use bookmark::BookmarkPace;
+use scan::LastScan;
 use suspects::Suspects;
 
 pub(crate) struct Run<'a, P, S> {
@@ -30,12 +33,14 @@ pub(crate) struct Run<'a, P, S> {
     pace: Pace,
     suspects: Suspects,
     bookmark: BookmarkPace,
-    /// Whether the last scan found nothing. The next poll then starts with a cheaper query.
-    was_empty: bool,
+    checker: &'a TableChecker,
+    last_scan: Option<LastScan>,
 }
 
 enum Step {
-    /// List the destinations that have something due (`due.sql`).
+    /// Start or move the bookmark.
+    MoveBookmark,
+    /// Start a round: list the destinations that have something due (`due.sql`).
     Scan,
     /// List the groups whose first message is free (`groups.sql`).
     FindGroups,
@@ -51,7 +56,12 @@ enum Step {
 }
 
 impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
-    pub(crate) fn new(calls: &'a Calls<P, S>, times: Times, sender: Sender<'a, P, S>) -> Self {
+    pub(crate) fn new(
+        calls: &'a Calls<P, S>,
+        checker: &'a TableChecker,
+        times: Times,
+        sender: Sender<'a, P, S>,
+    ) -> Self {
         let now = Instant::now();
         Self {
             calls,
@@ -60,14 +70,17 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
             pace: Pace::new(calls.policy.poll, now),
             suspects: Suspects::new(now, times.suspects_at),
             bookmark: BookmarkPace::new(now),
-            was_empty: false,
+            checker,
+            last_scan: None,
         }
     }
 
     /// Claims until nothing is left or the run is over, then waits for the last marks.
     pub(crate) async fn drain(mut self) -> Result<(), Error> {
         while !self.is_over() {
+            self.follow_table_check();
             let result = match self.next_step(Instant::now()) {
+                Step::MoveBookmark => self.move_bookmark().await,
                 Step::Scan => self.scan().await,
                 Step::FindGroups => self.find_groups().await,
                 Step::Claim => self.claim().await,
@@ -78,13 +91,20 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
                     self.sender.advance(until).await;
                     Ok(())
                 }
-                Step::Done => break,
+                Step::Done => {
+                    self.report_empty_scan();
+                    break;
+                }
             };
-            if let Err(error) = result.or_else(|error| self.pace.retry(error, Instant::now())) {
+            if let Err(error) = result
+                && !self.mend_bookmark(&error).await
+                && let Err(error) = self.pace.retry(error, Instant::now())
+            {
                 self.sender.fail(error);
             }
         }
         self.sender.work_until(Sender::is_idle, None).await;
+        self.finish_table_check().await;
         for destination in &mut self.sender.destinations.all {
             destination.expiry.log(&destination.settings.name);
         }
@@ -100,8 +120,17 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         if let Some(at) = self.pace.start_at {
             return if now < at { Step::Wait(Some(at)) } else { Step::Scan };
         }
+        if self.bookmark.is_due(self.sender.report.counts.claimed, now) {
+            return Step::MoveBookmark;
+        }
         if !self.sender.may_claim() {
             return Step::Wait(None);
+        }
+        if let Some(until) = self.pace.gap_until.filter(|&until| now < until) {
+            return Step::Wait(Some(until));
+        }
+        if self.pace.gap_until.take().is_some() && self.sender.is_scan_stale {
+            return Step::Scan;
         }
         let can_claim = self.sender.destinations.any(DestinationState::wants_claim);
         let can_find = self.sender.destinations.any(DestinationState::wants_groups);
@@ -126,6 +155,9 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
     /// All that the last scan found is claimed, or waits for room in its queue. Also notes whether the run is drained.
     fn next_step_without_work(&mut self, now: Instant) -> Step {
         let is_backed_up = self.sender.destinations.any(DestinationState::has_claimable);
+        if !is_backed_up && let Some(until) = self.pace.end_round(now) {
+            return Step::Wait(Some(until));
+        }
         if self.sender.is_scan_stale && !is_backed_up {
             return Step::Scan;
         }
@@ -135,32 +167,17 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         }
         self.pace.succeeded();
         let is_any_blocked = self.sender.destinations.any(|it| !it.breaker.allows(false));
-        self.sender.report.counts.drained = is_idle && !is_any_blocked;
+        self.sender.report.counts.drained =
+            is_idle && !is_any_blocked && self.bookmark.hides_nothing();
         let poll_at = self.pace.poll_at(is_backed_up, self.sender.marking_since());
-        if is_idle && poll_at >= self.times.linger_until {
+        if is_idle && self.sender.table_check.is_none() && poll_at >= self.times.linger_until {
             Step::Done
         } else if now < poll_at {
             Step::Wait(Some(poll_at))
         } else {
-            self.pace.slow_down();
+            self.pace.slow_down(now);
             Step::Scan
         }
-    }
-
-    async fn scan(&mut self) -> Result<(), Error> {
-        self.move_bookmark().await?;
-        let store = &self.calls.store;
-        let started = Instant::now();
-        let is_poll = !std::mem::take(&mut self.sender.is_scan_stale);
-        let is_empty = is_poll && self.was_empty && !self.query(store.has_unfinished()).await?;
-        let due = if is_empty { Vec::new() } else { self.query(store.due()).await? };
-        self.was_empty = due.is_empty();
-        (self.calls.observer)(Progress::Scanned(&due));
-        self.sender.destinations.scanned(&due, &self.calls.destinations, started);
-        self.pace.scanned(started.elapsed(), Instant::now());
-        // Another relay may have opened or closed a breaker.
-        self.sender.start_calls();
-        Ok(())
     }
 
     async fn find_groups(&mut self) -> Result<(), Error> {
@@ -184,6 +201,10 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         })?;
         self.pace.queried_at = Instant::now();
         let claim = &leased.claim;
+        if !claim.messages.is_empty() {
+            let many = if claim.is_cut { 1 } else { n_messages as usize / 2 };
+            self.pace.claimed(claim.messages.len(), many, Instant::now());
+        }
         self.sender.batch_size.claimed(claim.messages.len(), claim.is_cut);
         self.sender.destinations.claimed(&wanted, claim);
         let leased = self.without_expired(leased).await?;
@@ -196,7 +217,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         let claim = &leased.claim;
         self.sender.destinations.probed(wanted, claim);
         if !claim.messages.is_empty() {
-            self.pace.found_messages();
+            self.pace.succeeded();
             self.sender.report.counts.claimed += claim.messages.len() as u64;
             self.sender.report.counts.drained = false;
             (self.calls.observer)(Progress::Claimed(claim.messages.len() as u64));

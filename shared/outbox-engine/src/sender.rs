@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
 use outbox::{ClaimToken, Entry, Failure, Mark, Message, Outcome};
-use outbox_publish::Publish;
+use outbox_publish::{Publish, watch_retries};
 use outbox_store::Claim;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::batch_size::BatchSize;
 use crate::calls::{Calls, Leased};
 use crate::cutoff::Times;
-use crate::destination::{Batch, Request, Upload};
+use crate::destination::{Batch, LocalBreaker, Request, Upload};
 use crate::destinations::DestinationStates;
 use crate::error::Error;
 use crate::mark::{self, Written};
@@ -28,6 +28,7 @@ use crate::overtaken;
 use crate::progress::Progress;
 use crate::report::FullReport;
 use crate::store::RelayStore;
+use crate::table_check::Checked;
 
 use open_claim::{FreedGroups, OpenClaim};
 
@@ -41,6 +42,9 @@ pub(crate) struct Sender<'a, P, S> {
     /// Whether a claim ended or a breaker changed since the last scan began. More may be claimable then.
     pub(crate) is_scan_stale: bool,
     pub(crate) failure: Option<Error>,
+    /// A check of the table that runs beside the calls, and the result of one that has ended.
+    pub(crate) table_check: Option<BoxFuture<'a, Checked>>,
+    pub(crate) checked: Option<Checked>,
     pub(crate) stop: &'a CancellationToken,
     calls: &'a Calls<P, S>,
     times: Times,
@@ -49,6 +53,7 @@ pub(crate) struct Sender<'a, P, S> {
     /// Destinations whose queue is not empty. The first gets the next request.
     turns: VecDeque<usize>,
     n_requests: usize,
+    n_request_bytes: usize,
     /// When `start_calls` last ran, or `None` once it has seen the stop.
     sending_at: Option<Instant>,
     mark_started_at: Instant,
@@ -57,9 +62,23 @@ pub(crate) struct Sender<'a, P, S> {
 
 /// The end of a call. `to` is a destination's index.
 enum Event {
-    Answered { to: usize, token: ClaimToken, entries: Vec<Entry>, outcomes: Vec<Outcome> },
-    Uploaded { to: usize, upload: Box<Upload>, result: Option<Result<(), Failure>> },
-    Marked { token: ClaimToken, freed: FreedGroups, written: Written },
+    Answered {
+        to: usize,
+        token: ClaimToken,
+        entries: Vec<Entry>,
+        outcomes: Vec<Outcome>,
+        was_retried: bool,
+    },
+    Uploaded {
+        to: usize,
+        upload: Box<Upload>,
+        result: Option<Result<(), Failure>>,
+    },
+    Marked {
+        token: ClaimToken,
+        freed: FreedGroups,
+        written: Written,
+    },
     BreakersWritten,
 }
 
@@ -77,6 +96,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             batch_size: BatchSize::new(calls.policy.batch_size),
             is_scan_stale: false,
             failure: None,
+            table_check: None,
+            checked: None,
             calls,
             times,
             stop,
@@ -84,6 +105,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             claims: HashMap::new(),
             turns: VecDeque::new(),
             n_requests: 0,
+            n_request_bytes: 0,
             sending_at: Some(Instant::now()),
             mark_started_at: Instant::now(),
             breakers_are_due: false,
@@ -100,9 +122,20 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         let n_bytes: u64 = queues.clone().flat_map(|it| &it.queue).map(|it| it.n_bytes).sum();
         let moving = queues.filter(|it| !it.breaker.is_at_limit()).flat_map(|it| &it.queue);
         let has_memory = n_held / MAX_BATCHES_HELD < batch_size && n_bytes < policy.claim_bytes;
-        let needs_work = self.n_requests < policy.concurrency
+        let needs_work = self.n_requests < self.request_limit()
             || moving.map(|it| it.packer.n_waiting()).sum::<usize>() < batch_size;
         self.claims.len() < 2 || (has_memory && needs_work)
+    }
+
+    /// The SDK keeps several copies of a request, so large ones don't get the higher limits.
+    fn request_limit(&self) -> usize {
+        let policy = &self.calls.policy;
+        let has_memory = (self.n_request_bytes as u64) < policy.claim_bytes / 2;
+        if has_memory {
+            policy.concurrency
+        } else {
+            policy.concurrency.min(LocalBreaker::FIRST_LIMIT)
+        }
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -201,6 +234,10 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         tokio::select! {
             biased;
             Some(event) = self.running.next() => self.handle(event),
+            Some(checked) = OptionFuture::from(self.table_check.as_mut()) => {
+                self.table_check = None;
+                self.checked = Some(checked);
+            }
             () = self.stop.cancelled(), if self.sending_at.is_some() => {}
             () = timer, if wake_at.is_some() => {}
             else => std::future::pending().await,
@@ -211,9 +248,13 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     fn handle(&mut self, event: Event) {
         let policy = &self.calls.policy;
         match event {
-            Event::Answered { to, token, entries, outcomes } => {
+            Event::Answered { to, token, entries, outcomes, was_retried } => {
                 self.n_requests -= 1;
+                self.n_request_bytes -= entries.iter().map(|it| it.bytes).sum::<usize>();
                 let state = &mut self.destinations.all[to];
+                if was_retried {
+                    state.breaker.request_retried(Instant::now());
+                }
                 let n_overtaken = overtaken::log_and_count(&state.settings, &entries, &outcomes);
                 self.report.overtaken += n_overtaken;
                 (self.calls.observer)(Progress::Overtaken(n_overtaken));
@@ -281,25 +322,29 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     /// Gives the free requests to the destinations in turn.
     fn start_requests(&mut self, now: Instant) {
         let calls = self.calls;
-        let limit = calls.policy.concurrency;
         // A quarter is kept for the others, in case one destination stops answering.
-        let limit_each = if self.destinations.all.len() < 2 { limit } else { limit - limit / 4 };
+        let is_shared = self.destinations.all.len() > 1;
+        let limit_each = |limit| if is_shared { limit - limit / 4 } else { limit };
         let mut n_passed = 0;
-        while self.n_requests < limit && n_passed < self.turns.len() {
+        while self.n_requests < calls.policy.concurrency && n_passed < self.turns.len() {
             let to = self.turns[0];
             self.turns.rotate_left(1);
+            let limit = self.request_limit();
+            // Large requests that hang must not block the other destinations, so each may still have one.
+            let limit = if self.n_requests < limit { limit_each(limit) } else { 1 };
             let state = &mut self.destinations.all[to];
-            let Some(Request { token, until, entries }) = state.next_request(limit_each, now)
-            else {
+            let Some(Request { token, until, entries }) = state.next_request(limit, now) else {
                 n_passed += 1;
                 continue;
             };
             n_passed = 0;
             self.n_requests += 1;
+            self.n_request_bytes += entries.iter().map(|it| it.bytes).sum::<usize>();
             let settings = Arc::clone(&state.settings);
             self.running.push(Box::pin(async move {
-                let outcomes = calls.send(&settings, &entries, until).await;
-                Event::Answered { to, token, entries, outcomes }
+                let (outcomes, was_retried) =
+                    watch_retries(std::pin::pin!(calls.send(&settings, &entries, until))).await;
+                Event::Answered { to, token, entries, outcomes, was_retried }
             }));
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
-    Ages, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom, Marks,
-    Store, Tally, Terms, Visited, Wanted,
+    Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom,
+    Marks, Store, TableCheck, Tally, Terms, Visited, Wanted,
 };
 
 use crate::report::FullReport;
@@ -20,9 +20,18 @@ pub(crate) trait RelayStore: Send + Sync {
 
     fn move_bookmark(&self, is_stale: bool) -> impl Future<Output = Answer<bool>> + Send;
 
-    fn has_unfinished(&self) -> impl Future<Output = Answer<bool>> + Send;
+    fn drop_bookmark(&self) -> impl Future<Output = Answer<bool>> + Send;
 
-    fn due(&self) -> impl Future<Output = Answer<Vec<DueDestination>>> + Send;
+    fn check_table(&self) -> impl Future<Output = Answer<TableCheck>> + Send;
+
+    fn check_part_of_table(&self, first_id: i64)
+    -> impl Future<Output = Answer<TableCheck>> + Send;
+
+    fn is_woken(&self) -> bool;
+
+    fn is_idle(&self) -> impl Future<Output = Answer<bool>> + Send;
+
+    fn scan(&self) -> impl Future<Output = Answer<(Vec<DueDestination>, Bookmark)>> + Send;
 
     fn groups(
         &self,
@@ -85,12 +94,28 @@ impl RelayStore for Store {
         Store::move_bookmark(self, is_stale).await
     }
 
-    async fn has_unfinished(&self) -> Answer<bool> {
-        Store::has_unfinished(self).await
+    async fn drop_bookmark(&self) -> Answer<bool> {
+        Store::drop_bookmark(self).await
     }
 
-    async fn due(&self) -> Answer<Vec<DueDestination>> {
-        Store::due(self).await
+    async fn check_table(&self) -> Answer<TableCheck> {
+        Store::check_table(self).await
+    }
+
+    async fn check_part_of_table(&self, first_id: i64) -> Answer<TableCheck> {
+        Store::check_part_of_table(self, first_id).await
+    }
+
+    fn is_woken(&self) -> bool {
+        Store::is_woken(self)
+    }
+
+    async fn is_idle(&self) -> Answer<bool> {
+        Store::is_idle(self).await
+    }
+
+    async fn scan(&self) -> Answer<(Vec<DueDestination>, Bookmark)> {
+        Store::scan(self).await
     }
 
     async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> Answer<Vec<Visited>> {

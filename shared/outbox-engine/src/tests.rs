@@ -12,6 +12,7 @@ mod overtaken;
 mod queue;
 mod report;
 mod rig;
+mod rounds;
 mod runs;
 mod suspects;
 mod targets;

@@ -1,4 +1,4 @@
-//! A visit to one source: a glance, and a turn of the relay engine if anything waits there.
+//! A visit to one source: one cheap query, and a turn of the relay engine unless the source is idle.
 //!
 //! A turn starts nothing after a second, so a source with a backlog keeps nobody waiting for long. Its caller queues it again.
 
@@ -153,10 +153,10 @@ impl<P: Publish + Clone> Visitor<P> {
         // The engine sends nothing during the margin.
         let latest = started + LONGEST_VISIT.max(2 * self.policy.deadline_margin);
         let deadline = deadline.map_or(latest, |deadline| deadline.min(latest));
-        let mut store = slot.store(place).with_run_interval(self.run_interval);
+        let store = slot.store(place).with_run_interval(self.run_interval);
         store.record_runs_as_woken(is_woken);
         let mut turn =
-            Box::pin(self.serve(place, &mut store, deadline)).await.unwrap_or_else(Turn::failed);
+            Box::pin(self.serve(place, &store, deadline)).await.unwrap_or_else(Turn::failed);
         if turn.failure.is_none() {
             turn.failure = before(Some(deadline), then(&store, &turn)).await.err();
         }
@@ -172,11 +172,12 @@ impl<P: Publish + Clone> Visitor<P> {
     async fn serve(
         &self,
         place: &Arc<Place>,
-        store: &mut Store,
+        store: &Store,
         deadline: Instant,
     ) -> Result<Turn, Failure> {
         let started = Instant::now();
-        if !glance(place, store, deadline).await? {
+        let is_idle = async { store.is_idle_source().await.map_err(|it| failure_of(place, &it)) };
+        if before(Some(deadline), is_idle).await? {
             return Ok(self.record_idle(store, started).await);
         }
         let queued_at = Instant::now();
@@ -193,9 +194,10 @@ impl<P: Publish + Clone> Visitor<P> {
             }
         };
         self.keep(place, engine);
-        // A second glance costs less than planning a wake that is not needed.
+        // This query costs less than planning a wake that is not needed.
         if turn.failure.is_none() && turn.report.counts.destinations.is_empty() {
-            turn.is_idle = matches!(glance(place, store, deadline).await, Ok(false));
+            let is_idle = tokio::time::timeout_at(deadline.into(), store.is_idle()).await;
+            turn.is_idle = matches!(is_idle, Ok(Ok(true)));
         }
         Ok(Turn { queued, ..turn })
     }
@@ -269,12 +271,6 @@ impl Turn {
     fn failed(failure: Failure) -> Self {
         Self { failure: Some(failure), ..Self::default() }
     }
-}
-
-/// Whether anything waits there, now or for later.
-async fn glance(place: &Place, store: &mut Store, deadline: Instant) -> Result<bool, Failure> {
-    let glance = async { store.glance().await.map_err(|error| failure_of(place, &error)) };
-    before(Some(deadline), glance).await
 }
 
 fn failure_of_turn(

@@ -1,5 +1,8 @@
 //! One statement on a pooled connection: bounded in time, under a plan that does not depend on statistics.
 
+mod direct;
+mod kept;
+
 use std::ops::Deref;
 use std::time::Duration;
 
@@ -29,7 +32,7 @@ pub(crate) fn milliseconds(duration: Duration) -> i64 {
 impl Store {
     /// Takes a connection and runs one statement outside a transaction of ours.
     pub(crate) async fn query(&self, file: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
-        let sql = self.statement(file);
+        let sql = self.schema.statement(file);
         let connection = Lent::of(&self.pool).await?;
         let answer = within_time(async { Ok(connection.query_typed(&sql, params).await?) }).await;
         connection.give_back(&self.pool, answer)
@@ -52,28 +55,42 @@ impl Store {
         &self,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let statements: Vec<_> =
-            statements.iter().map(|&(file, params)| (self.statement(file), params)).collect();
         let connection = Lent::of(&self.pool).await?;
-        let answer = within_time(async {
-            let queries =
-                statements.iter().map(|(sql, params)| connection.query_typed(sql, params));
-            // Joined futures are first polled in order, and a statement is on its way once it was polled.
-            let (begun, rows, committed) = future::join3(
-                connection.batch_execute(BEGIN_GUARDED),
-                future::join_all(queries),
-                connection.batch_execute("COMMIT"),
-            )
-            .await;
-            // A failed statement fails those behind it with 25P02, so the first error is the cause.
-            begun?;
-            let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
-            committed?;
-            Ok(rows)
-        })
-        .await;
+        let answer = within_time(self.plan_and_run(&connection, statements)).await;
         connection.give_back(&self.pool, answer)
     }
+
+    async fn plan_and_run(
+        &self,
+        connection: &Object,
+        statements: &[(&str, &[Param<'_>])],
+    ) -> Result<Vec<Vec<Row>>, Error> {
+        let texts = self.render(statements);
+        let queries: Vec<_> = std::iter::zip(&texts, statements)
+            .map(|(sql, (_, params))| connection.query_typed(sql, params))
+            .collect();
+        // Joined futures are first polled in order, and a statement is on its way once it was polled.
+        let begin = connection.batch_execute(BEGIN_GUARDED);
+        let (begun, rows) = future::join(begin, run_and_commit(connection, queries)).await;
+        begun?;
+        rows
+    }
+
+    fn render(&self, statements: &[(&str, &[Param<'_>])]) -> Vec<String> {
+        statements.iter().map(|(file, _)| self.schema.statement(file)).collect()
+    }
+}
+
+async fn run_and_commit(
+    connection: &Object,
+    queries: Vec<impl Future<Output = Result<Vec<Row>, tokio_postgres::Error>>>,
+) -> Result<Vec<Vec<Row>>, Error> {
+    let (rows, committed) =
+        future::join(future::join_all(queries), connection.batch_execute("COMMIT")).await;
+    // A failed statement fails those behind it with 25P02, so the first error is the cause.
+    let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
+    committed?;
+    Ok(rows)
 }
 
 /// A connection of the pool. It goes back only with an answer: where the caller gave up in the middle, the next one

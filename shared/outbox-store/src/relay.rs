@@ -1,6 +1,6 @@
 //! What a relay needs: finding due messages, claiming and marking them, the breaker, wakes and the record of its runs.
 
-mod bookmark;
+pub(crate) mod bookmark;
 pub(crate) mod breaker;
 pub(crate) mod claim;
 pub(crate) mod due;
@@ -10,6 +10,6 @@ pub(crate) mod groups;
 pub(crate) mod mark;
 pub(crate) mod not_sent;
 pub(crate) mod run;
-mod small;
 mod targets;
+mod unfinished;
 pub(crate) mod wake;

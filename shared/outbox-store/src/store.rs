@@ -19,8 +19,8 @@ pub struct Store {
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: std::sync::Arc<std::sync::atomic::AtomicBool>,
-    /// Whether [`Store::glance`] has found a small outbox of this program's version.
-    pub(crate) is_small: bool,
+    /// Set once a connection has turned out to lead through a pooler.
+    pub(crate) has_met_pooler: std::sync::Arc<std::sync::atomic::AtomicBool>,
 }
 
 impl Store {
@@ -31,7 +31,7 @@ impl Store {
             schema,
             run_interval: None,
             is_woken: std::sync::Arc::default(),
-            is_small: false,
+            has_met_pooler: std::sync::Arc::default(),
         }
     }
 
@@ -40,15 +40,18 @@ impl Store {
         self.schema.name()
     }
 
+    /// See [`Store::record_runs_as_woken`].
+    #[doc(hidden)]
+    pub fn is_woken(&self) -> bool {
+        self.is_woken.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Checks that this program works with the database's outbox: it is of the version that the program knows, or of a later one
     /// that still serves it, so that functions can be deployed after a migration. Once, at the first use.
     ///
     /// # Errors
     /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do; others are the connection's.
     pub async fn check_version(&self) -> Result<(), Error> {
-        if self.is_small {
-            return Ok(());
-        }
         let schema = self.schema.name().to_owned();
         let rows = match self.query(include_str!("schema_version.sql"), &[]).await {
             Ok(rows) => rows,

@@ -1,15 +1,14 @@
-//! Seeded histories of writes, commits and moves. After every step, the bounds cover each unfinished message.
+//! Seeded histories of writes, commits, moves and drops. After every step, the bounds cover each unfinished message.
 
 use std::cell::Cell;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
-use outbox_tests::Database;
 
-use super::{narrow_early, uncovered};
+use super::{slow_database, uncovered};
 
 /// One write of any kind that an application, a relay or the owner can make. It waits for no other session.
-pub(super) fn write(random: &mut Rng, step: i64) -> String {
+fn write(random: &mut Rng, step: i64) -> String {
     let destination = random.choice(["'a'", "'b'"]).unwrap();
     let group = random.choice(["NULL", "NULL", "'g'", "'h'", "''"]).unwrap();
     let times = ["NULL", "NULL", "now() - interval '1 day'", "now() + interval '1 day'"];
@@ -46,9 +45,8 @@ pub(super) fn write(random: &mut Rng, step: i64) -> String {
 
 #[tokio::test]
 async fn no_order_of_writes_commits_and_moves_hides_a_message() {
-    let db = Database::fresh().await;
+    let db = slow_database().await;
     let store = db.store();
-    narrow_early(&db).await;
     let sessions = [db.connect().await, db.connect().await, db.connect().await];
     let mut random = Rng::with_seed(30);
     let mut n_steps_with_bookmark = 0;
@@ -58,6 +56,11 @@ async fn no_order_of_writes_commits_and_moves_hides_a_message() {
             0..=2 => "BEGIN".to_owned(),
             3 => "COMMIT".to_owned(),
             4 => random.choice(["COMMIT", "ROLLBACK"]).unwrap().to_owned(),
+            5 if step % 5 == 0 => {
+                store.drop_bookmark().await.unwrap();
+                db.run("SELECT setval('outbox.late_below', 0)").await; // As a move does once scans are quick.
+                String::new()
+            }
             5..=8 => {
                 store.move_bookmark(true).await.unwrap();
                 String::new()
@@ -66,16 +69,18 @@ async fn no_order_of_writes_commits_and_moves_hides_a_message() {
         };
         session.batch_execute(&sql).await.unwrap();
         assert_eq!(uncovered(&db.client).await, [0; 0], "step {step}: {sql}");
+        if step % 4 == 0 {
+            assert_eq!(store.check_table().await.unwrap().n_missed, 0, "step {step}: {sql}");
+        }
         let is_valid: bool = db.value("SELECT is_valid FROM outbox.read_bookmark()").await;
         n_steps_with_bookmark += u32::from(is_valid);
     }
-    assert!(n_steps_with_bookmark > 900, "{n_steps_with_bookmark}");
+    assert!((850..990).contains(&n_steps_with_bookmark), "{n_steps_with_bookmark}");
 }
 
 #[tokio::test]
 async fn writers_that_race_with_two_movers_are_never_hidden() {
-    let db = Database::fresh().await;
-    narrow_early(&db).await;
+    let db = slow_database().await;
     let n_writing = Cell::new(4);
     let writers = (1..=4).map(async |seed| {
         let session = db.connect().await;

@@ -1,22 +1,57 @@
 //! Which steps begin in the bytes that a program sends: a statement, a transaction, a connection, a request.
 
+use std::collections::HashMap;
+
 /// The first line of each statement is `-- "SCHEMA".NAME`.
 const STATEMENT: &[u8] = b"-- \"";
 
-/// The steps that begin in these bytes, in their order. A step whose text is cut in two by the network is missed.
-pub(super) fn begun_in(bytes: &[u8]) -> Vec<String> {
+/// The named statements of one connection. Such a step begins when it is bound, and not when its text is sent.
+#[derive(Default)]
+pub(super) struct Prepared(HashMap<Vec<u8>, String>);
+
+impl Prepared {
+    pub(super) fn learn(&mut self, bytes: &[u8]) {
+        for (_, name, text) in messages(bytes, b'P').filter(|(_, name, _)| !name.is_empty()) {
+            self.0.extend(step_of(text).map(|step| (name.to_vec(), step)));
+        }
+    }
+}
+
+/// The messages of that kind in Postgres's protocol: the place of each, and its first two texts.
+fn messages(bytes: &[u8], kind: u8) -> impl Iterator<Item = (usize, &[u8], &[u8])> {
+    let next = |&at: &usize| {
+        let length = u32::from_be_bytes(*bytes.get(at + 1..)?.first_chunk()?);
+        Some(at + 1 + length as usize)
+    };
+    let places = std::iter::successors(Some(0), next);
+    places.filter(move |&at| bytes.get(at) == Some(&kind)).filter_map(|at| {
+        let mut texts = bytes.get(at + 5..)?.split(|&byte| byte == 0);
+        Some((at, texts.next()?, texts.next()?))
+    })
+}
+
+fn step_of(statement: &[u8]) -> Option<String> {
+    let rest = statement.strip_prefix(STATEMENT)?;
+    let schema = rest.iter().take_while(|&&byte| byte != b'"').count();
+    let rest = rest[schema..].strip_prefix(b"\".")?;
+    let name = rest.iter().take_while(|&&byte| byte.is_ascii_lowercase() || byte == b'_');
+    Some(name.map(|&byte| char::from(byte)).collect())
+}
+
+/// The steps that begin in these bytes, in their order. A step that is cut in two by the network is missed.
+pub(super) fn begun_in(bytes: &[u8], prepared: &Prepared) -> Vec<String> {
     let mut found: Vec<(usize, String)> = Vec::new();
     // A connection's first message: its length, then version 3.0 of the protocol.
     if bytes.get(4..8) == Some(&[0, 3, 0, 0]) {
         found.push((0, "connect".to_owned()));
     }
-    for at in places(bytes, STATEMENT) {
-        let rest = &bytes[at + STATEMENT.len()..];
-        let schema = rest.iter().take_while(|&&byte| byte != b'"').count();
-        let Some(rest) = rest[schema..].strip_prefix(b"\".") else { continue };
-        let is_of_name = |byte: &&u8| byte.is_ascii_lowercase() || **byte == b'_';
-        let name = &rest[..rest.iter().take_while(is_of_name).count()];
-        found.push((at, String::from_utf8_lossy(name).into_owned()));
+    let named = messages(bytes, b'P').filter(|(_, name, _)| !name.is_empty());
+    let only_prepared: Vec<_> = named.map(|(at, name, _)| at + 5 + name.len() + 1).collect();
+    for at in places(bytes, STATEMENT).into_iter().filter(|at| !only_prepared.contains(at)) {
+        found.extend(step_of(&bytes[at..]).map(|step| (at, step)));
+    }
+    for (at, _, name) in messages(bytes, b'B') {
+        found.extend(prepared.0.get(name).map(|step| (at, step.clone())));
     }
     for (text, step) in [
         (&b"BEGIN"[..], "begin"),
@@ -39,7 +74,20 @@ fn places(bytes: &[u8], text: &[u8]) -> Vec<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::begun_in;
+    use super::Prepared;
+
+    fn begun_in(bytes: &[u8]) -> Vec<String> {
+        super::begun_in(bytes, &Prepared::default())
+    }
+
+    #[test]
+    fn a_named_statement_is_a_step_when_it_is_bound() {
+        let parse = b"P\0\0\0\x1bs1\0-- \"outbox\".claim\0\0\0";
+        let mut prepared = Prepared::default();
+        prepared.learn(parse);
+        assert!(super::begun_in(parse, &prepared).is_empty());
+        assert_eq!(super::begun_in(b"S\0\0\0\x04B\0\0\0\x08\0s1\0", &prepared), ["claim"]);
+    }
 
     #[test]
     fn steps_are_known_by_their_texts_in_order() {

@@ -70,7 +70,7 @@ pub(crate) async fn drain(
     let mut got_further_at = started;
     let mut told = BTreeSet::new();
     let mut claimed = BTreeSet::new();
-    let left = 'runs: loop {
+    let (left, is_complete) = 'runs: loop {
         let FinishedRun { report, error, .. } =
             engine.run_and_report(Duration::ZERO, None, stop).await;
         add(&mut sum, &report);
@@ -95,7 +95,14 @@ pub(crate) async fn drain(
             }
             let patience = PATIENCE.saturating_sub(got_further_at.elapsed());
             let Some(pause) = next_chance(&left, patience).filter(|_| !stop.is_cancelled()) else {
-                break 'runs left;
+                // The list starts at the bookmark, so only the table can show that it is complete.
+                let check = store.check_table().await;
+                let check = check.map_err(|error| with_totals(context.failure(error), &sum))?;
+                if check.n_missed > 0 && !patience.is_zero() && !stop.is_cancelled() {
+                    wait(PAUSE, stop).await;
+                    continue 'runs;
+                }
+                break 'runs (left, check.n_missed == 0);
             };
             progress.suspend(|| tell_of_waits(&left, &mut told));
             wait(pause.clamp(PAUSE, LOOK_EVERY), stop).await;
@@ -109,7 +116,8 @@ pub(crate) async fn drain(
     let hidden = hidden.map_err(|error| with_totals(context.failure(error), &sum))?;
     let hidden = hidden.into_iter().find(|of| of.is_login && of.table == "message");
     let rows_hidden = hidden.map(|of| of.statement);
-    sum.counts.drained = rows_hidden.is_none() && left.iter().all(|of| is_meant_to_wait(of.reason));
+    sum.counts.drained =
+        is_complete && rows_hidden.is_none() && left.iter().all(|of| is_meant_to_wait(of.reason));
     sum.counts.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let retrying = left.iter().filter(|of| of.reason == Reason::Retrying);
     let retrying = retrying.map(|of| of.messages).sum();

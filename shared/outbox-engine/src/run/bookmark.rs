@@ -1,15 +1,17 @@
-//! When a run moves the bookmark, which keeps its queries fast during a long transaction (`sql/schema/bookmark.sql`).
+//! When a run starts, moves and checks the bookmark, which keeps its queries fast during a long transaction (`sql/schema/bookmark.sql`).
 //!
 //! No message depends on a move. A bookmark that lags behind only makes queries read more.
 
 use std::time::Duration;
 
 use outbox_publish::Publish;
+use outbox_store::Bookmark;
 use tokio::time::Instant;
 
 use super::Run;
 use crate::error::Error;
 use crate::store::RelayStore;
+use crate::table_check::{self, Checked};
 
 /// How often a run asks the database whether a move is needed. An idle run asks for the sake of other relays' messages.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
@@ -20,7 +22,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_mins(1);
 /// While the bookmark is far behind, each pause is this many times as long as the move before it.
 const BEHIND_FACTOR: u32 = 3;
 
-/// A busy run gets here only once a second, and one move would not catch up. So it repeats the move for up to this long.
+/// One move may not catch up, so a run repeats it for up to this long.
 const LONGEST_SHARE: Duration = Duration::from_millis(400);
 
 /// A run that sends a backlog sees no new messages. It calls the bookmark stale once it has claimed this many, but spends
@@ -29,7 +31,18 @@ const STALE_AFTER: u64 = 200;
 const STALE_FACTOR: u32 = 40;
 const LONGEST_STALE_PAUSE: Duration = Duration::from_secs(5);
 
+/// If queries still fail on a value after this many repairs, the cause is not the bookmark.
+const MOST_REPAIRS: u32 = 3;
+
+/// The server gives a query up after this long.
+const SLOWEST_SCAN: Duration = Duration::from_secs(15);
+
 pub(super) struct BookmarkPace {
+    /// What the last scan found.
+    pub(super) state: Bookmark,
+    /// Whether a check of this run has shown that it hides nothing.
+    is_confirmed: bool,
+    n_repairs: u32,
     paused_at: Instant,
     /// The next call of a run that has claimed something since the last, and of one that has not.
     busy_at: Instant,
@@ -44,6 +57,9 @@ pub(super) struct BookmarkPace {
 impl BookmarkPace {
     pub(super) fn new(now: Instant) -> Self {
         Self {
+            state: Bookmark::Unneeded,
+            is_confirmed: false,
+            n_repairs: 0,
             paused_at: now,
             busy_at: now,
             idle_at: now,
@@ -53,12 +69,17 @@ impl BookmarkPace {
         }
     }
 
-    fn is_due(&self, n_claimed: u64, now: Instant) -> bool {
-        now >= if n_claimed > self.n_claimed { self.busy_at } else { self.idle_at }
+    pub(super) fn hides_nothing(&self) -> bool {
+        self.state != Bookmark::InUse || self.is_confirmed
+    }
+
+    pub(super) fn is_due(&self, n_claimed: u64, now: Instant) -> bool {
+        let at = if n_claimed > self.n_claimed { self.busy_at } else { self.idle_at };
+        self.state != Bookmark::Unneeded && now >= at
     }
 
     fn is_stale(&self, n_claimed: u64, now: Instant) -> bool {
-        now >= self.stale_at && n_claimed >= self.stale_at_count
+        self.state == Bookmark::Wanted || (now >= self.stale_at && n_claimed >= self.stale_at_count)
     }
 
     fn stale_after(&mut self, pause: Duration, count: u64) {
@@ -75,13 +96,10 @@ impl BookmarkPace {
 }
 
 impl<P: Publish, S: RelayStore> Run<'_, P, S> {
-    /// Moves the bookmark if that is due. It fails only if the database is away, which the scan would find too.
+    /// Starts or moves the bookmark. It fails only if the database is away, which the scan would find too.
     pub(super) async fn move_bookmark(&mut self) -> Result<(), Error> {
         let started = Instant::now();
         let n_claimed = self.sender.report.counts.claimed;
-        if !self.bookmark.is_due(n_claimed, started) {
-            return Ok(());
-        }
         let is_stale = self.bookmark.is_stale(n_claimed, started);
         let is_behind = self.catch_up(is_stale).await;
         let took = started.elapsed();
@@ -91,6 +109,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
                 pace.pause(took * BEHIND_FACTOR, took * BEHIND_FACTOR);
                 pace.stale_after(Duration::ZERO, n_claimed);
             }
+            Ok(false) if pace.state == Bookmark::Wanted => pace.pause(IDLE_PAUSE, IDLE_PAUSE),
             Ok(false) => {
                 pace.pause(BUSY_PAUSE, IDLE_PAUSE);
                 if is_stale {
@@ -98,7 +117,9 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
                     pace.stale_after(pause, n_claimed + STALE_AFTER);
                 }
             }
-            Err(Error::Claim(error)) if !is_database_away(&error) => {
+            Err(Error::Claim(error))
+                if !is_database_away(&error) && !table_check::is_bad_value(&error) =>
+            {
                 tracing::warn!(error.r#type = error.code(), "could not move the bookmark");
                 pace.pause(PAUSE_AFTER_FAILURE, PAUSE_AFTER_FAILURE);
             }
@@ -106,6 +127,64 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         }
         pace.n_claimed = n_claimed;
         Ok(())
+    }
+
+    /// Takes the result of a check that has ended, and starts one that is due.
+    pub(super) fn follow_table_check(&mut self) {
+        if let Some(checked) = self.sender.checked.take() {
+            self.bookmark.is_confirmed = checked != Checked::Unknown;
+            if checked == Checked::Dropped {
+                self.start_over();
+            }
+        }
+        if self.bookmark.state == Bookmark::InUse
+            && self.sender.table_check.is_none()
+            && self.checker.is_due()
+        {
+            let check = self.checker.check(&self.calls.store, self.times.claim_until);
+            self.sender.table_check = Some(Box::pin(check));
+        }
+    }
+
+    /// A short run must wait for its check, or none would ever finish.
+    pub(super) async fn finish_table_check(&mut self) {
+        self.follow_table_check();
+        self.sender.work_until(|it| it.table_check.is_none() || it.stop.is_cancelled(), None).await;
+        self.sender.report.counts.drained &= self.sender.checked != Some(Checked::Dropped);
+    }
+
+    /// After a failed query, drops a bookmark that is unreadable, or starts one that is missing. Returns whether the run can go on at once.
+    pub(super) async fn mend_bookmark(&mut self, error: &Error) -> bool {
+        let Error::Claim(cause) = error else { return false };
+        let store = &self.calls.store;
+        if cause.is_cancelled() {
+            // The scan that would have called for a move may be the query that ran out of time.
+            self.pace.scan_took = SLOWEST_SCAN;
+            _ = self.catch_up(true).await;
+        } else if table_check::is_bad_value(cause)
+            && self.bookmark.n_repairs < MOST_REPAIRS
+            && let Ok(existed) = self.query(store.drop_bookmark()).await
+        {
+            // A check or another relay may have dropped it first.
+            if existed {
+                table_check::log_unreadable(cause);
+            }
+            self.bookmark.n_repairs += 1;
+            self.start_over();
+            return true;
+        }
+        false
+    }
+
+    /// The bookmark was dropped. The next move replaces it if scans are still slow, and the next scan finds what it hid.
+    fn start_over(&mut self) {
+        self.bookmark.pause(Duration::ZERO, Duration::ZERO);
+        self.last_scan = None;
+        self.sender.is_scan_stale = true;
+        self.sender.report.counts.drained = false;
+        for destination in &mut self.sender.destinations.all {
+            destination.groups.freed(Vec::new());
+        }
     }
 
     /// Moves it at least once. It goes on for a third of the time since the last call, or for longer if scans are slow.

@@ -1,21 +1,31 @@
+use outbox_store::Bookmark;
+use tokio_util::sync::CancellationToken;
+
 use super::memory_store::{Fault, Query, Status};
 use super::rig::{GOOD, Rig};
 use super::*;
 
+fn rig_with(bookmark: Bookmark) -> Rig {
+    let rig = Rig::default();
+    rig.store.tables().bookmark = bookmark;
+    rig
+}
+
 fn n_moves(rig: &Rig) -> usize {
-    rig.store.tables().queries.iter().filter(|query| **query == Query::MoveBookmark).count()
+    rig.store.n_queries(Query::MoveBookmark)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_moves_the_bookmark_before_its_first_scan() {
-    let rig = Rig::default();
-    assert!(rig.run().await.error.is_none());
-    assert_eq!(rig.store.tables().queries[1..3], [Query::MoveBookmark, Query::Scan]);
+async fn a_run_whose_scan_is_slow_starts_the_bookmark_before_it_claims() {
+    let rig = rig_with(Bookmark::Wanted);
+    rig.enqueue("a", GOOD);
+    assert!(rig.run().await.report.counts.drained);
+    assert_eq!(rig.store.tables().queries[1..4], [Query::Scan, Query::MoveBookmark, Query::Claim]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_run_moves_it_only_once_a_second() {
-    let mut rig = Rig::default();
+    let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 3 * SECOND + SECOND / 2;
     assert!(rig.run().await.error.is_none());
     assert_eq!(n_moves(&rig), 4);
@@ -23,7 +33,7 @@ async fn an_idle_run_moves_it_only_once_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bookmark_far_behind_delays_no_message_and_catches_up_afterwards() {
-    let mut rig = Rig::default();
+    let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 20 * SECOND;
     rig.store.tables().n_moves_behind = 50;
     let id = rig.enqueue("a", GOOD);
@@ -35,7 +45,7 @@ async fn a_bookmark_far_behind_delays_no_message_and_catches_up_afterwards() {
 
 #[tokio::test(start_paused = true)]
 async fn a_move_that_fails_stops_no_message_and_is_not_repeated_soon() {
-    let mut rig = Rig::default();
+    let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 30 * SECOND;
     rig.store.fail_always(Query::MoveBookmark, Fault::Rejected);
     let id = rig.enqueue("a", GOOD);
@@ -46,8 +56,64 @@ async fn a_move_that_fails_stops_no_message_and_is_not_repeated_soon() {
 
 #[tokio::test(start_paused = true)]
 async fn a_move_that_finds_the_database_away_fails_like_a_scan() {
-    let rig = Rig::default();
+    let rig = rig_with(Bookmark::InUse);
+    rig.enqueue("a", GOOD);
     rig.store.fail_always(Query::MoveBookmark, Fault::Unreachable);
     assert!(matches!(rig.run().await.error, Some(crate::Error::Claim(_))));
-    assert!(!rig.store.tables().queries.contains(&Query::Scan));
+    assert!(!rig.store.tables().queries.contains(&Query::Claim));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_sends_what_the_bookmark_hides_before_it_says_drained() {
+    let rig = rig_with(Bookmark::InUse);
+    rig.store.tables().is_bookmark_wrong = true;
+    rig.store.tables().check_takes = 3 * SECOND;
+    let id = rig.enqueue("a", GOOD);
+    assert!(rig.run().await.report.counts.drained);
+    assert_eq!(rig.store.status(id), Status::Dispatched);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_whose_check_fails_is_not_drained() {
+    let rig = rig_with(Bookmark::InUse);
+    rig.store.fail_always(Query::CheckTable, Fault::Rejected);
+    let finished = rig.run().await;
+    assert!(finished.error.is_none() && !finished.report.counts.drained);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_check_delays_no_message_and_is_repeated_after_five_minutes() {
+    let mut rig = rig_with(Bookmark::InUse);
+    rig.policy.linger = 400 * SECOND;
+    rig.store.tables().check_takes = 14 * SECOND;
+    let id = rig.enqueue("a", GOOD);
+    let started = Instant::now();
+    rig.run().await;
+    assert!(rig.sent_at(id)[0] - started < Duration::from_millis(10));
+    assert_eq!(rig.store.n_queries(Query::CheckTable), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_table_that_is_too_large_for_one_check_is_checked_in_parts() {
+    let mut rig = rig_with(Bookmark::InUse);
+    rig.policy.linger = 90 * SECOND;
+    rig.store.tables().is_bookmark_wrong = true;
+    rig.store.tables().check_takes = 15 * SECOND;
+    rig.store.fail_always(Query::CheckTable, Fault::Rejected);
+    let id = rig.enqueue("a", GOOD);
+    rig.run().await;
+    assert_eq!(rig.store.status(id), Status::Dispatched);
+    assert_eq!(rig.store.n_queries(Query::CheckPart), 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_woken_run_may_skip_the_check_and_it_then_does_not_say_drained() {
+    let rig = rig_with(Bookmark::InUse);
+    let engine = rig.engine(&CancellationToken::new());
+    for (is_woken, n_checks, drained) in [(true, 1, true), (true, 1, false), (false, 2, true)] {
+        rig.store.tables().is_woken = is_woken;
+        let finished = engine.run(Duration::ZERO, None, &rig.stop).await;
+        assert_eq!(rig.store.n_queries(Query::CheckTable), n_checks);
+        assert_eq!(finished.report.counts.drained, drained);
+    }
 }

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Ages, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Tally, Terms,
-    Visited, Wanted,
+    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks,
+    TableCheck, Tally, Terms, Visited, Wanted,
 };
 
 use super::*;
@@ -23,6 +23,9 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(1_999);
 pub(super) enum Query {
     CheckVersion,
     MoveBookmark,
+    DropBookmark,
+    CheckTable,
+    CheckPart,
     Scan,
     Claim,
     Expire,
@@ -79,6 +82,12 @@ pub(super) struct Tables {
     pub(super) queries: Vec<Query>,
     /// How many more moves leave the bookmark behind.
     pub(super) n_moves_behind: u32,
+    pub(super) bookmark: Bookmark,
+    /// Whether the bookmark hides every message from scans.
+    pub(super) is_bookmark_wrong: bool,
+    pub(super) scans_are_quick: bool,
+    pub(super) check_takes: Duration,
+    pub(super) is_woken: bool,
     script: Option<Script>,
 }
 
@@ -114,6 +123,10 @@ impl MemoryStore {
     pub(super) fn fail_once(&self, failing: Query, fault: Fault) {
         let mut fault = Some(fault);
         self.script(move |query| fault.take_if(|_| query == failing));
+    }
+
+    pub(super) fn n_queries(&self, query: Query) -> usize {
+        self.tables().queries.iter().filter(|it| **it == query).count()
     }
 
     pub(super) fn status(&self, id: i64) -> Status {
@@ -193,7 +206,7 @@ impl Row {
 impl Tables {
     fn due(&self) -> Vec<DueDestination> {
         let mut found: BTreeMap<&str, DueDestination> = BTreeMap::new();
-        for row in self.rows.values().filter(|row| row.is_unfinished()) {
+        for row in self.rows.values().filter(|row| row.is_unfinished() && !self.is_bookmark_wrong) {
             let name = &row.message.destination;
             let destination = found.entry(name).or_insert_with(|| due(name));
             destination.has_suspects |= row.message.lost_claims > 0;
@@ -250,6 +263,15 @@ impl Tables {
         tally
     }
 
+    fn check(&self) -> TableCheck {
+        let missed = self.rows.values().filter(|row| row.is_unfinished() && self.is_bookmark_wrong);
+        TableCheck {
+            n_missed: missed.count() as u64,
+            scans_are_quick: self.scans_are_quick,
+            ..TableCheck::default()
+        }
+    }
+
     fn unlocked(&self, marks: &Marks) -> HashSet<i64> {
         let ids = marks.as_slice().iter().map(|(id, _)| *id);
         ids.filter(|id| !self.rows[id].is_locked).collect()
@@ -263,6 +285,8 @@ impl RelayStore for MemoryStore {
 
     async fn move_bookmark(&self, _: bool) -> Answer<bool> {
         self.answer(Query::MoveBookmark, |tables| {
+            tables.bookmark =
+                if tables.scans_are_quick { Bookmark::Unneeded } else { Bookmark::InUse };
             let is_behind = tables.n_moves_behind > 0;
             tables.n_moves_behind -= u32::from(is_behind);
             is_behind
@@ -270,12 +294,40 @@ impl RelayStore for MemoryStore {
         .await
     }
 
-    async fn has_unfinished(&self) -> Answer<bool> {
-        self.answer(Query::Scan, |tables| tables.rows.values().any(Row::is_unfinished)).await
+    async fn drop_bookmark(&self) -> Answer<bool> {
+        self.answer(Query::DropBookmark, |tables| tables.is_bookmark_wrong = false).await?;
+        Ok(true)
     }
 
-    async fn due(&self) -> Answer<Vec<DueDestination>> {
-        self.answer(Query::Scan, |tables| tables.due()).await
+    async fn check_table(&self) -> Answer<TableCheck> {
+        let time = self.tables().check_takes;
+        tokio::time::sleep(time).await;
+        self.answer(Query::CheckTable, |tables| tables.check()).await
+    }
+
+    /// The table has twelve parts of a second each, and the messages are in the last.
+    async fn check_part_of_table(&self, first_id: i64) -> Answer<TableCheck> {
+        tokio::time::sleep(SECOND).await;
+        self.answer(Query::CheckPart, |tables| match first_id.max(1) {
+            12 => tables.check(),
+            part => TableCheck { next_part: Some(part + 1), ..TableCheck::default() },
+        })
+        .await
+    }
+
+    fn is_woken(&self) -> bool {
+        self.tables().is_woken
+    }
+
+    async fn is_idle(&self) -> Answer<bool> {
+        self.answer(Query::Scan, |tables| {
+            tables.bookmark == Bookmark::Unneeded && !tables.rows.values().any(Row::is_unfinished)
+        })
+        .await
+    }
+
+    async fn scan(&self) -> Answer<(Vec<DueDestination>, Bookmark)> {
+        self.answer(Query::Scan, |tables| (tables.due(), tables.bookmark)).await
     }
 
     async fn groups(&self, _: &[GroupsFrom], _: u32) -> Answer<Vec<Visited>> {

@@ -79,10 +79,8 @@ impl Rig {
         self.run_until(None).await.expect("the relay crashed")
     }
 
-    /// A run of a new relay. Returns `None` if a deadly message killed it.
-    pub(super) async fn run_until(&self, deadline: Option<Instant>) -> Option<FinishedRun> {
-        let crash = CancellationToken::new();
-        let engine = Engine::new(Calls {
+    pub(super) fn engine(&self, crash: &CancellationToken) -> Engine<Broker, MemoryStore> {
+        Engine::new(Calls {
             store: self.store.clone(),
             publisher: Broker { sent: Arc::clone(&self.sent), crash: crash.clone() },
             destinations: self
@@ -92,14 +90,20 @@ impl Rig {
             policy: self.policy.clone(),
             claimed_by: "test".into(),
             observer: Box::new(|_| ()),
-        });
+        })
+    }
+
+    /// A run of a new relay. Returns `None` if a deadly message killed it.
+    pub(super) async fn run_until(&self, deadline: Option<Instant>) -> Option<FinishedRun> {
+        let crash = CancellationToken::new();
+        let engine = self.engine(&crash);
         let run = Box::pin(engine.run(self.policy.linger, deadline, &self.stop));
         let in_time = tokio::time::timeout(Duration::from_hours(1), crash.run_until_cancelled(run));
         in_time.await.expect("the run never ends")
     }
 }
 
-struct Broker {
+pub(super) struct Broker {
     sent: Arc<Mutex<Vec<(i64, Instant)>>>,
     crash: CancellationToken,
 }

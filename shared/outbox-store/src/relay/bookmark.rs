@@ -1,21 +1,71 @@
 //! The bookmark, which keeps queries fast during a long transaction. `sql/schema/bookmark.sql` explains it.
 
+use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use crate::error::Error;
 use crate::store::Store;
 
+pub(super) const STATE: &str = include_str!("bookmark_state.sql");
+
+/// From this many wasted reads on, it is worth running `outbox.scans_are_slow`.
+const MAYBE_SLOW: i64 = 4_000;
+
+/// Below this many, a pass over the indexes is quick. The gap to [`MAYBE_SLOW`] keeps the bookmark from coming straight back.
+const QUICK: i64 = 1_000;
+
+/// Rows of one part of a check.
+const PART: i64 = 100_000;
+
+/// What a scan has found out about the bookmark.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Bookmark {
+    /// There is none, and scans are quick.
+    #[default]
+    Unneeded,
+    /// There is none, and scans have passed many finished messages.
+    Wanted,
+    /// Queries start at it.
+    InUse,
+}
+
+impl Bookmark {
+    /// Reads the row of `bookmark_state.sql`.
+    pub(super) fn of(state: &[Row]) -> Self {
+        if state[0].get("is_in_use") {
+            Self::InUse
+        } else if wasted_reads(state) >= MAYBE_SLOW {
+            Self::Wanted
+        } else {
+            Self::Unneeded
+        }
+    }
+}
+
+/// The result of comparing the bookmark with the table.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TableCheck {
+    /// Unfinished messages that the bookmark hides.
+    pub n_missed: u64,
+    /// The lowest of their ids.
+    pub first_missed_id: Option<i64>,
+    /// Whether scans would be quick without the bookmark. The check of a part can't show that.
+    pub scans_are_quick: bool,
+    /// Where the next part starts, unless the check has reached the table's end.
+    pub next_part: Option<i64>,
+}
+
+#[doc(hidden)]
 impl Store {
-    /// Moves the bookmark if many messages are new, or if the caller has claimed many and says `is_stale`. Returns whether it is
-    /// still behind. It does nothing while another relay is moving it, in a small outbox, or where the database takes no writes.
+    /// Moves the bookmark if many messages are new, or if the caller has claimed many and says `is_stale`. Without a bookmark,
+    /// `is_stale` starts one if scans are slow. Returns whether it is still behind. It does nothing while another relay is moving it,
+    /// or where the database takes no writes.
     ///
     /// # Errors
     /// See [`Error`]. The bookmark stays valid after any of them.
-    #[doc(hidden)]
     pub async fn move_bookmark(&self, is_stale: bool) -> Result<bool, Error> {
-        if self.is_small {
-            return Ok(false);
-        }
         let params = [(&is_stale as _, Type::BOOL)];
         let [prepared] = self.guarded([(include_str!("prepare_bookmark.sql"), &params)]).await?;
         if !prepared[0].get::<_, bool>("is_needed") {
@@ -24,4 +74,51 @@ impl Store {
         let [moved] = self.guarded([(include_str!("move_bookmark.sql"), &[])]).await?;
         Ok(moved[0].get("is_behind"))
     }
+
+    /// Deletes the bookmark, and returns whether there was one. The next move starts a new one if scans are still slow.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn drop_bookmark(&self) -> Result<bool, Error> {
+        let [rows] = self.guarded([(include_str!("drop_bookmark.sql"), &[])]).await?;
+        Ok(rows[0].get("existed"))
+    }
+
+    /// Searches the table for messages that the bookmark hides. It reads nothing if there is no bookmark. Otherwise its time grows with
+    /// the messages that wait, and with those sent under the oldest snapshot.
+    ///
+    /// # Errors
+    /// See [`Error`]. After a timeout, [`Store::check_part_of_table`] still works.
+    pub async fn check_table(&self) -> Result<TableCheck, Error> {
+        if Bookmark::of(&self.query(STATE, &[]).await?) != Bookmark::InUse {
+            return Ok(TableCheck::default());
+        }
+        self.check_from(None).await
+    }
+
+    /// Like [`Store::check_table`], for a limited number of rows from that id on.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn check_part_of_table(&self, first_id: i64) -> Result<TableCheck, Error> {
+        self.check_from(Some(first_id)).await
+    }
+
+    async fn check_from(&self, first_id: Option<i64>) -> Result<TableCheck, Error> {
+        let params = [(&first_id as _, Type::INT8), (&PART as _, Type::INT8)];
+        let [before, missed, after] = self
+            .guarded([(STATE, &[]), (include_str!("missed.sql"), &params), (STATE, &[])])
+            .await?;
+        let wasted = wasted_reads(&after) - wasted_reads(&before);
+        Ok(TableCheck {
+            n_missed: missed[0].get::<_, i64>("n_missed").unsigned_abs(),
+            first_missed_id: missed[0].get("first_id"),
+            scans_are_quick: first_id.is_none() && wasted < QUICK,
+            next_part: missed[0].get("next_id"),
+        })
+    }
+}
+
+fn wasted_reads(state: &[Row]) -> i64 {
+    state[0].get("wasted_reads")
 }

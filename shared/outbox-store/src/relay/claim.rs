@@ -192,7 +192,7 @@ impl Store {
 
         // The server starts the lease at its `now()`, which is after this moment: ours ends first.
         let leased_until = Instant::now() + terms.lease;
-        let answers = self.guarded_all(&statements).await?;
+        let answers = self.kept_all(&statements).await?;
         let is_probe = usize::from(!probes.is_empty());
         let (granted, claimed) = answers.split_at(is_probe);
         let ends = match claimed.first() {

@@ -2,6 +2,7 @@
 
 use tokio_postgres::types::Type;
 
+use super::bookmark::{Bookmark, STATE};
 use crate::error::Error;
 use crate::store::Store;
 
@@ -74,24 +75,22 @@ impl Store {
         Ok(u64::try_from(counted).unwrap_or_default())
     }
 
-    /// Tells whether there is any message that is neither dispatched nor dead, for less than [`Store::due`] costs.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn has_unfinished(&self) -> Result<bool, Error> {
-        let [rows] = self.guarded([(include_str!("unfinished.sql"), &[])]).await?;
-        Ok(rows.iter().any(|row| row.get("any_unfinished")))
-    }
-
     /// Lists the destinations that have due messages, leased, retrying and held ones included, in order of their names. It
     /// costs a few index probes for each destination, however long the backlog is.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
-        let file =
-            if self.is_small { include_str!("due_small.sql") } else { include_str!("due.sql") };
-        let [rows] = self.guarded([(file, &[])]).await?;
+        Ok(self.scan().await?.0)
+    }
+
+    /// Like [`Store::due`], and also returns the state of the bookmark.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
+        let [rows, state] = self.kept([(include_str!("due.sql"), &[]), (STATE, &[])]).await?;
         let due = rows.iter().map(|row| DueDestination {
             destination: row.get("destination"),
             oldest_due_seconds: row.get("oldest_due_seconds"),
@@ -108,6 +107,6 @@ impl Store {
                 (true, true) => Breaker::ProbeDue,
             },
         });
-        Ok(due.collect())
+        Ok((due.collect(), Bookmark::of(&state)))
     }
 }

@@ -11,7 +11,8 @@
 WITH oldest AS MATERIALIZED (
     SELECT b.destination COLLATE "C" AS destination, b.scheduled_from, b.groups, b.unlisted_from,
            fresh.id AS first_fresh_id, fresh.since AS fresh_since,
-           CASE WHEN other.since <= now() THEN other.since END AS other_since
+           CASE WHEN other.since <= now() THEN other.since END AS other_since,
+           other.has_group AS other_has_group
     FROM outbox.bounds(NULL) AS b
     LEFT JOIN LATERAL (
         SELECT m.id, m.created_at
@@ -23,13 +24,13 @@ WITH oldest AS MATERIALIZED (
         LIMIT 1
     ) AS fresh (id, since) ON true
     LEFT JOIN LATERAL (
-        SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+        SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)), m.message_group IS NOT NULL
         FROM outbox.message AS m
         WHERE m.destination = b.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= b.since_from
           AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
         ORDER BY 1
         LIMIT 1
-    ) AS other (since) ON true
+    ) AS other (since, has_group) ON true
 )
 SELECT oldest.destination,
        extract(epoch FROM now() - least(fresh_since, other_since))::double precision AS oldest_due_seconds,
@@ -42,17 +43,25 @@ SELECT oldest.destination,
            ORDER BY m.available_at, m.id
            LIMIT 1
        ) IS NOT NULL AS has_ungrouped,
-       EXISTS (SELECT FROM outbox.group_heads(oldest.destination, oldest.groups, oldest.unlisted_from, '', 1)) AS has_groups,
-       EXISTS (
-           SELECT FROM outbox.message AS m
-           WHERE m.destination >= oldest.destination AND m.destination <= oldest.destination
-             AND m.lost_claims > 0 AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-       ) AS has_suspects,
+       other_has_group IS NOT NULL AND (other_has_group OR oldest.groups <> '{}' OR (
+           SELECT m.id
+           FROM outbox.message AS m
+           WHERE m.destination = oldest.destination AND m.id >= oldest.unlisted_from
+             AND m.message_group IS NOT NULL AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+           ORDER BY m.message_group, m.id
+           LIMIT 1
+       ) IS NOT NULL) AS has_groups,
+       (SELECT m.destination
+        FROM outbox.message AS m
+        WHERE m.destination >= oldest.destination AND m.destination <= oldest.destination
+          AND m.lost_claims > 0 AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+        ORDER BY m.destination
+        LIMIT 1) IS NOT NULL AS has_suspects,
        (SELECT count(*)
         FROM (
             SELECT FROM outbox.message AS m
-            WHERE m.holds_group
-              AND m.destination >= oldest.destination AND m.destination <= oldest.destination
+            WHERE m.holds_group AND m.destination = oldest.destination
+            ORDER BY m.message_group
             LIMIT 1000
         ) AS held) AS held_groups,
        coalesce(state.paused_at IS NOT NULL, false) OR EXISTS (

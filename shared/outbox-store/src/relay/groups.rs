@@ -40,7 +40,7 @@ impl Store {
             (&groups as _, Type::TEXT_ARRAY),
             (&n_groups as _, Type::INT4),
         ];
-        let [rows] = self.guarded([(include_str!("groups.sql"), &params)]).await?;
+        let [rows] = self.kept([(include_str!("groups.sql"), &params)]).await?;
         let visited = rows.iter().map(|row| Visited {
             destination: row.get("destination"),
             message_group: row.get("message_group"),

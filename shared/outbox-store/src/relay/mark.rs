@@ -140,7 +140,7 @@ impl Store {
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
         let statements: Vec<(&str, &[Param<'_>])> =
             places.iter().map(|&place| (texts[place], params[place])).collect();
-        let marked = self.guarded_all(&statements).await?;
+        let marked = self.kept_all(&statements).await?;
         let mut written = [0; 4];
         for (&place, rows) in places.iter().zip(&marked) {
             written[place] = n_distinct(rows);

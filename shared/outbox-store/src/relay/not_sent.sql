@@ -96,13 +96,14 @@ timed AS (
                WHEN 'behind_dead' THEN error_code
                WHEN 'retrying' THEN error_code
            END AS error_code,
+           -- An infinite time can't be subtracted, so it counts as a thousand years from now.
            extract(epoch FROM CASE reason
-               WHEN 'breaker_open' THEN probe_at
-               WHEN 'claimed' THEN locked_until
+               WHEN 'breaker_open' THEN least(probe_at, now() + interval '1000 years')
+               WHEN 'claimed' THEN least(locked_until, now() + interval '1000 years')
                WHEN 'due' THEN now()
-               WHEN 'retrying' THEN available_at
-               WHEN 'scheduled' THEN available_at
-               WHEN 'behind_scheduled' THEN available_at
+               WHEN 'retrying' THEN least(available_at, now() + interval '1000 years')
+               WHEN 'scheduled' THEN least(available_at, now() + interval '1000 years')
+               WHEN 'behind_scheduled' THEN least(available_at, now() + interval '1000 years')
            END - now())::double precision AS in_seconds
     FROM explained
 )

@@ -29,6 +29,10 @@ impl Store {
         arrived: Option<i64>,
         n_futile: u8,
     ) -> Result<Option<NextWake>, Error> {
+        // A new connection would take longer to plan the statement below than to send a message.
+        if arrived.is_none() && self.is_idle().await? {
+            return Ok(None);
+        }
         let arrived = arrived.unwrap_or(0);
         let wait_seconds = (1_i64 << n_futile.min(13)) / 8;
         let params = [
@@ -36,7 +40,7 @@ impl Store {
             (&arrived as _, Type::INT8),
             (&wait_seconds as _, Type::INT8),
         ];
-        let [rows] = self.guarded([(include_str!("next_wake.sql"), &params)]).await?;
+        let [rows] = self.kept([(include_str!("next_wake.sql"), &params)]).await?;
         Ok(rows.first().map(|row| NextWake {
             delay: Duration::from_secs(row.get::<_, i64>("delay_seconds").unsigned_abs()),
             key: row.get("key"),

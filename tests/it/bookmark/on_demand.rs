@@ -1,0 +1,85 @@
+//! The bookmark exists only while plain scans are slow.
+
+use outbox::RunPolicy;
+use outbox_store::{Error, SCHEMA_VERSION};
+use outbox_tests::endpoint::Endpoint;
+use outbox_tests::{Database, destinations, queue_at, relay};
+use tokio_util::sync::CancellationToken;
+
+/// Sends one new message with a new relay. Returns whether anything of the bookmark exists afterwards.
+async fn has_bookmark_after_a_run(db: &Database) -> bool {
+    let endpoint = Endpoint::start();
+    let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
+    db.insert(1, "'orders'", "'live'").await;
+    let relay = relay(db, &endpoint.sdk_config(), to, RunPolicy::default());
+    let report = relay.run(None, &CancellationToken::new()).await.unwrap();
+    assert!(report.dispatched == 1 && report.drained, "{report:?}");
+    db.value(
+        "SELECT is_in_use OR EXISTS (SELECT FROM outbox.relay_bookmark) OR EXISTS (SELECT FROM outbox.late_message)
+         FROM outbox.bookmark_state",
+    )
+    .await
+}
+
+#[tokio::test]
+async fn the_bookmark_comes_under_an_old_snapshot_and_goes_once_the_indexes_are_clean() {
+    for group in ["NULL", "'g' || i % 100", "'g' || i"] {
+        let db = Database::fresh().await;
+        db.run(
+            "INSERT INTO outbox.message (destination, message_type, payload, message_group, first_failed_at, available_at)
+             VALUES ('orders', 't', '{}', 'stuck', now(), now() + interval '1 day')",
+        )
+        .await;
+        let pin = db.connect().await;
+        pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
+        assert!(!has_bookmark_after_a_run(&db).await, "a snapshot alone slows nothing");
+
+        db.insert(5_000, "'orders'", group).await;
+        db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 1").await;
+        assert!(has_bookmark_after_a_run(&db).await, "{group}");
+        assert!(has_bookmark_after_a_run(&db).await, "{group}");
+
+        // The transactions of other tests can hold a vacuum back, so this cleans the indexes by force.
+        pin.batch_execute("COMMIT").await.unwrap();
+        db.run("TRUNCATE outbox.message").await;
+        assert!(!has_bookmark_after_a_run(&db).await, "{group}");
+    }
+}
+
+#[tokio::test]
+async fn the_moves_of_an_earlier_relay_start_no_bookmark_while_scans_are_quick() {
+    let db = Database::fresh().await;
+    db.insert(5_000, "'d' || i % 500", "'g' || i").await;
+    db.store().move_bookmark(true).await.unwrap();
+    db.run("SELECT outbox.move_bookmark()").await;
+    assert!(!has_bookmark_after_a_run(&db).await);
+}
+
+#[tokio::test]
+async fn the_relay_works_without_the_sequence_of_the_bookmark() {
+    let db = Database::fresh().await;
+    db.run("DROP SEQUENCE outbox.late_below CASCADE").await;
+    assert!(!has_bookmark_after_a_run(&db).await);
+}
+
+#[tokio::test]
+async fn a_source_with_a_bookmark_is_not_idle_because_only_a_run_checks_and_drops_it() {
+    let db = super::undisturbed_database().await;
+    assert!(db.store().is_idle_source().await.unwrap());
+    super::traffic_passes(&db, &db.store()).await;
+    assert!(!db.store().is_idle_source().await.unwrap());
+}
+
+#[tokio::test]
+async fn a_visit_refuses_an_older_or_missing_outbox_and_serves_a_newer_one() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    let set =
+        "CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql RETURN";
+    db.run(&format!("{set} {}", SCHEMA_VERSION - 1)).await;
+    assert!(matches!(store.is_idle_source().await, Err(Error::SchemaVersion { .. })));
+    db.run(&format!("{set} {}", SCHEMA_VERSION + 1)).await;
+    assert!(store.is_idle_source().await.unwrap());
+    db.run("DROP SCHEMA outbox CASCADE").await;
+    assert!(matches!(store.is_idle_source().await, Err(Error::NoOutbox { .. })));
+}
