@@ -20,7 +20,7 @@ from django.test import TransactionTestCase, override_settings
 from django.utils.connection import ConnectionProxy
 from django.utils.translation import gettext_lazy
 
-from outbox_client import SCHEMA_VERSION, Outbox, SetupError, install_sql
+from outbox_client import SCHEMA_VERSION, Outbox, SetupError, install_sql, upgrade_sql
 
 from . import servers
 from .clients import DjangoClient
@@ -67,6 +67,11 @@ def test_sqlmigrate_prints_the_install_and_changes_nothing(project: DjangoClient
         project.call("enqueue", "orders", "t", {})
     servers.execute(empty_url, str(sql))
     assert_up_to_date(empty_url)
+
+
+def test_sqlmigrate_prints_an_upgrade_for_a_later_migration(project: DjangoClient) -> None:
+    sql = call_command("sqlmigrate", "outbox_client", "0002", database=project.alias, stdout=io.StringIO())
+    assert upgrade_sql(19)[0].strip() in str(sql)
 
 
 def test_djangos_checks_leave_an_open_transaction_alone(project: DjangoClient) -> None:
