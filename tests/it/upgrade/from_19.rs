@@ -27,7 +27,7 @@ async fn every_tool_removes_the_bookmark_and_the_samples() {
         assert_eq!(db.value::<i64>(BOUNDS).await, 1);
         db.run("ANALYZE outbox.message").await;
         assert_eq!(db.value::<Vec<String>>(SAMPLED).await, [""; 0]);
-        assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));
+        assert_no_difference(&db).await;
     }
 }
 
@@ -86,7 +86,7 @@ async fn an_owner_removes_the_samples_without_a_scan_and_keeps_its_views() {
     upgrade_without_a_scan(&owner).await;
     assert_eq!(db.value::<Vec<String>>(SAMPLED).await, [""; 0]);
     assert_eq!(db.value::<Vec<String>>(kept).await, before);
-    assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));
+    assert_no_difference(&db).await;
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn an_index_on_the_headers_is_not_rebuilt_and_doctor_notes_samples_that_st
 
     let by_hand = page("sql/upgrade/lock.sql") + &page("sql/upgrade/samples.sql");
     run_psql(&owner, &format!("DROP INDEX outbox.mine; {by_hand}"), &["-1"]).await.unwrap();
-    assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));
+    assert_no_difference(&db).await;
 }
 
 #[tokio::test]
@@ -114,7 +114,7 @@ async fn a_superusers_upgrade_restores_a_dropped_sequence_for_the_owner() {
     let (db, _) = analyzed_with_an_owner().await;
     db.run("DROP SEQUENCE outbox.late_below CASCADE").await;
     Tool::Psql.upgrade(&db).await.unwrap();
-    assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));
+    assert_no_difference(&db).await;
     connect_as(&db, "outbox_producer").await.batch_execute(ENQUEUE).await.unwrap();
 }
 
@@ -164,4 +164,10 @@ async fn upgrade_without_a_scan(url: &str) {
         "SELECT seq_scan + idx_scan FROM pg_stat_xact_user_tables WHERE relname = 'message'";
     let upgrade = upgrade_sql(&Schema::default(), 19, SCHEMA_VERSION);
     assert_eq!(run_psql(url, &(upgrade + n_scans), &["-1", "-At"]).await.unwrap(), "0\n");
+}
+
+/// The producers of an upgraded outbox may still receive, which is the one expected difference.
+async fn assert_no_difference(db: &Database) {
+    db.run("REVOKE INSERT ON outbox.inbox FROM outbox_producer").await;
+    assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));
 }
