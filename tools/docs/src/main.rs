@@ -11,6 +11,8 @@ mod metrics;
 mod parameters;
 mod replies;
 mod settings;
+mod sql;
+mod yaml;
 
 use std::fs;
 use std::path::PathBuf;
@@ -48,6 +50,7 @@ fn main() -> anyhow::Result<()> {
         (TEMPLATE, template::updated(&read(TEMPLATE)?, &parameters).context(TEMPLATE)?),
         ("infra/cdk/lib/props.ts", cdk::props(&parameters).context(SOURCE)?),
         ("infra/terraform/variables.tf", terraform::variables(&parameters).context(SOURCE)?),
+        ("docs/sql.md", sql::page(&read(sql::SOURCE)?, &read(sql::CATALOG)?).context(sql::SOURCE)?),
     ];
     for (name, text) in files {
         let path = args.root.join(name);

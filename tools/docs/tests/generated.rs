@@ -1,5 +1,5 @@
 //! Fails `make check` and `make test` when a file that `make docs` writes is stale.
-//! Also checks that it refuses mistakes in `infra/parameters.yaml`.
+//! Also checks that it refuses mistakes in `infra/parameters.yaml` and `sql/reference.yaml`.
 
 use std::fs;
 use std::path::Path;
@@ -21,6 +21,10 @@ fn error_for(case: &str, parameters: &str) -> String {
     fs::write(infra.join("parameters.yaml"), source).expect("the folder is writable");
     fs::write(infra.join("template.yaml"), include_str!("../../../infra/template.yaml"))
         .expect("the folder is writable");
+    error_in(&root)
+}
+
+fn error_in(root: &Path) -> String {
     let mut docs = Command::new(env!("CARGO_BIN_EXE_docs"));
     let output = docs.arg("--check").arg("--root").arg(root).output();
     let output = output.expect("cargo builds the program for this test");
@@ -61,4 +65,26 @@ fn a_parameter_that_sets_a_setting_cannot_have_a_text_of_its_own() {
 fn a_misspelt_key_is_refused() {
     let error = error_for("key", "PollMs: { Setting: OUTBOX_POLL_MS, Terraform: { Defualt: x } }");
     assert!(error.contains("unknown field `Defualt`"), "{error}");
+}
+
+#[test]
+fn a_definer_function_or_a_trigger_without_a_reason_is_refused() {
+    let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("reasons");
+    for name in ["record_run", "message_deleted"] {
+        for file in [
+            "infra/parameters.yaml",
+            "infra/template.yaml",
+            "sql/reference.yaml",
+            "shared/outbox-store/src/schema/catalog/expected.ndjson",
+        ] {
+            let text = fs::read_to_string(checkout.join(file)).expect("the file exists");
+            let copy = root.join(file);
+            fs::create_dir_all(copy.with_file_name("")).expect("the folder is writable");
+            fs::write(copy, text.replace(&format!("  {name}: "), "  # "))
+                .expect("the folder is writable");
+        }
+        let error = error_in(&root);
+        assert!(error.contains(&format!("{name} needs a reason")), "{error}");
+    }
 }

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use saphyr::{LoadableYamlNode, Yaml};
 use serde::Deserialize;
-use serde_json::{Map, Value};
 
-/// Names and their values, in the order of the file.
-type Ordered<T> = Vec<(String, T)>;
+use crate::yaml::{Ordered, deserialize, members, text};
 
 pub(super) struct File {
     pub(super) groups: Ordered<Ordered<Entry>>,
@@ -102,7 +100,7 @@ pub(super) fn read(yaml: &str) -> anyhow::Result<File> {
     for (label, group) in members(section("Groups")?)? {
         let mut entries = Vec::new();
         for (name, entry) in members(group).context(label.clone())? {
-            let entry = read_entry(entry).context(name.clone())?;
+            let entry = deserialize(entry).context(name.clone())?;
             entries.push((name, entry));
         }
         groups.push((label, entries));
@@ -112,36 +110,4 @@ pub(super) fn read(yaml: &str) -> anyhow::Result<File> {
         cdk_only: text(section("CdkOnly")?)?,
         terraform_only: text(section("TerraformOnly")?)?,
     })
-}
-
-/// saphyr has no support for serde, so the entry goes through JSON.
-fn read_entry(entry: &Yaml<'_>) -> anyhow::Result<Entry> {
-    Ok(serde_json::from_value(to_json(entry)?)?)
-}
-
-fn to_json(yaml: &Yaml<'_>) -> anyhow::Result<Value> {
-    Ok(match yaml {
-        Yaml::Value(saphyr::Scalar::String(text)) => text.as_ref().into(),
-        Yaml::Value(saphyr::Scalar::Integer(number)) => (*number).into(),
-        Yaml::Value(saphyr::Scalar::Boolean(flag)) => (*flag).into(),
-        Yaml::Sequence(items) => items.iter().map(to_json).collect::<Result<_, _>>()?,
-        Yaml::Mapping(_) => {
-            let mut object = Map::new();
-            for (key, value) in members(yaml)? {
-                object.insert(key, to_json(value)?);
-            }
-            object.into()
-        }
-        other => bail!("unexpected value {other:?}; put it in quotes"),
-    })
-}
-
-fn members<'a, 'input>(yaml: &'a Yaml<'input>) -> anyhow::Result<Ordered<&'a Yaml<'input>>> {
-    let mapping = yaml.as_mapping().context("expected a mapping")?;
-    mapping.iter().map(|(key, value)| Ok((text(key)?, value))).collect()
-}
-
-fn text(yaml: &Yaml<'_>) -> anyhow::Result<String> {
-    let text = yaml.as_str().with_context(|| format!("expected a text, found {yaml:?}"))?;
-    Ok(text.to_owned())
 }

@@ -1,0 +1,45 @@
+# What docs/sql.md needs beyond the schema's own comments. Run `make schema`, and then `make docs`.
+
+# A release promises these tables, views and functions. Those in neither list are internal.
+Public: [
+  message, destination, inbox, audit, run, backlog, dead_letter, message_status,
+  enqueue, enqueue_strict, enqueue_many, message_id_for, cancel, reschedule, lock_groups, lock_destination, receive,
+  enqueued_in_transaction, schema_version,
+]
+Kept: [message_with_payload, payload, finish_upgrade, ids_of]
+
+# For each SECURITY DEFINER function: why its caller's rights are not enough.
+Definers:
+  backdate: Producers may not write `created_at`, because a false time would hide a message from the alarms. This changes only rows of their own transaction.
+  cancel_replay: Operators may not write `outbox.replay`, so that each change has its audit row.
+  change_unclaimed: Producers may not update or delete messages. This cancels or reschedules one that no relay has ever claimed.
+  demand_audit: It reads `outbox.audit` at the commit, when the session may have switched to a role that can't.
+  discard_pending: Operators may not delete unsent messages. This deletes them together with an audit row.
+  drop_bookmark: The relay may not write the bookmark's tables or its sequence. This only empties them.
+  enqueue_probe: Operators may not enqueue. This inserts one test message for `outbox verify`, and takes no arguments.
+  enqueued_in_transaction: Producers may not read payloads. This shows a test only the messages of its own transaction.
+  erase: No role may change a payload. This empties those of sent and dead messages, with an audit row.
+  has_other_type: Producers may not read a message's type. This says only whether a repeated message id has another one.
+  lock_destination: Producers may not read `outbox.destination`, which says where commit order is on.
+  lock_groups: Producers may not read `outbox.destination`, which says where commit order is on.
+  most_bytes: Producers may not read `outbox.destination`. This returns only its size limit.
+  move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
+  next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
+  note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
+  oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
+  order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
+  prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
+  record_run: Programs may not edit the history in `outbox.run`. This records one run, and deletes only old or idle ones.
+  reroute: Operators may not change a message's destination. This changes it together with an audit row.
+  start_replay: Operators may not write `outbox.replay`, so that each replay has its audit row.
+  step_replay: Operators may not enqueue. This inserts a replay's copies, from the table or from archive lines that the caller passes, and counts them in the audit.
+
+# For each trigger: why it exists.
+Triggers:
+  message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
+  message_deleted: The purge needs `DELETE`, and a grant can't limit that to finished messages. It lets only the owner delete an unsent one.
+  message_inserted: A plain `INSERT` must give a row that the relay can handle. It checks the row, and fills in the message id, size and padding.
+  message_inserted_late: A lower id can be inserted after the bookmark has passed it. It notes such a message, and does nothing without a bookmark.
+  message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.
+  message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules.
+  message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.
