@@ -86,11 +86,11 @@ impl<'a> Series<'a> {
     ) -> anyhow::Result<Self> {
         let mut setup = Setup::new(&bench.cluster, system, groups, PURGE_SECONDS).await?;
         setup.start().await?;
-        live(bench, &setup, groups, 50, 1).await?; // A warm-up.
         let mut by_rate = BTreeMap::new();
         if groups == Groups::None {
             by_rate.insert(0, idle(&setup, seconds).await?);
         }
+        live(bench, &setup, groups, 50, 1).await?; // A warm-up.
         for &rate in &RATES[1..] {
             let sample = live(bench, &setup, groups, rate, seconds).await?;
             let n_missing = sample.n_missing;
@@ -146,7 +146,7 @@ async fn idle(setup: &Setup, seconds: u64) -> anyhow::Result<Sample> {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         anyhow::Ok(())
     };
-    wait(1).await?; // A sender may poll faster just after traffic.
+    wait(2).await?; // A sender works more just after its start.
     let ((), cpu_ms) = cpu::measure(&setup.client, wait(seconds)).await?;
     Ok(Sample { cpu_ms: cpu_ms / seconds as f64, p50_ms: None, n_missing: 0 })
 }

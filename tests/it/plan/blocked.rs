@@ -21,7 +21,7 @@ fn statements() -> [(&'static str, String); 6] {
         ),
         ("groups", "ARRAY['orders'], ARRAY[''], 2000".to_owned()),
         ("claimable", "ARRAY['orders'], 500, 500".to_owned()),
-        ("unfinished", String::new()),
+        ("unfinished", "true".to_owned()),
         ("due", String::new()),
     ]
 }

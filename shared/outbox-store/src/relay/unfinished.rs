@@ -3,7 +3,7 @@
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use super::bookmark::{Bookmark, STATE};
+use super::bookmark::Bookmark;
 use crate::connection::Param;
 use crate::error::Error;
 use crate::store::Store;
@@ -27,8 +27,8 @@ impl Store {
     /// See [`Error`].
     #[doc(hidden)]
     pub async fn is_idle(&self) -> Result<bool, Error> {
-        let [unfinished, state] = self.kept([(UNFINISHED, ONLY_IF_QUICK), (STATE, &[])]).await?;
-        Ok(is_idle(&unfinished, &state))
+        let [rows] = self.kept([(UNFINISHED, ONLY_IF_QUICK)]).await?;
+        Ok(is_idle(&rows))
     }
 
     /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the version, and waits only briefly for a lock.
@@ -39,15 +39,15 @@ impl Store {
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.check_version().await?;
         let short_limits = (include_str!("hurry.sql"), &[][..]);
-        match self.guarded([short_limits, (UNFINISHED, ONLY_IF_QUICK), (STATE, &[])]).await {
-            Ok([_, unfinished, state]) => Ok(is_idle(&unfinished, &state)),
+        match self.guarded([short_limits, (UNFINISHED, ONLY_IF_QUICK)]).await {
+            Ok([_, rows]) => Ok(is_idle(&rows)),
             Err(error) if error.is_cancelled() => Ok(false), // A run must start the bookmark.
             Err(error) => Err(error),
         }
     }
 }
 
-fn is_idle(unfinished: &[Row], state: &[Row]) -> bool {
-    let any_unfinished: Option<bool> = unfinished[0].get("any_unfinished");
-    any_unfinished == Some(false) && Bookmark::of(state) == Bookmark::Unneeded
+fn is_idle(rows: &[Row]) -> bool {
+    let any_unfinished: Option<bool> = rows[0].get("any_unfinished");
+    any_unfinished == Some(false) && Bookmark::of(rows) == Bookmark::Unneeded
 }

@@ -1,7 +1,7 @@
 -- outbox.unfinished
 -- Find out whether the table has any message that is neither dispatched nor dead, due or not, paused or not. It costs less than due.sql.
 --   $1 boolean whether to read the table even while the bookmark is in use, which is slow
--- Returns any_unfinished, or NULL if it did not read the table.
+-- Returns any_unfinished, or NULL if it did not read the table. The columns of bookmark_state.sql follow.
 -- Uses message_fresh_idx and message_age_idx.
 SELECT CASE WHEN $1::boolean OR NOT is_in_use THEN
     EXISTS (
@@ -11,5 +11,5 @@ SELECT CASE WHEN $1::boolean OR NOT is_in_use THEN
         SELECT FROM outbox.message AS m
         WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
     )
-END AS any_unfinished
+END AS any_unfinished, is_in_use, wasted_reads
 FROM outbox.bookmark_state
