@@ -1348,18 +1348,18 @@ CREATE SEQUENCE IF NOT EXISTS outbox.late_below MINVALUE 0 OWNED BY outbox.relay
 COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It is 0 while there is no bookmark, and numbers nothing.';
 DO $start$ BEGIN PERFORM setval('outbox.late_below', 0); END $start$;
 
--- wasted_reads counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
--- needs such entries, it skips them, but still reads their pages until the next vacuum. Each of those pages counts as four entries.
--- A scan is allowed four pages to find its start, and one for every ten unfinished messages.
+-- dead_entries counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
+-- needs such entries, it skips them, but still reads their pages until the next vacuum. extra_pages counts those, and each costs about as
+-- much as four entries. A scan is allowed four pages to find its start, and one for every ten unfinished messages, so it can be negative.
 --
 -- Postgres resets these counters only between transactions, so the difference within one is exact.
 CREATE OR REPLACE VIEW outbox.bookmark_state AS
 SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, false) AS is_in_use,
-       (SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)
-                            + 4 * (pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i)
-                                   - pg_stat_get_xact_tuples_fetched(i) / 10)), 0)::bigint
-        FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
-                          to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i) AS wasted_reads;
+       coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)), 0)::bigint AS dead_entries,
+       coalesce(sum(pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i) - pg_stat_get_xact_tuples_fetched(i) / 10), 0)::bigint
+           AS extra_pages
+FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
+                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i;
 COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
@@ -1706,35 +1706,37 @@ AS $function$
 DECLARE
     slow_from    CONSTANT integer := 4000;
     certain_from CONSTANT integer := 200000;
-    at_start     bigint;
+    at_start     record;
     wasted       bigint;
     names        text[];
 BEGIN
     -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+    <<passes>>
     FOR pass IN 1..2 LOOP
-        SELECT wasted_reads INTO at_start FROM outbox.bookmark_state;
-        names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
-        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
-        EXIT WHEN wasted >= certain_from;
-
-        -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
-        PERFORM sum(sample.attempts)
-        FROM unnest(names) AS name
-        CROSS JOIN LATERAL (
-            (SELECT m.attempts FROM outbox.message AS m
-             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
-               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-             LIMIT 1000)
-            UNION ALL
-            (SELECT m.attempts FROM outbox.message AS m
-             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
-               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) DESC
-             LIMIT 1000)
-        ) AS sample;
-        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
-        EXIT WHEN wasted NOT BETWEEN slow_from AND certain_from;
+        SELECT * INTO at_start FROM outbox.bookmark_state;
+        FOR step IN 1..3 LOOP
+            IF step = 1 THEN
+                names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
+            ELSIF step = 2 THEN
+                -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
+                PERFORM sum(oldest.attempts)
+                FROM unnest(names) AS name
+                CROSS JOIN LATERAL (
+                    SELECT m.attempts FROM outbox.message AS m
+                    WHERE m.destination = name
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    LIMIT 100
+                ) AS oldest;
+            ELSE
+                -- This comes last, because it visits the table's rows out of order, which is the slowest.
+                PERFORM count(*) FROM unnest(names) AS name CROSS JOIN outbox.group_heads(name, '{}', 0, '', 2000 / cardinality(names) + 20);
+            END IF;
+            SELECT dead_entries - at_start.dead_entries + 4 * greatest(extra_pages - at_start.extra_pages, 0) INTO wasted
+            FROM outbox.bookmark_state;
+            EXIT passes WHEN wasted >= certain_from;
+        END LOOP;
+        EXIT WHEN wasted < slow_from;
     END LOOP;
     RETURN wasted >= slow_from;
 EXCEPTION WHEN query_canceled THEN

@@ -52,18 +52,18 @@ CREATE SEQUENCE IF NOT EXISTS outbox.late_below MINVALUE 0 OWNED BY outbox.relay
 COMMENT ON SEQUENCE outbox.late_below IS 'A message that is written with an id below its value gets a row in outbox.late_message. It is 0 while there is no bookmark, and numbers nothing.';
 DO $start$ BEGIN PERFORM setval('outbox.late_below', 0); END $start$;
 
--- wasted_reads counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
--- needs such entries, it skips them, but still reads their pages until the next vacuum. Each of those pages counts as four entries.
--- A scan is allowed four pages to find its start, and one for every ten unfinished messages.
+-- dead_entries counts the index entries of finished messages that this session has visited lately. Once Postgres knows that no snapshot
+-- needs such entries, it skips them, but still reads their pages until the next vacuum. extra_pages counts those, and each costs about as
+-- much as four entries. A scan is allowed four pages to find its start, and one for every ten unfinished messages, so it can be negative.
 --
 -- Postgres resets these counters only between transactions, so the difference within one is exact.
 CREATE OR REPLACE VIEW outbox.bookmark_state AS
 SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, false) AS is_in_use,
-       (SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)
-                            + 4 * (pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i)
-                                   - pg_stat_get_xact_tuples_fetched(i) / 10)), 0)::bigint
-        FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
-                          to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i) AS wasted_reads;
+       coalesce(sum(pg_stat_get_xact_tuples_returned(i) - pg_stat_get_xact_tuples_fetched(i)), 0)::bigint AS dead_entries,
+       coalesce(sum(pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i) - pg_stat_get_xact_tuples_fetched(i) / 10), 0)::bigint
+           AS extra_pages
+FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
+                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i;
 COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger

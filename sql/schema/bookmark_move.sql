@@ -29,35 +29,37 @@ AS $function$
 DECLARE
     slow_from    CONSTANT integer := 4000;
     certain_from CONSTANT integer := 200000;
-    at_start     bigint;
+    at_start     record;
     wasted       bigint;
     names        text[];
 BEGIN
     -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+    <<passes>>
     FOR pass IN 1..2 LOOP
-        SELECT wasted_reads INTO at_start FROM outbox.bookmark_state;
-        names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
-        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
-        EXIT WHEN wasted >= certain_from;
-
-        -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
-        PERFORM sum(sample.attempts)
-        FROM unnest(names) AS name
-        CROSS JOIN LATERAL (
-            (SELECT m.attempts FROM outbox.message AS m
-             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
-               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-             LIMIT 1000)
-            UNION ALL
-            (SELECT m.attempts FROM outbox.message AS m
-             WHERE m.destination = name AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
-               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-             ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) DESC
-             LIMIT 1000)
-        ) AS sample;
-        SELECT wasted_reads - at_start INTO wasted FROM outbox.bookmark_state;
-        EXIT WHEN wasted NOT BETWEEN slow_from AND certain_from;
+        SELECT * INTO at_start FROM outbox.bookmark_state;
+        FOR step IN 1..3 LOOP
+            IF step = 1 THEN
+                names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
+            ELSIF step = 2 THEN
+                -- That scan ended at each destination's oldest message. If that one is stuck, the sent messages come after it.
+                PERFORM sum(oldest.attempts)
+                FROM unnest(names) AS name
+                CROSS JOIN LATERAL (
+                    SELECT m.attempts FROM outbox.message AS m
+                    WHERE m.destination = name
+                      AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                    ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                    LIMIT 100
+                ) AS oldest;
+            ELSE
+                -- This comes last, because it visits the table's rows out of order, which is the slowest.
+                PERFORM count(*) FROM unnest(names) AS name CROSS JOIN outbox.group_heads(name, '{}', 0, '', 2000 / cardinality(names) + 20);
+            END IF;
+            SELECT dead_entries - at_start.dead_entries + 4 * greatest(extra_pages - at_start.extra_pages, 0) INTO wasted
+            FROM outbox.bookmark_state;
+            EXIT passes WHEN wasted >= certain_from;
+        END LOOP;
+        EXIT WHEN wasted < slow_from;
     END LOOP;
     RETURN wasted >= slow_from;
 EXCEPTION WHEN query_canceled THEN

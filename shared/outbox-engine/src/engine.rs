@@ -53,6 +53,10 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         deadline: Option<Instant>,
         stop: &CancellationToken,
     ) -> FinishedRun {
+        // Wakes and turns can come many times a second. Every other run checks the table, however recent the last check is.
+        if !self.calls.store.is_woken() {
+            self.checker.make_due();
+        }
         let times = Times::new(Instant::now() + linger, deadline, &self.calls.policy);
         self.run_within(times, stop).await
     }
@@ -114,10 +118,6 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         let check = self.version_checked.get_or_try_init(|| self.calls.store.check_version());
         within(times.claim_until, check).await.map_err(Error::Claim)?;
 
-        // Wakes can come many times a second. Every other run checks the table before it says that it is drained.
-        if !self.calls.store.is_woken() {
-            self.checker.make_due();
-        }
         let mut destinations = DestinationStates::new(std::mem::take(&mut *self.memory()));
         // The run cancels this token when it fails, which must not stop the caller.
         let stop = stop.child_token();

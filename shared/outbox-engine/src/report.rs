@@ -26,7 +26,7 @@ pub struct RunReport {
     pub fenced: u64,
     /// Handed back unsent.
     pub released: u64,
-    /// Whether nothing was left to claim when the run ended. During a long transaction, a woken run may not have made sure of that.
+    /// Whether nothing was left to claim when the run ended. It is also false if the run used the bookmark without checking it.
     pub drained: bool,
     /// Age of the oldest due message at the end, in seconds by the database's clock; 0 if none is due, and absent if
     /// the database could not be asked.

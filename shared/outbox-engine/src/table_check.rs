@@ -16,7 +16,7 @@ const PAUSE_FACTOR: u32 = 30;
 const SHORTEST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 
-/// If a check fails after this long, the table is checked in parts. Each later check then goes on for this long.
+/// If a check fails twice, or after this long, the table is checked in parts, newest first. Each later check goes on for this long.
 const LONG_CHECK: Duration = Duration::from_secs(5);
 const PAUSE_BETWEEN_PARTS: Duration = Duration::from_secs(15);
 
@@ -27,7 +27,7 @@ pub(crate) enum Checked {
     Confirmed,
     /// The bookmark was wrong or no longer needed.
     Dropped,
-    /// The check failed, or has not reached the table's end.
+    /// The check failed, or has not reached the oldest row.
     Unknown,
 }
 
@@ -40,6 +40,7 @@ struct Schedule {
     /// On both clocks, because the monotonic one may stand still in a frozen function.
     next_at: Option<(Instant, SystemTime)>,
     next_part: Option<i64>,
+    has_failed: bool,
 }
 
 impl TableChecker {
@@ -58,8 +59,9 @@ impl TableChecker {
         let checked = within(until, self.check_and_drop(store)).await;
         let took = started.elapsed();
         let mut schedule = self.schedule();
-        if checked.is_err() && took >= LONG_CHECK {
-            schedule.next_part.get_or_insert(i64::MIN);
+        let had_failed = std::mem::replace(&mut schedule.has_failed, checked.is_err());
+        if checked.is_err() && (had_failed || took >= LONG_CHECK) {
+            schedule.next_part.get_or_insert(i64::MAX);
         }
         let pause = match schedule.next_part {
             Some(_) => PAUSE_BETWEEN_PARTS,

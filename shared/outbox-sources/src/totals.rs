@@ -1,6 +1,6 @@
 //! Adds up the visits to many sources, so that the number of metrics and log lines doesn't grow with them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use outbox_engine::FullReport;
 use outbox_ops::{Failure, naming_source};
@@ -17,6 +17,8 @@ const MOST_LOGGED: usize = 20;
 pub struct Totals {
     sum: FullReport,
     due: HashMap<String, Vec<DueDestination>>,
+    /// The sources whose latest visit did not show that nothing is left.
+    undrained: HashSet<String>,
     n_logged: usize,
     /// The sources whose latest visit failed.
     pub failed: BTreeMap<String, Failure>,
@@ -34,6 +36,11 @@ impl Totals {
             self.due.insert(name.to_owned(), report.counts.destinations.clone());
         } else if report.counts.oldest_due_seconds.is_some() {
             self.due.remove(name);
+        }
+        if report.counts.drained {
+            self.undrained.remove(name);
+        } else {
+            self.undrained.insert(name.to_owned());
         }
         if let Some(failure) = &turn.failure {
             self.fail(name, failure);
@@ -62,6 +69,7 @@ impl Totals {
     pub fn start_sweep(&mut self, exists: impl Fn(&str) -> bool) {
         self.n_logged = 0;
         self.due.retain(|name, _| exists(name));
+        self.undrained.retain(|name| exists(name));
         self.failed.retain(|name, _| exists(name));
     }
 
@@ -71,7 +79,26 @@ impl Totals {
         report.counts.destinations = self.due.values().flatten().cloned().collect();
         let ages = report.counts.destinations.iter().map(|due| due.oldest_due_seconds);
         report.counts.oldest_due_seconds = (self.n_visits > 0).then(|| ages.fold(0.0, f64::max));
-        report.counts.drained = self.due.is_empty() && self.failed.is_empty();
+        report.counts.drained =
+            self.due.is_empty() && self.failed.is_empty() && self.undrained.is_empty();
         report
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sum_is_drained_only_if_the_latest_visit_to_each_source_was() {
+        let mut totals = Totals::default();
+        for (source, drained, are_all_drained) in
+            [("a", false, false), ("b", true, false), ("a", true, true)]
+        {
+            let mut turn = Turn::default();
+            turn.report.counts.drained = drained;
+            totals.add(source, &turn);
+            assert_eq!(totals.report().counts.drained, are_all_drained);
+        }
     }
 }

@@ -74,7 +74,7 @@ queries! {
         isolate(UUID, INT8) -> [id];
         unlocked(INT8_ARRAY) -> [id];
         claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
-        unfinished(BOOL) -> [any_unfinished, is_in_use, wasted_reads];
+        unfinished(BOOL) -> [any_unfinished, is_in_use, dead_entries, extra_pages];
         hurry() -> [lock_timeout, statement_timeout];
         not_sent(TEXT_ARRAY, INT8, INT8) -> [
             destination, reason, error_code, n_messages, is_bounded, id, next_seconds, last_seconds
@@ -83,7 +83,7 @@ queries! {
             destination, oldest_due_seconds, first_fresh_id, has_ungrouped, has_groups, has_suspects, held_groups,
             paused, failed_requests, breaker_open, probe_due
         ];
-        bookmark_state() -> [is_in_use, wasted_reads];
+        bookmark_state() -> [is_in_use, dead_entries, extra_pages];
         missed(INT8, INT8) -> [n_missed, first_id, next_id];
         drop_bookmark() -> [existed];
         prepare_bookmark(BOOL) -> [is_needed];

@@ -33,7 +33,7 @@ async fn a_check_finds_the_messages_behind_each_wrong_bound() {
             "bounds = jsonb_set('{right}', '{{orders, {bound}}}', '{value}')"
         )))
         .await;
-        for check in [store.check_table().await, store.check_part_of_table(i64::MIN).await] {
+        for check in [store.check_table().await, store.check_part_of_table(i64::MAX).await] {
             let check = check.unwrap();
             assert_eq!(check.n_missed, missed.len() as u64, "{bound}");
             assert_eq!((check.first_missed_id, check.next_part), (missed.first().copied(), None));

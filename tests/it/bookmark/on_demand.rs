@@ -83,3 +83,28 @@ async fn a_visit_refuses_an_older_or_missing_outbox_and_serves_a_newer_one() {
     db.run("DROP SCHEMA outbox CASCADE").await;
     assert!(matches!(store.is_idle_source().await, Err(Error::NoOutbox { .. })));
 }
+
+#[tokio::test]
+async fn waiting_messages_neither_keep_a_needed_bookmark_away_nor_get_it_dropped() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    let pin = db.connect().await;
+    pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
+    db.insert(10_000, "'orders'", "'stuck'").await;
+    db.insert(4_500, "'orders'", "'g' || i % 50").await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 10000").await;
+    db.insert(1_100, "'orders'", "'g' || i % 50").await;
+    super::catch_up(&store).await;
+    assert!(db.value::<bool>("SELECT is_in_use FROM outbox.bookmark_state").await);
+    assert!(!store.check_table().await.unwrap().scans_are_quick);
+}
+
+#[tokio::test]
+async fn a_new_connection_notices_that_its_first_poll_is_slow() {
+    let db = Database::fresh().await;
+    let pin = db.connect().await;
+    pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
+    db.pending(4_500).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    assert!(!db.store().is_idle_source().await.unwrap());
+}

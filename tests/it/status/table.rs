@@ -71,7 +71,7 @@ async fn after_a_check_that_timed_out_status_shows_the_rest_and_is_not_healthy()
     let db = Database::fresh().await;
     db.run(
         "CREATE FUNCTION time_out() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END';
-         CREATE OR REPLACE VIEW outbox.bookmark_state AS SELECT time_out() AS is_in_use, 0::bigint AS wasted_reads",
+         CREATE OR REPLACE VIEW outbox.bookmark_state AS SELECT time_out() AS is_in_use, 0::bigint AS dead_entries, 0::bigint AS extra_pages",
     )
     .await;
     status_and_doctor_say(&db, "could not check the table in time").await;

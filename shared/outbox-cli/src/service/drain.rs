@@ -83,6 +83,7 @@ pub(crate) async fn drain(
         if report.counts.dispatched + report.counts.dead > 0 {
             got_further_at = Instant::now();
         }
+        let mut is_checked = false;
         loop {
             let left = store.not_sent(&destinations, started.elapsed()).await;
             let left = left.map_err(|error| with_totals(context.failure(error), &sum))?;
@@ -95,14 +96,20 @@ pub(crate) async fn drain(
             }
             let patience = PATIENCE.saturating_sub(got_further_at.elapsed());
             let Some(pause) = next_chance(&left, patience).filter(|_| !stop.is_cancelled()) else {
-                // The list starts at the bookmark, so only the table can show that it is complete.
+                if is_checked {
+                    break 'runs (left, true);
+                }
+                // The list starts at the bookmark, so it counts only after a check against the table.
                 let check = store.check_table().await;
                 let check = check.map_err(|error| with_totals(context.failure(error), &sum))?;
-                if check.n_missed > 0 && !patience.is_zero() && !stop.is_cancelled() {
-                    wait(PAUSE, stop).await;
-                    continue 'runs;
+                is_checked = check.n_missed == 0;
+                if is_checked {
+                    continue;
+                } else if patience.is_zero() || stop.is_cancelled() {
+                    break 'runs (left, false);
                 }
-                break 'runs (left, check.n_missed == 0);
+                wait(PAUSE, stop).await;
+                continue 'runs;
             };
             progress.suspend(|| tell_of_waits(&left, &mut told));
             wait(pause.clamp(PAUSE, LOOK_EVERY), stop).await;

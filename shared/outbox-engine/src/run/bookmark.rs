@@ -133,6 +133,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
     pub(super) fn follow_table_check(&mut self) {
         if let Some(checked) = self.sender.checked.take() {
             self.bookmark.is_confirmed = checked != Checked::Unknown;
+            self.sender.is_scan_stale = true; // The last scan may have used a bookmark that another relay has replaced since.
             if checked == Checked::Dropped {
                 self.start_over();
             }

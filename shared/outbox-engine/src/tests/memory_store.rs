@@ -308,9 +308,9 @@ impl RelayStore for MemoryStore {
     /// The table has twelve parts of a second each, and the messages are in the last.
     async fn check_part_of_table(&self, first_id: i64) -> Answer<TableCheck> {
         tokio::time::sleep(SECOND).await;
-        self.answer(Query::CheckPart, |tables| match first_id.max(1) {
-            12 => tables.check(),
-            part => TableCheck { next_part: Some(part + 1), ..TableCheck::default() },
+        self.answer(Query::CheckPart, |tables| match first_id.min(12) {
+            1 => tables.check(),
+            part => TableCheck { next_part: Some(part - 1), ..TableCheck::default() },
         })
         .await
     }

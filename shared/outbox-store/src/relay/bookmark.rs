@@ -35,7 +35,7 @@ impl Bookmark {
     pub(super) fn of(state: &[Row]) -> Self {
         if state[0].get("is_in_use") {
             Self::InUse
-        } else if wasted_reads(state) >= MAYBE_SLOW {
+        } else if wasted_reads(state, None) >= MAYBE_SLOW {
             Self::Wanted
         } else {
             Self::Unneeded
@@ -53,7 +53,7 @@ pub struct TableCheck {
     pub first_missed_id: Option<i64>,
     /// Whether scans would be quick without the bookmark. The check of a part can't show that.
     pub scans_are_quick: bool,
-    /// Where the next part starts, unless the check has reached the table's end.
+    /// Where the next part starts, unless the check has reached the oldest row.
     pub next_part: Option<i64>,
 }
 
@@ -96,7 +96,7 @@ impl Store {
         self.check_from(None).await
     }
 
-    /// Like [`Store::check_table`], for a limited number of rows from that id on.
+    /// Like [`Store::check_table`], for a limited number of rows from that id downwards.
     ///
     /// # Errors
     /// See [`Error`].
@@ -109,7 +109,7 @@ impl Store {
         let [before, missed, after] = self
             .guarded([(STATE, &[]), (include_str!("missed.sql"), &params), (STATE, &[])])
             .await?;
-        let wasted = wasted_reads(&after) - wasted_reads(&before);
+        let wasted = wasted_reads(&after, before.first());
         Ok(TableCheck {
             n_missed: missed[0].get::<_, i64>("n_missed").unsigned_abs(),
             first_missed_id: missed[0].get("first_id"),
@@ -119,6 +119,9 @@ impl Store {
     }
 }
 
-fn wasted_reads(state: &[Row]) -> i64 {
-    state[0].get("wasted_reads")
+/// What scans have read in vain since the state `before`, or else since Postgres last reset its counters.
+fn wasted_reads(state: &[Row], before: Option<&Row>) -> i64 {
+    let growth =
+        |column| state[0].get::<_, i64>(column) - before.map_or(0, |it| it.get::<_, i64>(column));
+    growth("dead_entries") + 4 * growth("extra_pages").max(0)
 }

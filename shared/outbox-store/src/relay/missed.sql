@@ -1,6 +1,6 @@
 -- outbox.missed
 -- Find the unfinished messages that a query would miss if it started at the bookmark. It reads them without the bookmark.
---   $1 bigint NULL to read all of them. Or the first id of a part of the table, where that would take too long.
+--   $1 bigint NULL to read all of them. Or the highest id of a part of the table, where that would take too long.
 --   $2 bigint how many rows such a part has
 -- Returns n_missed, first_id of those, and next_id: the start of the next part, or NULL after the last.
 -- Uses message_fresh_idx, message_age_idx and message_held_idx, or message_pkey for a part. Walks it on purpose.
@@ -23,8 +23,8 @@ WITH in_table AS (
     (SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at,
             m.dispatched_at IS NULL AND m.dead_at IS NULL, m.holds_group
      FROM outbox.message AS m
-     WHERE m.id >= $1
-     ORDER BY m.id
+     WHERE m.id <= $1
+     ORDER BY m.id DESC
      LIMIT $2::bigint)
 ),
 bounds AS MATERIALIZED (
@@ -49,5 +49,5 @@ compared AS (
 )
 SELECT count(*) FILTER (WHERE is_covered IS NOT TRUE) AS n_missed,
        min(id) FILTER (WHERE is_covered IS NOT TRUE) AS first_id,
-       CASE WHEN $1 IS NOT NULL AND count(*) = $2 THEN max(id) END AS next_id
+       CASE WHEN $1 IS NOT NULL AND count(*) = $2 THEN min(id) END AS next_id
 FROM compared
