@@ -12,12 +12,12 @@ const RESCAN: Duration = Duration::from_secs(1);
 /// Slow scans, as with thousands of destinations, are spaced out up to this interval.
 const SLOWEST_RESCAN: Duration = Duration::from_secs(4);
 
-/// For a while after finding messages, a run polls this many times as often as the policy says. Then it slows down again.
-const EAGER: u32 = 4;
+/// For a while after finding messages, a run polls this many times as often as the policy says, but no sooner than the gap allows.
+const EAGER: u32 = 8;
 const EAGER_FOR: Duration = Duration::from_secs(5);
 
 /// With steady traffic, a run waits up to this long between rounds. A round costs the database nearly the same for one message as for ten.
-const LONGEST_GAP: Duration = Duration::from_millis(50);
+const LONGEST_GAP: Duration = Duration::from_millis(40);
 
 /// A scan follows each mark anyway, so a poll waits for it. It stops waiting in case somebody has locked a row.
 const MARK_BEFORE_POLL: Duration = Duration::from_millis(500);
@@ -65,7 +65,7 @@ impl Pace {
             next_round_at: None,
             found_at: None,
             poll,
-            pause: poll / EAGER,
+            pause: eager_pause(poll),
             has_succeeded: false,
             n_failed: 0,
         }
@@ -110,12 +110,12 @@ impl Pace {
     /// Counts a claim that got messages. No gap follows a round with `many`, because more are probably waiting. None follows the run's
     /// first messages either, so that a woken run ends at once.
     pub(crate) fn claimed(&mut self, n_messages: usize, many: usize, now: Instant) {
-        self.pause = self.poll / EAGER;
+        self.pause = eager_pause(self.poll);
         self.n_in_round += n_messages;
         if self.found_at.replace(now).is_none() || self.n_in_round >= many {
             self.next_round_at = None;
         } else {
-            self.next_round_at.get_or_insert(now + self.pause.min(LONGEST_GAP));
+            self.next_round_at.get_or_insert(now + gap(self.poll));
         }
     }
 
@@ -143,4 +143,12 @@ impl Pace {
         self.last_error = Some(error);
         Ok(())
     }
+}
+
+fn gap(poll: Duration) -> Duration {
+    (poll / 5).min(LONGEST_GAP)
+}
+
+fn eager_pause(poll: Duration) -> Duration {
+    (poll / EAGER).max(gap(poll))
 }

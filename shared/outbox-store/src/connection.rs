@@ -71,8 +71,8 @@ impl Store {
             .collect();
         // Joined futures are first polled in order, and a statement is on its way once it was polled.
         let begin = connection.batch_execute(BEGIN_GUARDED);
-        let (begun, rows) = future::join(begin, run_and_commit(connection, queries)).await;
-        begun?;
+        let (opened, rows) = future::join(begin, run_and_commit(connection, queries)).await;
+        opened?;
         rows
     }
 

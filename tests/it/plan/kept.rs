@@ -49,13 +49,14 @@ async fn a_direct_connection_prepares_a_claim_once_and_again_if_the_session_lose
         Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]);
     let pool = pool(&settings.unwrap().database).unwrap();
     let store = Store::new(pool.clone(), Schema::default());
-    db.pending(4).await;
-    for _ in 0..3 {
+    db.pending(21).await;
+    for _ in 0..20 {
         assert_eq!(claim(&store, &[quota("orders", 1)]).await.len(), 1);
     }
     let session = pool.get().await.unwrap();
     let uses = "SELECT ARRAY[generic_plans, custom_plans] FROM pg_prepared_statements WHERE statement ~ '^-- \\S+claim\\s'";
-    assert_eq!(session.query_one(uses, &[]).await.unwrap().get::<_, Vec<i64>>(0), [3, 0]);
+    let uses: Vec<i64> = session.query_one(uses, &[]).await.unwrap().get(0);
+    assert!(uses[0] >= 9 && uses[1] == 0, "{uses:?}");
     session.batch_execute("DEALLOCATE ALL").await.unwrap();
     drop(session);
     assert_eq!(claim(&store, &[quota("orders", 1)]).await.len(), 1);

@@ -18,6 +18,7 @@ const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
 
 /// A run's copy of one destination's breaker. It does no I/O.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct LocalBreaker {
     /// Requests in flight.
     n_requests: usize,

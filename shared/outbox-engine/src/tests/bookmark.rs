@@ -88,7 +88,7 @@ async fn a_slow_check_delays_no_message_and_is_repeated_after_five_minutes() {
     rig.store.tables().check_takes = 14 * SECOND;
     let id = rig.enqueue("a", GOOD);
     let started = Instant::now();
-    rig.run().await;
+    assert!(rig.run().await.error.is_none());
     assert!(rig.sent_at(id)[0] - started < Duration::from_millis(10));
     assert_eq!(rig.store.n_queries(Query::CheckTable), 2);
 }
@@ -101,7 +101,7 @@ async fn a_table_that_is_too_large_for_one_check_is_checked_in_parts() {
     rig.store.tables().check_takes = 15 * SECOND;
     rig.store.fail_always(Query::CheckTable, Fault::Rejected);
     let id = rig.enqueue("a", GOOD);
-    rig.run().await;
+    assert!(rig.run().await.error.is_none());
     assert_eq!(rig.store.status(id), Status::Dispatched);
     assert_eq!(rig.store.n_queries(Query::CheckPart), 12);
 }

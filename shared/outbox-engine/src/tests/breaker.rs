@@ -173,7 +173,7 @@ async fn a_run_sends_64_requests_at_once_unless_they_are_large_for_its_memory() 
         let mut rig = rig::Rig::default();
         rig.policy.claim_bytes = claim_bytes;
         rig.enqueue_many(4_000, rig::SLOW);
-        rig.run().await;
+        assert!(rig.run().await.error.is_none());
         let starts: Vec<_> = (1..=4_000).step_by(10).flat_map(|id| rig.sent_at(id)).collect();
         let at_once = |&from: &Instant| {
             starts.iter().filter(|&at| (from..from + SECOND).contains(at)).count()

@@ -40,9 +40,9 @@ async fn a_run_for_one_message_scans_twice_and_does_not_wait() {
 async fn steady_traffic_fills_requests_and_most_claims_need_no_scan() {
     let rig = Rig::default();
     let waits = steady_traffic(&rig, std::iter::repeat_n("a", 1_000)).await;
-    assert!(waits.iter().all(|&wait| wait < 60 * MILLISECOND));
+    assert!(waits.iter().all(|&wait| wait < 50 * MILLISECOND));
     let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
-    assert!(n_claims <= 100 && n_scans < 60, "{n_claims} claims, {n_scans} scans");
+    assert!(n_claims <= 125 && n_scans < 60, "{n_claims} claims, {n_scans} scans");
 }
 
 #[tokio::test(start_paused = true)]

@@ -27,16 +27,16 @@ fn nothing_is_sent_in_the_margin_before_the_end_of_the_lease_or_the_deadline() {
 fn polls_come_soon_after_a_find_and_then_slow_down() {
     let now = Instant::now();
     let mut pace = Pace::new(POLL, now);
-    for ms in [50, 100, 200, 200] {
+    for ms in [40, 80, 160, 200, 200] {
         assert_eq!(pace.poll_at(false, None), now + Duration::from_millis(ms));
         pace.slow_down(now);
     }
     pace.claimed(1, 250, now);
     pace.slow_down(now + 4 * SECOND);
-    assert_eq!([pace.poll_at(false, None), pace.poll_at(true, None)], [now + POLL / 4, now + POLL]);
+    assert_eq!([pace.poll_at(false, None), pace.poll_at(true, None)], [now + POLL / 5, now + POLL]);
     assert_eq!(pace.poll_at(false, Some(now)), now + SECOND / 2, "a mark is running");
     pace.slow_down(now + 5 * SECOND);
-    assert_eq!(pace.poll_at(false, None), now + POLL / 2);
+    assert_eq!(pace.poll_at(false, None), now + 2 * POLL / 5);
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering;
 
 use deadpool_postgres::Object;
-use futures_util::future;
+use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
@@ -16,6 +16,9 @@ use crate::store::Store;
 
 /// One outbox needs about a dozen. The limit is for a connection that serves many, because each plan takes memory on the server.
 const MOST_KEPT: usize = 100;
+
+/// A connection keeps plans once it was used this often. One that serves a single short run would never use them again.
+const USES_BEFORE_KEEPING: usize = 10;
 
 impl Store {
     /// Like [`Store::guarded`], for frequent statements whose plans don't depend on their parameters.
@@ -50,7 +53,8 @@ impl Store {
     }
 
     async fn may_keep_plans(&self, connection: &Object) -> Result<bool, Error> {
-        if self.has_met_pooler.load(Ordering::Relaxed) {
+        let is_new = Object::metrics(connection).recycle_count < USES_BEFORE_KEEPING;
+        if is_new || self.has_met_pooler.load(Ordering::Relaxed) {
             return Ok(false);
         }
         if connection.statement_cache.size() > 0 {
@@ -61,7 +65,8 @@ impl Store {
         Ok(is_direct)
     }
 
-    /// This takes one round trip, or two the first time. Preparing can wait for a lock, so it needs the transaction's time limits too.
+    /// Everything is sent at once, so that the server still writes a mark whose relay has run out of time. Statements that are not
+    /// prepared yet therefore run without a name this time. Preparing can wait for a lock, so it happens within the transaction's limits.
     async fn prepare_and_run(
         &self,
         connection: &Object,
@@ -74,22 +79,25 @@ impl Store {
             .map(|(sql, (_, types))| connection.prepare_typed_cached(sql, types))
             .collect();
         let run = async {
-            let prepared = future::join_all(preparing).await;
-            let prepared: Vec<_> = match prepared.into_iter().collect() {
-                Ok(prepared) => prepared,
-                Err(error) => {
-                    connection.batch_execute("ROLLBACK").await?;
-                    return Err(Error::Database(error));
-                }
+            let mut preparing = future::join_all(preparing).map(Result::<Vec<_>, _>::from_iter);
+            let Some(prepared) = future::poll_immediate(&mut preparing).await else {
+                let queries = std::iter::zip(&texts, statements)
+                    .map(|(sql, (_, params))| connection.query_typed(sql, params))
+                    .collect();
+                let (prepared, rows) =
+                    future::join(preparing, run_and_commit(connection, queries)).await;
+                prepared?;
+                return rows;
             };
+            let prepared = prepared?;
             let queries = std::iter::zip(&prepared, &params)
                 .map(|(statement, (values, _))| connection.query(statement, values))
                 .collect();
             run_and_commit(connection, queries).await
         };
         let begin = format!("{BEGIN_GUARDED}; {KEEP_PLANS}");
-        let (begun, rows) = future::join(connection.batch_execute(&begin), run).await;
-        begun?;
+        let (opened, rows) = future::join(connection.batch_execute(&begin), run).await;
+        opened?;
         rows
     }
 }
