@@ -116,11 +116,11 @@ fn check_reasons<'a>(
 fn take<'a>(objects: &mut Vec<&'a Object>, names: &[String]) -> anyhow::Result<Vec<&'a Object>> {
     let mut taken = Vec::new();
     for name in names {
-        let mut named: Vec<_> =
+        let mut found: Vec<_> =
             objects.iter().copied().filter(|it| it.short_name() == name).collect();
-        ensure!(!named.is_empty(), "the schema has no {name}");
-        named.sort_by_key(|it| it.is_overload());
-        taken.extend(named);
+        ensure!(!found.is_empty(), "the schema has no {name}");
+        found.sort_by_key(|it| it.is_overload());
+        taken.extend(found);
         objects.retain(|it| it.short_name() != name);
     }
     Ok(taken)
