@@ -2722,6 +2722,8 @@ DECLARE
     lowest_id   CONSTANT bigint := -9223372036854775808;
     most_ids    CONSTANT numeric := 100000;
     most_groups CONSTANT integer := 2000;
+    far_behind  CONSTANT integer := 10000;
+    most_noted  CONSTANT integer := 1000;
     late_below  bigint;
     own_xid     xid8;
     mark        record;
@@ -2752,8 +2754,19 @@ BEGIN
     END IF;
     IF ids IS NOT NULL THEN
         next_id := late_below;
+        -- The messages of a long transaction are about to be sent. A bound would stay behind at their place, and each scan would pass all
+        -- that was sent since. So they are only noted until the next move, as if a later transaction had written them.
+        WITH noted AS (
+            INSERT INTO outbox.late_message (written_by, id)
+            SELECT (own_xid::text::bigint + 1)::text::xid8, id
+            FROM unnest(ids) AS id
+            WHERE mark.is_valid AND id < late_below - far_behind
+            LIMIT most_noted
+            RETURNING id
+        )
+        SELECT ARRAY(SELECT unnest(ids) EXCEPT SELECT id FROM noted) INTO ids;
         bounds := outbox.widen_bounds('{}', NULL, NULL, ids);
-        is_behind := true; -- Most of the transactions that are open now end in a moment.
+        is_behind := NOT mark.is_valid; -- Most of the transactions that are open at the start end in a moment.
     ELSE
         SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
         SELECT * INTO bounds, is_behind FROM outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);

@@ -275,3 +275,23 @@ async fn the_bookmark_is_written_only_when_that_saves_work() {
     store.move_bookmark(false).await.unwrap();
     assert_ne!(db.value::<String>(written_by).await, before);
 }
+
+#[tokio::test]
+async fn the_messages_of_a_transaction_older_than_the_bookmark_leave_no_bound_behind_once_sent() {
+    let db = undisturbed_database().await;
+    let store = db.store();
+    let long = db.connect().await;
+    let both = format!("BEGIN; {INSERT} VALUES ('sent', 't', '1', 'g'), ('stuck', 't', '2', NULL)");
+    long.batch_execute(&both).await.unwrap();
+    db.run("SELECT setval('outbox.message_id_seq', 20000)").await;
+    traffic_passes(&db, &store).await;
+    long.batch_execute("COMMIT").await.unwrap();
+    assert!(!store.move_bookmark(false).await.unwrap());
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id = 1").await;
+    assert_eq!(db.value::<String>("SELECT destination FROM outbox.bounds(NULL)").await, "stuck");
+    catch_up(&store).await;
+    assert_eq!(uncovered(&db.client).await, [0; 0]);
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.late_message").await, 0);
+}

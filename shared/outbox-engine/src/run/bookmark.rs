@@ -34,6 +34,8 @@ const LONGEST_STALE_PAUSE: Duration = Duration::from_secs(5);
 /// If queries still fail on a value after this many repairs, the cause is not the bookmark.
 const MOST_REPAIRS: u32 = 3;
 
+const SLOW_SCAN: Duration = Duration::from_millis(150);
+
 /// The server gives a query up after this long.
 const SLOWEST_SCAN: Duration = Duration::from_secs(15);
 
@@ -66,6 +68,15 @@ impl BookmarkPace {
             n_claimed: 0,
             stale_at: now,
             stale_at_count: STALE_AFTER,
+        }
+    }
+
+    /// A slow scan means that a bound has stayed behind, so a move should come before the next query.
+    pub(super) fn scanned(&mut self, state: Bookmark, took: Duration) {
+        self.state = state;
+        if took >= SLOW_SCAN {
+            self.idle_at = self.busy_at;
+            self.stale_after(Duration::ZERO, 0);
         }
     }
 

@@ -59,8 +59,9 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         if may_be_idle && self.query(store.is_idle()).await? {
             return Ok(Vec::new());
         }
+        let started = Instant::now();
         let (due, bookmark) = self.query(store.scan()).await?;
-        self.bookmark.state = bookmark;
+        self.bookmark.scanned(bookmark, started.elapsed());
         Ok(due)
     }
 
