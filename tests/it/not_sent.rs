@@ -74,4 +74,8 @@ async fn infinite_times_break_no_query_of_the_relay() {
     assert_eq!(counts, [2, 1, 2]);
     assert_eq!(db.store().due().await.unwrap().len(), 1);
     assert!(db.store().next_wake(&["orders".to_owned()], None, 0).await.unwrap().is_some());
+
+    db.run("UPDATE outbox.message SET locked_until = 'infinity'").await;
+    let left = db.store().not_sent(&["orders".to_owned()], Duration::ZERO).await.unwrap();
+    assert!(left.iter().all(|it| it.next_seconds.is_none()), "nobody should wait for {left:?}");
 }

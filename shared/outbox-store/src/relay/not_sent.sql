@@ -96,14 +96,14 @@ timed AS (
                WHEN 'behind_dead' THEN error_code
                WHEN 'retrying' THEN error_code
            END AS error_code,
-           -- An infinite time can't be subtracted, so it counts as a thousand years from now.
+           -- An infinite time never comes, so a person must act.
            extract(epoch FROM CASE reason
-               WHEN 'breaker_open' THEN least(probe_at, now() + interval '1000 years')
-               WHEN 'claimed' THEN least(locked_until, now() + interval '1000 years')
+               WHEN 'breaker_open' THEN nullif(probe_at, 'infinity')
+               WHEN 'claimed' THEN nullif(locked_until, 'infinity')
                WHEN 'due' THEN now()
-               WHEN 'retrying' THEN least(available_at, now() + interval '1000 years')
-               WHEN 'scheduled' THEN least(available_at, now() + interval '1000 years')
-               WHEN 'behind_scheduled' THEN least(available_at, now() + interval '1000 years')
+               WHEN 'retrying' THEN nullif(available_at, 'infinity')
+               WHEN 'scheduled' THEN nullif(available_at, 'infinity')
+               WHEN 'behind_scheduled' THEN nullif(available_at, 'infinity')
            END - now())::double precision AS in_seconds
     FROM explained
 )

@@ -10,7 +10,9 @@ pub(super) fn sentence(of: &NotSent) -> String {
     let at_least = if of.is_bounded { "at least " } else { "" };
     let n_messages = messages(of.messages.unsigned_abs());
     let code = of.error_code.as_deref().unwrap_or("an unknown error");
-    let in_time = |seconds: Option<f64>| age_in_words(seconds.unwrap_or_default().max(0.1));
+    let in_time = |seconds: Option<f64>| {
+        seconds.map_or("an infinite time".to_owned(), |it| age_in_words(it.max(0.1)))
+    };
     let next = in_time(of.next_seconds);
     let last = in_time(of.last_seconds);
     let id = of.id;
