@@ -126,7 +126,7 @@ fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() 
                     let pattern = parameter["AllowedPattern"].as_str().unwrap();
                     assert_eq!(
                         numbers_matching(pattern),
-                        Vec::from_iter(range.clone()),
+                        range.clone().collect::<Vec<_>>(),
                         "{id}: {name}"
                     );
                 }
