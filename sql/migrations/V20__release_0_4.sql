@@ -1989,16 +1989,6 @@ $function$;
 COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is wrong or no longer needed. Returns whether there was one.';
 -- end sql/schema/bookmark_move.sql
 
--- begin sql/schema/version.sql
--- What every program checks at its start.
-
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
-COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
-
-CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
-COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
--- end sql/schema/version.sql
-
 EXIT;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     IF NOT has_tables OR attempt = 10 THEN
@@ -2058,6 +2048,16 @@ FOR statement IN
 LOOP
     EXECUTE statement;
 END LOOP;
+
+-- begin sql/schema/version.sql
+-- What every program checks at its start.
+
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
+COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
+
+CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
+COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
+-- end sql/schema/version.sql
 
 PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);
 END
