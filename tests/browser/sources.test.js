@@ -18,10 +18,13 @@ function tenants(t) {
 for (const width of [1280, 390]) {
   test(`the worst source is listed first, and its pages and dialogs name it, at ${width} pixels`, async (t) => {
     const shop = tenants(t);
-    shop.sql("INSERT INTO tenant VALUES ('new', 'new')");
+    shop.sql("INSERT INTO tenant VALUES ('new', 'new'), ('newer', 'newer')");
+    shop.sql("INSERT INTO acme.destination (name, paused_at, paused_by, pause_reason) VALUES ('*', now(), 'ada', 'unpaid')");
     const ada = await visit(t, await shop.ui().link(), width);
     await ada.sees(/Checked \d+ s ago/);
-    assert.deepEqual(await ada.page.locator("td a").allTextContents(), ["new", "globex", "acme"]);
+    assert.deepEqual([...new Set(await ada.page.locator("td a").allTextContents())], ["new", "newer", "globex", "acme"]);
+    await ada.page.getByRole("row", { name: /2 sources.*newer.*failed/ }).waitFor();
+    await ada.page.getByRole("row", { name: /acme.*paused/ }).waitFor();
     await ada.sees("outbox --source new migrate");
     await ada.inspects("sources");
 
@@ -40,21 +43,29 @@ for (const width of [1280, 390]) {
     assert.equal(shop.sql("SELECT count(*) FROM globex.message"), "0");
     assert.equal(shop.sql("SELECT count(*) FROM outbox.audit"), "0");
     await ada.follows("All sources");
-    await ada.sees("3 sources:");
+    await ada.sees("4 sources:");
   });
 }
 
-test("thousands of sources are searched from memory", async (t) => {
+test("thousands of sources are grouped and searched from memory, and an empty list is a problem", async (t) => {
   const shop = tenants(t);
   shop.sql("INSERT INTO tenant SELECT 'gone-' || n, 's' || n, 'no_such_database' FROM generate_series(1, 3000) AS n");
   const ada = await visit(t, await shop.ui().link());
   await ada.sees(/Checked \d+ s ago/);
-  await ada.sees("the worst 100 of 3,002");
+  await ada.sees("and 2,980 more");
   shop.sql("ALTER SCHEMA globex RENAME TO gone");
   await ada.types("Find a source", "GLOB");
   await ada.sees("1 message");
   await ada.presses("Check again");
   await ada.sees("outbox --source globex migrate");
+
+  await ada.types("Find a source", "gone-3000");
+  await ada.follows("gone-3000");
+  await ada.page.getByRole("banner").getByText("/no_such_database").waitFor();
+  shop.sql("DELETE FROM tenant");
+  await ada.follows("All sources");
+  await ada.presses("Check again");
+  await ada.page.getByRole("alert").getByText("The list of sources is empty").waitFor();
 });
 
 test("a console that was started for one source serves no other", async (t) => {

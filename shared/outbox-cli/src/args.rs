@@ -38,7 +38,8 @@ pub(crate) struct Args {
     /// The source to work on, if there are many outboxes
     ///
     /// OUTBOX_SOURCE sets a default. Without it, status, doctor, migrate, purge, verify, relay and
-    /// ui cover all sources. Other commands, and relay --until-drained, are refused.
+    /// ui cover all sources. So do pause, resume, redrive and commit-order with --all-sources. Other
+    /// commands, and relay --until-drained, are refused.
     #[arg(long, global = true, display_order = 102, value_name = "NAME")]
     pub(crate) source: Option<String>,
     #[command(subcommand)]
@@ -291,6 +292,12 @@ pub(crate) struct Pause {
     /// Reason to record in outbox.audit
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: String,
+    /// Pause it in every source
+    ///
+    /// Doesn't ask for confirmation. Exits 0 if every source is paused afterwards, so you can repeat
+    /// it until none fails. A source that is added later is not paused.
+    #[arg(long)]
+    pub(crate) all_sources: bool,
     #[command(flatten)]
     pub(crate) who: Who,
 }
@@ -312,8 +319,21 @@ pub(crate) struct Resume {
     #[arg(long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
     /// Reason to record in outbox.audit
-    #[arg(long, value_name = "TEXT")]
-    pub(crate) reason: String,
+    #[arg(long, value_name = "TEXT", required_unless_present = "dry_run")]
+    pub(crate) reason: Option<String>,
+    /// Resume it in every source
+    ///
+    /// This also ends a pause that was made for one source alone. So it first lists who made each
+    /// pause and why, and asks for confirmation.
+    #[arg(long, conflicts_with = "group")]
+    pub(crate) all_sources: bool,
+    /// With --all-sources, only list the pauses that would end; needs no --reason
+    // clap ignores `requires` if the required option conflicts with one that is given.
+    #[arg(long, requires = "all_sources", conflicts_with = "group")]
+    pub(crate) dry_run: bool,
+    /// With --all-sources, don't ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) who: Who,
 }
@@ -329,6 +349,11 @@ pub(crate) struct CommitOrder {
     /// Reason to record in outbox.audit
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: String,
+    /// Change it in every source
+    ///
+    /// A source that is added later starts with commit order off.
+    #[arg(long)]
+    pub(crate) all_sources: bool,
     #[command(flatten)]
     pub(crate) who: Who,
 }
@@ -359,6 +384,12 @@ pub(crate) struct Redrive {
     /// a message is still not moved if that destination has its old id.
     #[arg(long)]
     pub(crate) new_dedup_id: bool,
+    /// Redrive in every source
+    ///
+    /// Select by filters or with --all, because an id means another message in each source. --rate
+    /// holds for all sources together.
+    #[arg(long, conflicts_with = "ids")]
+    pub(crate) all_sources: bool,
     #[command(flatten)]
     pub(crate) terms: Terms,
 }

@@ -62,7 +62,10 @@ function Frame({ route, query, visit }) {
   const status = useLive("status");
   const replays = useLive("replays", {}, 15).data?.replays ?? [];
   const current = status.error ? undefined : status.data;
-  const { name, read_only } = session();
+  const { read_only } = session();
+  // The session names the catalogue's server, and a source may be on another.
+  const address = useLive("address", {}, source() ? 15 : 0).data;
+  const name = source() ? address : session().name;
   const title = (route.view === DestinationPage && query.name) || route.title;
   const nProblems = current?.problems.length;
   useLayoutEffect(() => {

@@ -46,16 +46,16 @@ type DialogProps = {
 type Outcome = Partial<Preview & Redriven & Discarded & Paused & Resumed>;
 
 /** What src/console/survey.rs knows about the sources. */
-type SourceSurvey = Record<"n_found" | "n_sources" | "n_ok" | "n_with_problems" | "n_failed", number> & {
-  sources: SourceRow[];
+type SourceSurvey = Record<"n_groups" | "n_sources" | "n_ok" | "n_with_problems" | "n_failed" | "n_paused", number> & {
+  groups: SourceGroup[];
   /** Set while a survey runs. */
   n_left: number | null;
   checked_seconds_ago: number | null;
   error: string | null;
 };
-type SourceRow = Record<"n_problems" | "due" | "dead" | "oldest_due_seconds", number> & {
-  name: string;
-  is_checked: boolean;
+/** The sources that share a cause, or one source without a problem. The text is that of the first source. */
+type SourceGroup = Record<"n_sources" | "due" | "dead" | "oldest_due_seconds", number> & {
+  sources: { name: string; is_checked: boolean; is_paused: boolean }[];
   rank: "failed" | "critical" | "warning" | "info" | null;
   text: string | null;
 };
@@ -65,6 +65,7 @@ type Replies = Record<"redrive" | "discard" | "pause" | "resume", Outcome> & {
   destinations: KnownDestinations;
   tail_poll: Seen[];
   status: Status;
+  address: string | null;
   survey: SourceSurvey;
   activity: ActivityReport;
   dead: DeadLetters;

@@ -1,12 +1,15 @@
 //! `outbox` with many outboxes: one with `--source`, or all at once.
 
+mod steering;
+
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::proxy::{Proxy, Way};
-use outbox_tests::{Bucket, Database, Ended, Process, Queue};
+use outbox_tests::{Bucket, Database, Ended, Process, Queue, eventually};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use url::Url;
 
+use super::ui::Console;
 use super::{command, sentence};
 use crate::function::sources::{QUERY, enqueue, for_sources, n_unsent, tenants};
 
@@ -196,4 +199,54 @@ async fn status_names_a_paused_source_before_it_is_a_problem() {
     ends(operator(&db, "pause --reason r --source globex"), 0).await;
     let text = Process::start(operator(&db, "status")).ended().await.stdout;
     assert!(text.contains("with a pause: globex\n"), "{text}");
+}
+
+#[tokio::test]
+async fn status_and_the_console_show_a_dead_server_once_and_mark_a_paused_source() {
+    let db = tenants(&["acme"]).await;
+    kill(&db, "acme").await;
+    ends(operator(&db, "pause --reason r --source acme"), 0).await;
+    // Bound but not listening, so it refuses connections.
+    let dead = tokio::net::TcpSocket::new_v4().unwrap();
+    dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = dead.local_addr().unwrap().port();
+    db.run(&format!(
+        "INSERT INTO public.tenant
+         VALUES ('b1', 's', {port}, 'app'), ('big', 's', {port}, 'Big Co.eu'), ('host', 't', {port}, 'app');
+         INSERT INTO public.tenant SELECT 'x' || n, 'x' || n, {port} FROM generate_series(1, 30) AS n"
+    ))
+    .await;
+    let text = ends(operator(&db, "status"), 1).await.stdout;
+    assert_eq!(text.matches("failed: ").count(), 1, "{text}");
+    assert!(text.contains("warning: acme (paused)\n"), "{text}");
+
+    let console = Console::start(operator(&db, "ui")).await;
+    let survey = eventually("the survey's end", || async {
+        let (_, survey) = console.send(&json!({"command": "survey"})).await;
+        survey["n_left"].is_null().then_some(survey)
+    })
+    .await;
+    assert_eq!(survey["groups"][0]["n_sources"], 33, "{survey}");
+    assert_eq!(survey["groups"][1]["sources"][0]["is_paused"], true, "{survey}");
+    let (_, address) = console.send(&json!({"command": "address", "source": "b1"})).await;
+    assert!(address.as_str().unwrap().ends_with(&format!(":{port}/app")), "{address}");
+}
+
+#[tokio::test]
+async fn an_empty_list_is_a_problem_except_for_migrate_and_purge() {
+    let db = tenants(&[]).await;
+    for args in [
+        "status",
+        "doctor --as admin",
+        "pause --all-sources --reason r",
+        "resume --all-sources --reason r --yes",
+        "redrive --all-sources --all --reason r --yes",
+        "commit-order on orders --all-sources --reason r",
+    ] {
+        let all = json_of(operator(&db, args), 1).await;
+        assert!(all["ok"] == false && all["error"]["code"] == "empty_catalogue", "{args}: {all}");
+    }
+    for args in ["migrate", "purge"] {
+        ends(operator(&db, args), 0).await;
+    }
 }

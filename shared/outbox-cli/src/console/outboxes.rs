@@ -3,24 +3,24 @@
 use outbox_ops::Failure;
 use outbox_runtime::settings::Role;
 
+use crate::all_sources::AllSources;
 use crate::backend::Backend;
-use crate::fleet::Fleet;
 
 pub(super) enum Outboxes {
     /// The only outbox, or the source that the console was started for.
     One(Backend),
     /// The sources of the settings, or an admin function. That may have a single outbox, which only its answers show.
-    Any(Fleet),
+    Any(AllSources),
 }
 
 impl Outboxes {
     pub(super) async fn open(via: Option<&str>) -> Result<Self, Failure> {
         match Backend::open(via).await {
             Ok(Backend::Function(function)) if crate::source::chosen().is_none() => {
-                Ok(Self::Any(Fleet::Function(function)))
+                Ok(Self::Any(AllSources::Function(function)))
             }
             Err(failure) if failure.needs_source() => {
-                Fleet::open(via, Role::Admin).await.map(Self::Any)
+                AllSources::open(via, Role::Admin).await.map(Self::Any)
             }
             backend => backend.map(Self::One),
         }
@@ -30,8 +30,8 @@ impl Outboxes {
     pub(super) fn name(&self) -> String {
         match self {
             Self::One(backend) => backend.name(),
-            Self::Any(Fleet::Direct(direct)) => direct.base.settings.database.address(),
-            Self::Any(Fleet::Function(function)) => function.label(),
+            Self::Any(AllSources::Direct(direct)) => direct.base.settings.database.address(),
+            Self::Any(AllSources::Function(function)) => function.label(),
         }
     }
 
@@ -52,15 +52,17 @@ impl Outboxes {
                 }
                 None => Failure::usage("this console has a single outbox, and no sources"),
             }),
-            (Self::Any(Fleet::Function(function)), _) => work(&function.on_source(source)).await,
-            (Self::Any(Fleet::Direct(_)), None) => Err(Failure::source_needed()),
-            (Self::Any(fleet @ Fleet::Direct(direct)), Some(name)) => {
+            (Self::Any(AllSources::Function(function)), _) => {
+                work(&function.on_source(source)).await
+            }
+            (Self::Any(AllSources::Direct(_)), None) => Err(Failure::source_needed()),
+            (Self::Any(sources @ AllSources::Direct(direct)), Some(name)) => {
                 // This renews the list, in which the source may have moved.
                 Box::pin(direct.catalogue.find(name)).await?;
                 if is_long {
                     return work(&Backend::of(direct.context(name)?)?).await;
                 }
-                fleet.with(name, work).await
+                sources.with(name, work).await
             }
         }
     }

@@ -10,6 +10,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
 use indicatif::ProgressBar;
 use outbox_ops::{Effect, FailureKind, Reply, Request, read_request};
+use outbox_runtime::logs::of_source;
 use outbox_runtime::settings::Source;
 use serde_json::{Value, json};
 use tokio::task::spawn_local;
@@ -18,9 +19,9 @@ use super::access::{Access, LINK_MINUTES, is_same_origin};
 use super::files;
 use super::outboxes::Outboxes;
 use super::survey::Survey;
+use crate::all_sources::AllSources;
 use crate::args;
 use crate::backend::Backend;
-use crate::fleet::Fleet;
 use crate::source::chosen;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -111,7 +112,7 @@ async fn sign_in(console: &Console, request: &Value) -> Answer {
         json!({ "key": key, "name": console.outboxes.name(), "read_only": read_only });
     if let Some(source) = chosen() {
         session["source"] = source.into();
-    } else if matches!(console.outboxes, Outboxes::Any(Fleet::Direct(_))) {
+    } else if matches!(console.outboxes, Outboxes::Any(AllSources::Direct(_))) {
         session["has_sources"] = true.into();
     }
     let mut response = ok(JSON, session.to_string());
@@ -128,6 +129,12 @@ async fn command(console: Rc<Console>, mut body: Value) -> Answer {
         Some(Value::String(name)) if Source::is_name(&name) => Some(name),
         Some(_) => return refuse(StatusCode::BAD_REQUEST, "no source can have that name"),
     };
+    if body["command"] == "address" {
+        let name = async |backend: &Backend| Ok(backend.name());
+        // A backend of its own waits for no slot, so a dead server's address is shown too.
+        let name = Box::pin(console.outboxes.with(source.as_deref(), true, name)).await;
+        return Ok(ok(JSON, json!(name.ok()).to_string()));
+    }
     let request = read_request(body).or_else(|error| refuse(StatusCode::BAD_REQUEST, &error))?;
     allow(&console, &request, source.as_deref()).await?;
     let is_long =
@@ -137,8 +144,11 @@ async fn command(console: Rc<Console>, mut body: Value) -> Answer {
         let run = async |backend: &Backend| {
             Box::pin(backend.run(request, &console.args.who, &ProgressBar::hidden())).await
         };
-        let ended = Box::pin(console.outboxes.with(source.as_deref(), is_long, run)).await;
-        ended.map_err(|failure| failure.naming_source(source.as_deref().or(chosen())))
+        let work = Box::pin(console.outboxes.with(source.as_deref(), is_long, run));
+        match source.as_deref().or(chosen()) {
+            Some(name) => of_source(name, work).await,
+            None => work.await,
+        }
     });
     match task.await {
         Ok(Ok((reply, None))) => Ok(ok(JSON, reply.json().to_owned())),
@@ -165,8 +175,8 @@ fn survey(console: &Rc<Console>, body: &Value) -> Answer {
     if console.survey.begins(body["again"] == true) {
         let console = Rc::clone(console);
         spawn_local(async move {
-            if let Outboxes::Any(fleet) = &console.outboxes {
-                Box::pin(console.survey.run(fleet)).await;
+            if let Outboxes::Any(sources) = &console.outboxes {
+                Box::pin(console.survey.run(sources)).await;
             }
         });
     }

@@ -9,14 +9,15 @@ use outbox_ops::{Failure, Request, Status, StatusOptions};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::all_sources::AllSources;
+use crate::all_sources::summary::{EMPTY_LIST, Judged, Rank, Trouble, by_cause};
 use crate::backend::Backend;
-use crate::fleet::summary::{Judged, Rank};
-use crate::fleet::{Fleet, visit_all};
 
 /// The next survey waits this long, or ten times as long as the last one took.
 const SHORTEST_PAUSE: Duration = Duration::from_mins(1);
 
 const MOST_ROWS: usize = 100;
+const MOST_NAMES: usize = 20;
 
 #[derive(Default)]
 pub(super) struct Survey {
@@ -25,7 +26,7 @@ pub(super) struct Survey {
     n_left: Cell<Option<usize>>,
     /// When the last survey ended, and how long it took.
     last: Cell<Option<(Instant, Duration)>>,
-    /// Why the last survey could not list the sources.
+    /// Why the last survey found no sources.
     error: RefCell<Option<String>>,
 }
 
@@ -33,15 +34,16 @@ pub(super) struct Survey {
 struct Row {
     name: String,
     is_checked: bool,
+    is_paused: bool,
     /// Of its worst trouble.
     rank: Option<Rank>,
-    text: Option<String>,
-    n_problems: usize,
     due: i64,
     dead: i64,
     oldest_due_seconds: f64,
     #[serde(skip)]
     weight: (i64, i64),
+    #[serde(skip)]
+    troubles: Vec<Trouble>,
 }
 
 impl Survey {
@@ -57,18 +59,21 @@ impl Survey {
         begins
     }
 
-    pub(super) async fn run(&self, fleet: &Fleet) {
+    pub(super) async fn run(&self, sources: &AllSources) {
         let began = Instant::now();
-        let failure = self.visit(fleet).await.err();
+        let failure = self.visit(sources).await.err();
         self.error.replace(failure.map(|failure| failure.message));
         self.last.set(Some((Instant::now(), began.elapsed())));
         self.n_left.set(None);
     }
 
-    async fn visit(&self, fleet: &Fleet) -> Result<(), Failure> {
-        let names = fleet.list(false).await?;
+    async fn visit(&self, sources: &AllSources) -> Result<(), Failure> {
+        let names = sources.list(false).await?;
         let listed: HashSet<&String> = names.sources.iter().map(|it| &it.name).collect();
         self.rows.borrow_mut().retain(|name, _| listed.contains(name));
+        if listed.is_empty() {
+            return Err(Failure::problem(EMPTY_LIST));
+        }
         for name in listed {
             self.rows.borrow_mut().entry(name.clone()).or_insert_with(|| Row::unchecked(name));
         }
@@ -78,29 +83,49 @@ impl Survey {
             self.rows.borrow_mut().insert(name.to_owned(), Row::of(name, status));
             self.n_left.update(|n_left| n_left.map(|n| n - 1));
         };
-        visit_all(&names, async |name: &str| fleet.with(name, &status).await, done).await;
+        sources.each_of(&names, status, done).await;
         Ok(())
     }
 
-    /// The worst sources whose name contains `search`. `SourceSurvey` in `ui/types.d.ts` is its type.
+    /// The sources whose name contains `search`: a group for each cause, and then each other source by itself.
+    /// `SourceSurvey` in `ui/types.d.ts` is its type.
     pub(super) fn page(&self, search: &str) -> Value {
         let (rows, search) = (self.rows.borrow(), search.to_lowercase());
         let mut found: Vec<&Row> =
             rows.values().filter(|row| row.name.to_lowercase().contains(&search)).collect();
-        found.sort_by_key(|row| (row.rank.is_none(), row.rank, Reverse(row.weight), &row.name));
-        let n_failed = rows.values().filter(|row| row.rank == Some(Rank::Failed)).count();
+        found.sort_by_key(|row| (row.rank, Reverse(row.weight), &row.name));
+        let causes = by_cause(found.iter().copied(), |row| &row.troubles);
+        found.retain(|row| row.troubles.is_empty());
+        found.sort_by_key(|row| !row.is_paused);
+        let troubled = causes.iter().map(|cause| group(Some(cause.first), &cause.sources));
+        let groups = troubled.chain(found.iter().map(|row| group(None, &[row])));
+        let count = |test: fn(&Row) -> bool| rows.values().filter(|row| test(row)).count();
         json!({
-            "sources": found[..found.len().min(MOST_ROWS)],
-            "n_found": found.len(),
+            "groups": groups.take(MOST_ROWS).collect::<Vec<_>>(),
+            "n_groups": causes.len() + found.len(),
             "n_sources": rows.len(),
-            "n_ok": rows.values().filter(|row| row.is_checked && row.rank.is_none()).count(),
-            "n_with_problems": rows.values().filter(|row| row.n_problems > 0).count(),
-            "n_failed": n_failed,
+            "n_ok": count(|row| row.is_checked && row.rank.is_none()),
+            "n_with_problems": count(|row| row.rank.is_some_and(|rank| rank != Rank::Failed)),
+            "n_failed": count(|row| row.rank == Some(Rank::Failed)),
+            "n_paused": count(|row| row.is_paused),
             "n_left": self.n_left.get(),
             "checked_seconds_ago": self.last.get().map(|(ended, _)| ended.elapsed().as_secs()),
             "error": *self.error.borrow(),
         })
     }
+}
+
+/// One line of the page's table.
+fn group(trouble: Option<&Trouble>, sources: &[&Row]) -> Value {
+    json!({
+        "rank": trouble.map(|it| it.rank),
+        "text": trouble.map(|it| &it.text),
+        "sources": sources[..sources.len().min(MOST_NAMES)],
+        "n_sources": sources.len(),
+        "due": sources.iter().map(|it| it.due).sum::<i64>(),
+        "dead": sources.iter().map(|it| it.dead).sum::<i64>(),
+        "oldest_due_seconds": sources.iter().map(|it| it.oldest_due_seconds).fold(0.0, f64::max),
+    })
 }
 
 impl Row {
@@ -110,21 +135,34 @@ impl Row {
 
     fn of(name: &str, status: Result<Status, Failure>) -> Self {
         let row = Self { is_checked: true, ..Self::unchecked(name) };
-        match status {
-            Err(failure) => Self { rank: Some(Rank::Failed), text: Some(failure.message), ..row },
-            Ok(status) => {
-                let worst = status.troubles(name).into_iter().min_by_key(|trouble| trouble.rank);
-                Self {
-                    rank: worst.as_ref().map(|trouble| trouble.rank),
-                    text: worst.map(|trouble| trouble.text),
-                    n_problems: status.problems.len(),
-                    due: status.due,
-                    dead: status.dead,
-                    oldest_due_seconds: status.oldest_due_seconds,
-                    weight: status.weight(),
-                    ..row
-                }
-            }
-        }
+        let row = match status {
+            Err(failure) => Self { troubles: vec![Trouble::of_failure(name, &failure)], ..row },
+            Ok(status) => Self {
+                troubles: status.troubles(name),
+                is_paused: status.is_paused(),
+                due: status.due,
+                dead: status.dead,
+                oldest_due_seconds: status.oldest_due_seconds,
+                weight: status.weight(),
+                ..row
+            },
+        };
+        Self { rank: row.troubles.iter().map(|it| it.rank).min(), ..row }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_list_is_cut_and_keeps_its_paused_source() {
+        let row = |n: usize| Row { is_paused: n == 999, ..Row::unchecked(&format!("t{n}")) };
+        let survey = Survey::default();
+        survey.rows.replace((0..3_000).map(row).map(|row| (row.name.clone(), row)).collect());
+        let page = survey.page("");
+        assert_eq!(page["groups"].as_array().unwrap().len(), 100);
+        assert_eq!(page["n_groups"], 3_000);
+        assert_eq!(page["groups"][0]["sources"][0]["name"], "t999");
     }
 }

@@ -1,5 +1,6 @@
 //! `outbox redrive` and `outbox discard`: count, ask, do it, and report.
 
+mod redrive_all;
 mod summary;
 
 use std::io::{self, IsTerminal};
@@ -19,8 +20,12 @@ pub(crate) async fn redrive(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Redrive { selected, to, rate, new_dedup_id, terms } = args;
+    let args::Redrive { selected, to, rate, new_dedup_id, all_sources, terms } = args;
     let operation = Operation { to, rate, new_dedup_id, ..operation(selected, &terms) };
+    if all_sources {
+        check(Action::Redrive, &operation, terms.yes)?;
+        return Box::pin(redrive_all::run(&operation, &terms, via, output)).await;
+    }
     // An operator who types ids has looked at each message.
     let is_agreed = terms.yes || operation.ids.is_some();
     carry_out(Action::Redrive, &operation, is_agreed, &terms.who, via, output).await
@@ -58,6 +63,16 @@ fn operation(selected: Selected, terms: &Terms) -> Operation {
     }
 }
 
+/// Refuses wrong options, and a change that nobody can confirm.
+fn check(action: Action, operation: &Operation, is_agreed: bool) -> Result<(), Failure> {
+    operation.check(action).map_err(|error| Failure::usage(error.to_string()))?;
+    if !is_agreed && !operation.dry_run && !can_ask() {
+        let verb = action.name();
+        return Err(Failure::usage(format!("not a terminal: pass --yes to confirm the {verb}")));
+    }
+    Ok(())
+}
+
 async fn carry_out(
     action: Action,
     operation: &Operation,
@@ -66,12 +81,7 @@ async fn carry_out(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    operation.check(action).map_err(|error| Failure::usage(error.to_string()))?;
-    let is_agreed = is_agreed || operation.dry_run;
-    if !is_agreed && !can_ask() {
-        let verb = action.name();
-        return Err(Failure::usage(format!("not a terminal: pass --yes to confirm the {verb}")));
-    }
+    check(action, operation, is_agreed)?;
     let backend = Backend::open(via).await?;
     let is_to_unused = match operation.to.clone() {
         Some(destination) => {

@@ -1,36 +1,61 @@
 //! `outbox pause` and `outbox resume`
 
+mod resume_all;
+
 use indicatif::ProgressBar;
+use outbox_advice::Command;
 use outbox_ops::{Failure, Pause, Paused, Request, Resume, Resumed};
 
+use crate::all_sources::steering::Steering;
+use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
 use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, plain};
-use crate::source::suggesting;
 
 pub(crate) async fn pause(
     args: args::Pause,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Pause { destination, reason, who } = args;
+    let args::Pause { destination, reason, all_sources, who } = args;
     let pause = Pause { destination: destination.clone(), reason };
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
-    let backend = Backend::open(via).await?;
-    let mut reply: Paused =
-        backend.send_as(Request::Pause(pause), &who, &ProgressBar::hidden()).await?;
-    // The settings know a destination before its first message, so its name is no typo.
-    if let (Backend::Database { context, .. }, Some(name)) = (&backend, &destination)
-        && context.settings.relay.destinations.get(name).is_some()
-    {
-        reply.note = None;
-    }
+    let send = async |backend: &Backend| {
+        let request = Request::Pause(pause.clone());
+        let mut reply: Paused = backend.send_as(request, &who, &ProgressBar::hidden()).await?;
+        // The settings know a destination before its first message, so its name is no typo.
+        if let (Backend::Database { context, .. }, Some(name)) = (backend, &destination)
+            && context.settings.relay.destinations.get(name).is_some()
+        {
+            reply.note = None;
+        }
+        Ok::<_, Failure>(reply)
+    };
     let what = what(destination.as_deref());
+    if all_sources {
+        let all = Steering::open(via).await?.each(send).await;
+        return all.show(output, Some(totals(&all, &what)));
+    }
+    let reply = send(&Backend::open(via).await?).await?;
     let text =
         if reply.paused { format!("paused {what}") } else { format!("{what}: already paused") };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
     Ok(if reply.paused { Exit::Ok } else { Exit::Problem })
+}
+
+impl Judged for Paused {}
+
+fn totals(all: &Summary<Paused>, what: &str) -> String {
+    let mut lines = Vec::from_iter(all.line_where(&format!("paused {what}"), |it| it.paused));
+    lines.extend(all.line_where("already paused", |it| !it.paused));
+    if all.results().all(|it| it.note.is_some()) {
+        lines.push("no message has that destination yet, so check its spelling".to_owned());
+    }
+    if !all.ok {
+        lines.push("the sources that failed may still send: run this command again".to_owned());
+    }
+    lines.join("\n")
 }
 
 pub(crate) async fn resume(
@@ -38,20 +63,29 @@ pub(crate) async fn resume(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Resume { destination, group, reason, who } = args;
+    let args::Resume { destination, group, reason, who, .. } = &args;
     let mut what = what(destination.as_deref());
-    if let Some(group) = &group {
+    if let Some(group) = group {
         what = format!("group {} of {what}", plain(group));
     }
-    let resume = Resume { destination, message_group: group, reason };
-    resume.check().map_err(|error| Failure::usage(error.to_string()))?;
+    let resume = Resume {
+        destination: destination.clone(),
+        message_group: group.clone(),
+        reason: reason.clone().unwrap_or_default(),
+    };
+    if !args.dry_run {
+        resume.check().map_err(|error| Failure::usage(error.to_string()))?;
+    }
+    if args.all_sources {
+        return Box::pin(resume_all::run(&resume, &what, &args, via, output)).await;
+    }
     let backend = Backend::open(via).await?;
     let reply: Resumed =
-        backend.send_as(Request::Resume(resume), &who, &ProgressBar::hidden()).await?;
+        backend.send_as(Request::Resume(resume), who, &ProgressBar::hidden()).await?;
     let text = if reply.resumed {
         format!("resumed {what}")
     } else {
-        suggesting(&format!("{what}: nothing to resume; see outbox status"))
+        format!("{what}: nothing to resume; see {}", Command::new("status"))
     };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
     Ok(if reply.resumed { Exit::Ok } else { Exit::Problem })

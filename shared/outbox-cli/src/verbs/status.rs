@@ -7,12 +7,12 @@ mod verdict;
 use outbox_ops::{Failure, Problem, ProblemSeverity, Request, Status, StatusOptions, age_in_words};
 use outbox_runtime::settings::Role;
 
+use crate::all_sources::AllSources;
+use crate::all_sources::summary::{Judged, Rank, Summary, Trouble, first_names};
 use crate::args;
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::Exit;
-use crate::fleet::Fleet;
-use crate::fleet::summary::{Judged, Rank, Summary, Trouble};
 use crate::output::Output;
 
 pub(crate) async fn run(
@@ -24,13 +24,17 @@ pub(crate) async fn run(
     let of = async |backend: &Backend| backend.send::<Status>(Request::Status(options)).await;
     let status = match Box::pin(async { of(&Backend::open(via).await?).await }).await {
         Err(failure) if failure.needs_source() => {
-            let all = Summary::of(Box::pin(Fleet::open(via, Role::Admin).await?.each(of)).await?);
+            let sources = AllSources::open(via, Role::Admin).await?;
+            let all = Summary::of(Box::pin(sources.each(of)).await?).expecting_sources();
             return all.show(output, Some(totals(&all)));
         }
         status => status?,
     };
     let lines = lines::of(&status);
-    output.show_list(&status, &lines, || screen::text(&status, Colour::for_stdout()))?;
+    let colour = Colour::for_stdout();
+    let text =
+        || format!("{}\n\n{}", screen::text(&status, colour), verdict::text(&status, colour));
+    output.show_list(&status, &lines, text)?;
     Ok(if status.healthy { Exit::Ok } else { Exit::Problem })
 }
 
@@ -43,7 +47,7 @@ fn totals(all: &Summary<Status>) -> String {
     } else {
         String::new()
     };
-    let paused = all.names_where(|it| !it.pauses.is_empty());
+    let paused = all.names_where(Status::is_paused).map(|names| first_names(&names));
     let paused = paused.map(|names| format!("with a pause: {names}\n")).unwrap_or_default();
     let least = if all.results().any(Status::may_miss_messages) { "at least " } else { "" };
     format!("{paused}messages: {least}{due} due{oldest}, {retrying} retrying, {dead} dead")
@@ -62,6 +66,10 @@ impl Judged for Status {
             next: problem.next.clone(),
         };
         self.problems.iter().map(trouble).collect()
+    }
+
+    fn is_paused(&self) -> bool {
+        !self.pauses.is_empty()
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "an age in whole minutes")]

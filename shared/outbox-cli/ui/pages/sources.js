@@ -1,4 +1,4 @@
-// All sources, the worst first. It reads the program's last survey, which costs no query.
+// All sources grouped by cause, the worst first. It reads the program's last survey, which costs no query.
 
 import { refresh, send, session, useLive } from "../api.js";
 import { html, useLayoutEffect, useRef, useState } from "../libraries.js";
@@ -7,18 +7,36 @@ import { age, count, counted, sentence } from "../words.js";
 
 const TONES = { failed: "bad", critical: "bad", warning: "warn", info: "info" };
 
-/** @type {Column<SourceRow>[]} */
+/** @type {Column<SourceGroup>[]} */
 const COLUMNS = [
-  ["Source", ({ name }) => (name.startsWith("#") ? name : html`<a href="/?${new URLSearchParams({ source: name })}#/">${name}</a>`)],
-  ["State", ({ rank, is_checked }) => (rank ? badge(rank, TONES[rank]) : is_checked ? badge("healthy", "good") : badge("not checked"))],
-  [
-    "Worst problem",
-    ({ text, n_problems }) => text && html`${sentence(text)}${n_problems > 1 && html`<small>and ${n_problems - 1} more</small>`}`,
-  ],
+  ["Sources", names],
+  ["State", state],
+  ["Problem", ({ text, sources }) => text && html`${sources.length > 1 && html`<small>In ${sources[0].name}:</small>`}${sentence(text)}`],
   ["Due", ({ due }) => due > 0 && count(due), "number"],
   ["Oldest", ({ oldest_due_seconds }) => oldest_due_seconds > 0 && age(oldest_due_seconds), "number"],
   ["Dead", ({ dead }) => dead > 0 && count(dead), "number"],
 ];
+
+/** @param {SourceGroup} group */
+function names({ sources, n_sources, rank }) {
+  const links = sources.map(
+    ({ name, is_paused }) => html`<span>
+      ${name.startsWith("#") ? name : html`<a href="/?${new URLSearchParams({ source: name })}#/">${name}</a>`}
+      ${rank && is_paused && html` ${badge("paused", "info")}`}
+    </span>`,
+  );
+  const nMore = n_sources - sources.length;
+  return html`<div class="names">
+    ${n_sources > 1 && html`<b>${counted(n_sources, "source")}</b>`}${links}${nMore > 0 && `and ${count(nMore)} more`}
+  </div>`;
+}
+
+/** @param {SourceGroup} group */
+function state({ rank, sources: [first] }) {
+  if (rank) return badge(rank, TONES[rank]);
+  if (first.is_paused) return badge("paused", "info");
+  return first.is_checked ? badge("healthy", "good") : badge("not checked");
+}
 
 export function SourcesPage() {
   const { name, read_only } = session();
@@ -27,7 +45,7 @@ export function SourcesPage() {
   // The last rows stay while a search loads, so that typing doesn't make the page flicker.
   const last = useRef(live.data);
   last.current = live.data ?? last.current;
-  const nTroubled = last.current ? last.current.n_failed + last.current.n_with_problems : 0;
+  const nTroubled = last.current ? last.current.n_failed + last.current.n_with_problems + (last.current.error ? 1 : 0) : 0;
   useLayoutEffect(() => {
     document.title = `${nTroubled ? `(${nTroubled}) ` : ""}Sources · Outbox ${name ?? ""}`;
   }, [nTroubled, name]);
@@ -57,10 +75,10 @@ export function SourcesPage() {
 const checkAgain = () => send("survey", { again: true }).then(refresh, refresh);
 
 /** @param {SourceSurvey} survey */
-function totals({ n_sources, n_ok, n_with_problems, n_failed }) {
-  const tone = n_failed ? "bad" : n_with_problems ? "warn" : n_ok === n_sources ? "good" : "";
+function totals({ n_sources, n_ok, n_with_problems, n_failed, n_paused, error }) {
+  const tone = n_failed ? "bad" : n_with_problems ? "warn" : n_ok === n_sources && !n_paused && !error ? "good" : "";
   const parts = `${count(n_ok)} healthy, ${count(n_with_problems)} with problems, ${count(n_failed)} failed`;
-  return html`<p class="box ${tone}"><b>${counted(n_sources, "source")}:</b> ${parts}</p>`;
+  return html`<p class="box ${tone}"><b>${counted(n_sources, "source")}:</b> ${parts}${n_paused > 0 && `; ${count(n_paused)} paused`}</p>`;
 }
 
 /** @param {SourceSurvey} survey */
@@ -70,10 +88,9 @@ function freshness({ n_sources, n_left, checked_seconds_ago }) {
 }
 
 /** @param {SourceSurvey} survey */
-function rows({ sources, n_found, n_sources, n_left, error }) {
-  if (!n_sources) return n_left === null && !error && empty("No source is listed yet.");
-  if (!n_found) return empty("No source has that in its name.");
+function rows({ groups, n_groups, n_sources }) {
+  if (!n_groups) return n_sources > 0 && empty("No source has that in its name.");
   return html`
-    ${table("Sources", sources, COLUMNS, (row) => row.name)}
-    ${n_found > sources.length && html`<p>These are the worst ${sources.length} of ${count(n_found)}. Search by name for the others.</p>`}`;
+    ${table("Sources", groups, COLUMNS, ({ sources, text }) => `${sources[0].name} ${text}`)}
+    ${n_groups > groups.length && html`<p>These are the worst ${groups.length} of ${count(n_groups)} rows. Search by name for the others.</p>`}`;
 }

@@ -45,6 +45,18 @@ async fn commands_reach_one_source_or_all_and_leave_no_connection() {
     ends(via("redrive 1 --reason r --source globex"), 0).await;
     assert_eq!(next_wake(&queue).await, json!({"source": "globex"}));
 
+    ends(laptop(&lambda, "--via shop-admin:read-only pause --all-sources --reason r"), 1).await;
+    kill(&db, "acme").await;
+    for (args, said) in [
+        ("pause", "paused all destinations in 3 sources"),
+        ("resume --yes", "paused by ada@laptop"),
+        ("commit-order on orders", "now on for destination orders in 3 sources"),
+        ("redrive --all --yes", "redrove 1 message in 1 source: acme"),
+    ] {
+        let text = ends(via(&format!("{args} --all-sources --reason r")), 0).await.stdout;
+        assert!(text.contains(said), "{text}");
+    }
+
     let console = Console::start(via("ui")).await;
     console.assert_refuses(&json!({"command": "status"}), 409, "several sources").await;
     assert_eq!(console.send(&json!({"command": "status", "source": "globex"})).await.1["due"], 1);
@@ -61,6 +73,8 @@ async fn a_single_outbox_gets_one_request_and_refuses_a_source() {
     super::via(&lambda, "status").await;
     let events = lambda.invoked().into_iter().map(|it| it.event).collect::<Vec<_>>();
     assert_eq!(events, [json!({"command": "status", "operator": "ada@laptop", "via": true})]);
-    let refused = ends(laptop(&lambda, "--via shop-admin pause --reason r --source acme"), 2).await;
-    assert!(sentence(&refused).contains("there are no sources"));
+    for option in ["--source acme", "--all-sources"] {
+        let pause = laptop(&lambda, &format!("--via shop-admin pause --reason r {option}"));
+        assert!(sentence(&ends(pause, 2).await).contains("there are no sources"));
+    }
 }

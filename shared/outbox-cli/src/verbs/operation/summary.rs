@@ -1,12 +1,15 @@
 //! What a redrive, a discard or their dry run prints, and its exit code.
 
+use outbox_advice::Command;
 use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, age_in_words};
 use serde::Serialize;
 
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table};
-use crate::source::suggesting;
 use crate::verbs::status::screen::dead_by_code;
+
+pub(super) const UNUSED_DESTINATION: &str =
+    "no message had this destination before: check its name";
 
 pub(super) struct Summary<'a> {
     action: Action,
@@ -83,28 +86,34 @@ impl<'a> Summary<'a> {
         let Operation { pending: is_pending, to, .. } = self.operation;
         let state = if *is_pending { "pending" } else { "dead" };
         let mut lines = vec![self.headline.clone()];
-        if self.n_already_there > 0 {
-            let stay = messages(self.n_already_there);
-            let to = plain(to.as_deref().unwrap_or_default());
-            lines.push(format!("did not move {stay}: {to} already has the same message ids"));
-        }
+        lines.extend(self.left_out());
         if self.is_to_unused && self.n_messages > 0 {
-            lines.push("no message had this destination before: check its name".to_owned());
+            lines.push(UNUSED_DESTINATION.to_owned());
         }
-        lines.extend(self.skipped());
         let n_unmatched_ids = self.n_unmatched_ids();
         let is_empty = self.n_messages + self.n_already_there == 0 && self.n_skipped == Some(0);
         if n_unmatched_ids > 0 {
             lines.push(format!("{n_unmatched_ids} of the ids matched no {state} message"));
         } else if is_empty {
-            lines.push(suggesting(&format!(
-                "no {state} message matches: see outbox list --status {state}"
-            )));
+            let list = Command::new("list").option("status", state);
+            lines.push(format!("no {state} message matches: see {list}"));
         }
         let takes_pending = self.action == Action::Discard || to.is_some();
         if (n_unmatched_ids > 0 || is_empty) && takes_pending && !is_pending {
             lines.push("to select messages that are still waiting, add --pending".to_owned());
         }
+        lines
+    }
+
+    /// Says which messages matched but were not changed.
+    pub(super) fn left_out(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.n_already_there > 0 {
+            let stay = messages(self.n_already_there);
+            let to = plain(self.operation.to.as_deref().unwrap_or_default());
+            lines.push(format!("did not move {stay}: {to} already has the same message ids"));
+        }
+        lines.extend(self.skipped());
         lines
     }
 
@@ -125,7 +134,8 @@ impl<'a> Summary<'a> {
                 format!("skipped {} locked by another transaction: try again", messages(n_skipped))
             }
             None => {
-                suggesting("could not count the skipped messages: outbox status shows what is left")
+                let status = Command::new("status");
+                format!("could not count the skipped messages: {status} shows what is left")
             }
         })
     }

@@ -1,4 +1,4 @@
-//! The screen of a status: what waits, what ran, what the database is like, and at last the verdict.
+//! The screen of a status above its verdict: what waits, what ran, and the state of the database.
 
 use std::cmp::Reverse;
 
@@ -32,7 +32,6 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
         parts.push(most_dead(&status.dead_letters) + &uncounted_dead(status));
     }
     parts.push(surroundings(status, colour));
-    parts.push(super::verdict::text(status, colour));
     parts.join("\n\n")
 }
 

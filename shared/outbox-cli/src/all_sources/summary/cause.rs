@@ -1,0 +1,96 @@
+//! Groups sources by the cause of their troubles, for the command line and the console.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+
+use outbox_ops::{Failure, Finding};
+use serde::Serialize;
+
+/// How bad a trouble is, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Rank {
+    /// The command did not work.
+    Failed,
+    Critical,
+    Warning,
+    Info,
+    /// For commands that don't rank their problems.
+    Problem,
+}
+
+/// Something that is wrong with a source.
+pub(crate) struct Trouble {
+    pub(crate) rank: Rank,
+    /// Equal for troubles with the same cause.
+    pub(crate) cause: String,
+    pub(crate) text: String,
+    pub(crate) next: Option<String>,
+}
+
+impl Trouble {
+    pub(crate) fn of_finding(source: &str, Finding { subject, advice, .. }: &Finding) -> Self {
+        Self::new(Rank::Problem, source, &format!("{subject}: {advice}"))
+    }
+
+    pub(crate) fn of_failure(source: &str, failure: &Failure) -> Self {
+        let trouble = Self::new(Rank::Failed, source, &failure.message);
+        match failure.message.split_once('/') {
+            // A dead server is one cause, whichever database and login follow `host:port/`.
+            Some((server, _)) if failure.code == "database_unreachable" => {
+                Self { cause: server.to_owned(), ..trouble }
+            }
+            _ => trouble,
+        }
+    }
+
+    /// Its cause is its text, without the words that differ between sources.
+    pub(crate) fn new(rank: Rank, source: &str, text: &str) -> Self {
+        let words = text.split(' ').map(|word| match word.split_once('/') {
+            Some((server, _)) => server,
+            None if is_name_in(word, source) => "",
+            None if word.starts_with('"') || word.parse::<f64>().is_ok() => "",
+            None => word,
+        });
+        let cause = words.collect::<Vec<_>>().join(" ");
+        Self { rank, cause, text: text.to_owned(), next: None }
+    }
+}
+
+/// Whether the name stands in the word by itself, as in `orders-acme.fifo`.
+fn is_name_in(word: &str, name: &str) -> bool {
+    word.match_indices(name).any(|(start, _)| {
+        !word[..start].ends_with(char::is_alphanumeric)
+            && !word[start + name.len()..].starts_with(char::is_alphanumeric)
+    })
+}
+
+/// The sources that share a cause.
+pub(crate) struct Cause<'a, S> {
+    /// The trouble of the first source.
+    pub(crate) first: &'a Trouble,
+    pub(crate) sources: Vec<&'a S>,
+}
+
+/// Orders the causes by rank, and then by their number of sources. The sources keep their order.
+pub(crate) fn by_cause<'a, S>(
+    sources: impl IntoIterator<Item = &'a S>,
+    troubles: impl Fn(&'a S) -> &'a [Trouble],
+) -> Vec<Cause<'a, S>> {
+    let mut causes = Vec::new();
+    let mut positions = HashMap::new();
+    for source in sources {
+        let mut seen = HashSet::new();
+        for first in troubles(source) {
+            let position = *positions.entry((first.rank, &first.cause)).or_insert_with(|| {
+                causes.push(Cause { first, sources: Vec::new() });
+                causes.len() - 1
+            });
+            if seen.insert(position) {
+                causes[position].sources.push(source);
+            }
+        }
+    }
+    causes.sort_by_key(|cause| (cause.first.rank, Reverse(cause.sources.len())));
+    causes
+}

@@ -1,0 +1,96 @@
+//! `outbox resume --all-sources`. It shows who made each pause and why, because a source may be paused for a reason of its own.
+
+use std::collections::BTreeMap;
+
+use indicatif::ProgressBar;
+use outbox_ops::{Failure, Request, Resume, Resumed, Status, StatusOptions};
+use outbox_store::{ALL_DESTINATIONS, ActivePause};
+use serde::Serialize;
+
+use crate::all_sources::steering::Steering;
+use crate::all_sources::summary::{Judged, Summary, in_sources};
+use crate::args;
+use crate::backend::Backend;
+use crate::exit::Exit;
+use crate::output::{Output, plain};
+use crate::prompt::{ask, can_ask};
+
+/// What a resume did in one source, or would do.
+#[derive(Clone, Serialize)]
+struct Change {
+    resumed: bool,
+    /// The pause that ends. Without one, a resume only closes a circuit breaker.
+    pause: Option<ActivePause>,
+    /// Whether another pause holds back some of the same messages.
+    still_paused: bool,
+}
+
+impl Judged for Change {}
+
+pub(super) async fn run(
+    resume: &Resume,
+    what: &str,
+    args: &args::Resume,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    if !args.dry_run && !args.yes && !can_ask() {
+        return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
+    }
+    let show = |all: Summary<Change>, verb: &str| {
+        let totals = totals(&all, verb, what);
+        let all = all.expecting_any(|it| it.resumed, "no source has anything to resume");
+        all.show(output, Some(totals))
+    };
+    let steering = Steering::open(via).await?;
+    let previews = steering.each(async |backend: &Backend| preview(backend, resume).await).await;
+    if args.dry_run {
+        return show(previews, "dry run: would resume");
+    }
+    if !args.yes && previews.results().any(|it| it.resumed) {
+        let text = previews.text(Some(totals(&previews, "would resume", what)));
+        if !ask(&format!("{text}\nResume them?"))? {
+            return Err(Failure::problem("nothing was resumed"));
+        }
+    }
+    let change = async |backend: &Backend, preview: &Change| {
+        if !preview.resumed {
+            return Ok(preview.clone());
+        }
+        let request = Request::Resume(resume.clone());
+        let reply: Resumed = backend.send_as(request, &args.who, &ProgressBar::hidden()).await?;
+        Ok(Change { resumed: reply.resumed, ..preview.clone() })
+    };
+    show(steering.each_previewed(&previews, change).await, "resumed")
+}
+
+async fn preview(backend: &Backend, resume: &Resume) -> Result<Change, Failure> {
+    let Status { pauses, breakers, .. } =
+        backend.send(Request::Status(StatusOptions::default())).await?;
+    let name = resume.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
+    let pause = pauses.iter().find(|it| it.destination == name).cloned();
+    let mut others = pauses.iter().filter(|it| it.destination != name);
+    Ok(Change {
+        resumed: pause.is_some() || breakers.iter().any(|it| it.destination == name),
+        pause,
+        still_paused: others
+            .any(|it| name == ALL_DESTINATIONS || it.destination == ALL_DESTINATIONS),
+    })
+}
+
+fn totals(all: &Summary<Change>, verb: &str, what: &str) -> String {
+    let mut by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (source, change) in all.named_results().filter(|(_, it)| it.resumed) {
+        let reason = match &change.pause {
+            Some(pause) => plain(&format!("paused by {} (\"{}\")", pause.by, pause.reason)),
+            None => "circuit breaker open".to_owned(),
+        };
+        by_reason.entry(reason).or_default().push(source);
+    }
+    let mut lines = Vec::from_iter(all.line_where(&format!("{verb} {what}"), |it| it.resumed));
+    lines.extend(
+        by_reason.iter().map(|(reason, names)| format!("  {reason} {}", in_sources(names))),
+    );
+    lines.extend(all.line_where("another pause still applies", |it| it.still_paused));
+    lines.join("\n")
+}

@@ -1,0 +1,125 @@
+//! `--all-sources`
+
+use outbox_tests::{Database, Queue};
+use serde_json::json;
+
+use super::{ends, json_of, kill, names, next_wake, operator};
+use crate::function::sources::{enqueue, tenants};
+
+/// Runs the command for all sources, and checks its exit code and parts of its output.
+async fn steer(db: &Database, args: &str, code: i32, parts: &[&str]) {
+    let text = ends(operator(db, &format!("{args} --all-sources")), code).await.output;
+    for part in parts {
+        assert!(text.contains(part), "{args}: {part:?} is not in {text}");
+    }
+}
+
+/// Counts the rows of `acme` and `globex`.
+async fn count(db: &Database, rows: &str) -> i64 {
+    db.value(&format!(
+        "SELECT (SELECT count(*) FROM acme.{rows}) + (SELECT count(*) FROM globex.{rows})"
+    ))
+    .await
+}
+
+#[tokio::test]
+async fn a_contradictory_or_unconfirmed_command_changes_nothing() {
+    let db = tenants(&["acme"]).await;
+    kill(&db, "acme").await;
+    for (args, said) in [
+        ("--source acme pause", "conflicts with the chosen source"),
+        ("redrive 1", "cannot be used with"),
+        ("redrive --yes", "nothing is selected"),
+        ("redrive --all", "pass --yes"),
+        ("resume", "pass --yes"),
+        ("resume orders --group g --yes", "cannot be used with"),
+        ("discard --all --yes", "unexpected argument"),
+    ] {
+        steer(&db, &format!("{args} --reason r"), 2, &[said]).await;
+    }
+    for dry_run in ["resume --dry-run", "resume orders --group g --dry-run"] {
+        ends(operator(&db, &format!("{dry_run} --source acme --reason r")), 2).await;
+    }
+    let [mut chosen, mut single] =
+        ["pause --all-sources --reason r"; 2].map(|it| operator(&db, it));
+    chosen.env("OUTBOX_SOURCE", "acme");
+    assert!(ends(chosen, 2).await.output.contains("unset OUTBOX_SOURCE"));
+    single.env_remove("OUTBOX_SOURCES");
+    assert!(ends(single, 2).await.output.contains("--all-sources"));
+    let audited = "SELECT count(*) FROM (TABLE acme.audit UNION ALL TABLE outbox.audit) AS rows";
+    assert_eq!(db.value::<i64>(audited).await, 0);
+}
+
+#[tokio::test]
+async fn a_pause_can_be_repeated_after_a_failure_and_a_resume_shows_whose_pauses_end() {
+    const PAUSES: &str = "destination WHERE paused_at IS NOT NULL";
+    let db = tenants(&["acme", "globex"]).await;
+    ends(operator(&db, "pause --source globex --reason unpaid"), 0).await;
+    db.run("INSERT INTO public.tenant VALUES ('new', 'new')").await;
+    let said = ["failed: new", "in 1 source: acme", "already paused in 1 source: globex"];
+    steer(&db, "pause --reason move", 1, &said).await;
+    db.run("DELETE FROM public.tenant WHERE name = 'new'").await;
+    steer(&db, "pause --reason move", 0, &["already paused in 2 sources"]).await;
+
+    let said = ["another pause still applies in 2", "no source has anything to resume"];
+    steer(&db, "resume orders --reason r --yes", 1, &said).await;
+    let reasons = [r#"("move") in 1 source: acme"#, r#"("unpaid") in 1 source: globex"#];
+    steer(&db, "resume --dry-run", 0, &reasons).await;
+    assert_eq!(count(&db, PAUSES).await, 2);
+    steer(&db, "resume --reason r --yes", 0, &reasons).await;
+    assert_eq!(count(&db, PAUSES).await, 0);
+    steer(&db, "pause ordres --reason r", 0, &["check its spelling"]).await;
+}
+
+#[tokio::test]
+async fn a_resume_closes_a_breaker_and_wakes_its_source() {
+    let (db, queue) = (tenants(&["acme", "globex"]).await, Queue::standard().await);
+    db.run(
+        "INSERT INTO globex.destination (name, breaker_opened_at, probe_at) VALUES ('orders', now(), now())",
+    )
+    .await;
+    let mut resume = operator(&db, "resume orders --all-sources --reason r --yes");
+    resume.env("OUTBOX_WAKE_QUEUE_URL", queue.url());
+    assert!(ends(resume, 0).await.stdout.contains("breaker open in 1 source: globex"));
+    assert_eq!(next_wake(&queue).await, json!({"source": "globex"}));
+}
+
+#[tokio::test]
+async fn a_redrive_shares_its_rate_and_goes_on_past_a_source_that_fails() {
+    const DEAD: &str = "message WHERE dead_at IS NOT NULL";
+    let db = tenants(&["acme", "globex"]).await;
+    for (tenant, n_dead) in [("acme", 10), ("globex", 30)] {
+        enqueue(&db, tenant, n_dead - 1).await;
+        kill(&db, tenant).await;
+    }
+    steer(&db, "redrive --all --dry-run", 0, &["40 messages in 2 sources: globex, acme"]).await;
+    steer(&db, "redrive --destination orders --to ordres --dry-run", 0, &["check its name"]).await;
+    steer(&db, "redrive --code other --reason r --yes", 1, &["no message matches"]).await;
+    steer(&db, "redrive --all --rate 1 --reason r --yes", 2, &["at least 2"]).await;
+    assert_eq!(count(&db, DEAD).await, 40);
+
+    db.run("INSERT INTO public.tenant VALUES ('new', 'new')").await;
+    let redrive = operator(&db, "redrive --all-sources --all --rate 6 --reason r --yes");
+    let all = json_of(redrive, 1).await;
+    assert_eq!(names(&all), ["new", "acme", "globex"]);
+    assert_eq!(all["sources"][2]["result"]["redriven"], 30);
+    assert_eq!(count(&db, DEAD).await, 0);
+    for (tenant, share) in [("acme", 2), ("globex", 4)] {
+        let in_first_second = format!(
+            "SELECT count(*) FROM {tenant}.message
+             WHERE available_at < (SELECT min(available_at) + interval '1 s' FROM {tenant}.message)"
+        );
+        assert_eq!(db.value::<i64>(&in_first_second).await, share);
+    }
+}
+
+#[tokio::test]
+async fn a_redrive_names_the_source_where_it_skipped_a_message() {
+    let db = tenants(&["acme", "globex"]).await;
+    enqueue(&db, "acme", 1).await;
+    enqueue(&db, "globex", 1).await;
+    db.run("UPDATE globex.message SET attempts = 1").await;
+    let said = ["problem: globex\n  skipped 1 message", "1 message to bills in 1 source: acme"];
+    steer(&db, "redrive --pending --destination orders --to bills --reason r --yes", 1, &said)
+        .await;
+}
