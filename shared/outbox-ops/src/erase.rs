@@ -79,14 +79,14 @@ pub struct Erased {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Next {
     operation: Uuid,
-    place: Place,
+    place: SearchPosition,
     wait_ms: u64,
 }
 
 /// What is searched, and after which id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Place {
+enum SearchPosition {
     Table(i64),
     /// Earlier erasures may have left bodies behind, whose rows are purged by now.
     Audit(i64),
@@ -159,13 +159,13 @@ impl Erase {
         };
         let started = Instant::now();
         let (emptied, next) = match place {
-            Place::Table(after_id) => {
+            SearchPosition::Table(after_id) => {
                 self.search_table(store, after_id, (operation, actor), &mut erased).await?
             }
-            Place::Audit(after_id) => store
+            SearchPosition::Audit(after_id) => store
                 .erased_earlier(self.sought(), operation, after_id)
                 .await?
-                .map(|(audit_id, emptied)| (emptied, Some(Place::Audit(audit_id))))
+                .map(|(audit_id, emptied)| (emptied, Some(SearchPosition::Audit(audit_id))))
                 .unwrap_or_default(),
         };
         if !erased.bodies.is_empty() {
@@ -187,7 +187,7 @@ impl Erase {
         after_id: i64,
         (operation, actor): (Uuid, &str),
         erased: &mut Erased,
-    ) -> Result<(Vec<(Uuid, i64)>, Option<Place>), VerbError> {
+    ) -> Result<(Vec<(Uuid, i64)>, Option<SearchPosition>), VerbError> {
         let anywhere = Sought { destination: None, ..self.sought() };
         let walked =
             store.walk_table(anywhere, (after_id, i64::MAX), MOST_IN_A_STEP, STEP_TIME).await?;
@@ -202,9 +202,9 @@ impl Erase {
             ids = store.erase(&ids, self.sought(), operation, actor, &self.reason).await?;
         }
         let next = if walked.is_last {
-            (!erased.bodies.is_empty() && !self.dry_run).then_some(Place::Audit(0))
+            (!erased.bodies.is_empty() && !self.dry_run).then_some(SearchPosition::Audit(0))
         } else {
-            Some(Place::Table(walked.to_id))
+            Some(SearchPosition::Table(walked.to_id))
         };
         Ok((erased.count(&found, &ids), next))
     }
@@ -235,7 +235,11 @@ impl Erase {
         Ok(Erased {
             archives: together(&self.archives, recorded.archives),
             bodies: together(&self.bodies, recorded.bodies),
-            next: Some(Next { operation, place: Place::Table(BEFORE_FIRST_ID), wait_ms: 0 }),
+            next: Some(Next {
+                operation,
+                place: SearchPosition::Table(BEFORE_FIRST_ID),
+                wait_ms: 0,
+            }),
             ..Erased::default()
         })
     }

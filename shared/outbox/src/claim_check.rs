@@ -62,14 +62,14 @@ impl ClaimCheck {
     ///
     /// # Errors
     /// [`ClaimCheckError`] says what is wrong with it and what is allowed, and shows the value if it is an address.
-    pub fn parse(place: &str, above: usize) -> Result<Self, ClaimCheckError> {
+    pub fn parse(pointer: &str, above: usize) -> Result<Self, ClaimCheckError> {
         // Before S3Location, which would allow more of them.
-        let prefix = place.strip_prefix("s3://").and_then(|address| address.split_once('/'));
+        let prefix = pointer.strip_prefix("s3://").and_then(|address| address.split_once('/'));
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
         if prefix.is_some_and(|(_, prefix)| !prefix.bytes().all(is_plain)) {
             return Err(ClaimCheckError::Prefix);
         }
-        Ok(Self { location: S3Location::parse(place)?, above })
+        Ok(Self { location: S3Location::parse(pointer)?, above })
     }
 
     /// The key of a message's body: the same on every attempt. The row's own id tells copies of one message for several
@@ -83,12 +83,12 @@ impl ClaimCheck {
     pub(crate) fn pointer(&self, key: &str) -> String {
         #[derive(Serialize)]
         #[serde(rename_all = "camelCase")]
-        struct Place<'a> {
+        struct S3Pointer<'a> {
             s3_bucket_name: &'a str,
             s3_key: &'a str,
         }
-        let place = Place { s3_bucket_name: self.location.bucket(), s3_key: key };
-        serde_json::to_string(&(POINTER_CLASS, place)).expect("texts are JSON")
+        let pointer = S3Pointer { s3_bucket_name: self.location.bucket(), s3_key: key };
+        serde_json::to_string(&(POINTER_CLASS, pointer)).expect("texts are JSON")
     }
 }
 

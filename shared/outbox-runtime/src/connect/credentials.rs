@@ -42,12 +42,12 @@ pub struct Login {
     user: Option<String>,
     password: Option<String>,
     /// Where the settings do not say it.
-    place: Place,
+    address: DatabaseAddress,
 }
 
 /// Where a secret says that its database is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Place {
+struct DatabaseAddress {
     host: Option<String>,
     port: Option<u16>,
     database: Option<String>,
@@ -66,7 +66,7 @@ impl Login {
     pub fn new(user: impl Into<String>, password: impl Into<String>) -> Self {
         let user = Some(user.into());
         let password = Some(password.into());
-        Self { user, password, place: Place::default() }
+        Self { user, password, address: DatabaseAddress::default() }
     }
 
     /// What the driver is to connect with: the settings, and this login in them.
@@ -79,13 +79,13 @@ impl Login {
             config.password(password);
         }
         if config.get_hosts().is_empty() {
-            config.host(self.place.host.as_ref().ok_or_else(|| absent("host", "HOST"))?);
+            config.host(self.address.host.as_ref().ok_or_else(|| absent("host", "HOST"))?);
         }
         if config.get_ports().is_empty() {
-            config.port(self.place.port.unwrap_or(5432));
+            config.port(self.address.port.unwrap_or(5432));
         }
         if config.get_dbname().is_none() {
-            config.dbname(self.place.database.as_ref().ok_or_else(|| absent("dbname", "NAME"))?);
+            config.dbname(self.address.database.as_ref().ok_or_else(|| absent("dbname", "NAME"))?);
         }
         match config.get_user() {
             Some(_) => Ok(config),
@@ -96,8 +96,11 @@ impl Login {
 
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { user, place, .. } = self;
-        f.debug_struct("Login").field("user", user).field("place", place).finish_non_exhaustive()
+        let Self { user, address, .. } = self;
+        f.debug_struct("Login")
+            .field("user", user)
+            .field("address", address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -167,36 +170,36 @@ impl Credentials for Settled {
 mod tests {
     use super::*;
 
-    fn login(place: Place) -> Login {
-        Login { place, ..Login::new("rotated", "s3cret") }
+    fn login(address: DatabaseAddress) -> Login {
+        Login { address, ..Login::new("rotated", "s3cret") }
     }
 
     #[test]
     fn what_the_settings_say_of_the_place_wins_and_the_user_is_the_passwords_own() {
-        let place = Place {
+        let address = DatabaseAddress {
             host: Some("of-secret".to_owned()),
             port: Some(6432),
             database: Some("of-secret".to_owned()),
         };
         let mut settings = Config::new();
         settings.user("of-settings").host("of-settings").port(5433).dbname("of-settings");
-        let config = login(place.clone()).fill(&settings).expect("complete");
+        let config = login(address.clone()).fill(&settings).expect("complete");
         assert_eq!(config.get_hosts(), settings.get_hosts());
         assert_eq!((config.get_ports(), config.get_dbname()), (&[5433][..], Some("of-settings")));
         assert_eq!(config.get_user(), Some("rotated"));
 
-        let config = login(place).fill(&Config::new()).expect("complete");
+        let config = login(address).fill(&Config::new()).expect("complete");
         assert_eq!((config.get_ports(), config.get_dbname()), (&[6432][..], Some("of-secret")));
     }
 
     #[test]
     fn what_neither_says_is_named_with_its_setting() {
-        let host = Place { host: Some("db".to_owned()), ..Place::default() };
-        for (place, key, setting) in [
-            (Place::default(), "\"host\"", "OUTBOX_DATABASE_HOST"),
+        let host = DatabaseAddress { host: Some("db".to_owned()), ..DatabaseAddress::default() };
+        for (address, key, setting) in [
+            (DatabaseAddress::default(), "\"host\"", "OUTBOX_DATABASE_HOST"),
             (host, "\"dbname\"", "OUTBOX_DATABASE_NAME"),
         ] {
-            let error = login(place).fill(&Config::new()).expect_err(key).to_string();
+            let error = login(address).fill(&Config::new()).expect_err(key).to_string();
             assert!(error.contains(key) && error.contains(setting), "{error}");
         }
     }

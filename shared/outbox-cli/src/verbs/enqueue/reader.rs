@@ -38,7 +38,7 @@ pub(super) enum Item {
 pub(super) struct Reader<R> {
     cursor: Cursor<R>,
     from_line: u64,
-    place: Place,
+    nesting: Nesting,
     /// Whether the gap after the last object has begun.
     is_in_gap: bool,
     /// The last object's line, and its messages that are yet to be returned.
@@ -54,7 +54,7 @@ pub(super) struct Reader<R> {
 
 /// Where the next byte stands, which tells what may come.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Nesting {
     /// Outside of an array.
     Outside,
     /// Behind the [ of an array.
@@ -73,7 +73,7 @@ impl<R: BufRead> Reader<R> {
         Self {
             cursor: Cursor::new(input, MAX_OBJECT_BYTES),
             from_line,
-            place: if from_line > 1 { Place::Unknown } else { Place::Outside },
+            nesting: if from_line > 1 { Nesting::Unknown } else { Nesting::Outside },
             is_in_gap: false,
             object: (0, Vec::new().into_iter()),
             keep_backslashes,
@@ -128,22 +128,22 @@ impl<R: BufRead> Reader<R> {
 
     /// Reads what stands between objects, up to the end of a line. Returns `None` where an object begins.
     fn skip_gap(&mut self) -> Result<Option<Item>, BadLine> {
-        use Place::{ArrayStart, Comma, Object, Outside, Unknown};
+        use Nesting::{ArrayStart, Comma, Object, Outside, Unknown};
         if !std::mem::replace(&mut self.is_in_gap, true) {
             self.cursor.begin(MAX_GAP_BYTES);
         }
         loop {
             let Some(byte) = self.cursor.peek().map_err(|error| self.unread(&error))? else {
-                return match self.place {
+                return match self.nesting {
                     Outside | Unknown => Ok(Some(Item::End)),
                     _ => {
                         Err(self.bad("the file ends inside an array: it is cut off, or lacks a ]"))
                     }
                 };
             };
-            self.place = match (byte, self.place) {
+            self.nesting = match (byte, self.nesting) {
                 // A byte order mark stands where files were joined, a record separator in a JSON sequence.
-                (b' ' | b'\t' | b'\n' | 0x1e | 0xef | 0xbb | 0xbf, place) => place,
+                (b' ' | b'\t' | b'\n' | 0x1e | 0xef | 0xbb | 0xbf, nesting) => nesting,
                 (b',' | b'[' | b']', Unknown) => Unknown,
                 (b'[', Outside) => ArrayStart,
                 (b',', Object) => Comma,
@@ -154,11 +154,11 @@ impl<R: BufRead> Reader<R> {
                         "unexpected comma between objects: remove it, or put them in an array",
                     ));
                 }
-                (_, place) => {
+                (_, nesting) => {
                     if byte != b'{' {
                         self.refuse_other_format()?;
                     }
-                    if place == Object {
+                    if nesting == Object {
                         return Err(self.bad("a comma is missing between objects of an array"));
                     }
                     self.is_in_gap = false;
@@ -168,14 +168,14 @@ impl<R: BufRead> Reader<R> {
             self.cursor.next().map_err(|error| self.unread(&error))?;
             if byte == b'\n' {
                 // COPY would have escaped a line break in an array.
-                self.is_plain_json |= matches!(self.place, ArrayStart | Object | Comma);
+                self.is_plain_json |= matches!(self.nesting, ArrayStart | Object | Comma);
                 return Ok(Some(Item::LineEnd));
             }
         }
     }
 
     fn refuse_other_format(&mut self) -> Result<(), BadLine> {
-        let is_first_line = self.cursor.line == 1 && self.place == Place::Outside;
+        let is_first_line = self.cursor.line == 1 && self.nesting == Nesting::Outside;
         let format = psql::other_format(self.cursor.buffered(), is_first_line);
         format.map_or(Ok(()), |problem| Err(self.bad(&problem)))
     }
@@ -191,8 +191,8 @@ impl<R: BufRead> Reader<R> {
         let given = Object::new(&budget).deserialize(&mut parser);
         let Given { messages, clues } =
             given.map_err(|error| self.explain(&error, &seen, line, column))?;
-        if self.place != Place::Outside && self.place != Place::Unknown {
-            self.place = Place::Object;
+        if self.nesting != Nesting::Outside && self.nesting != Nesting::Unknown {
+            self.nesting = Nesting::Object;
         }
         self.check_backslashes(line, &seen, &clues)?;
         Ok(messages)

@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, OnceCell};
 use crate::connect::aws::advice;
 use crate::settings::without_line_end;
 
-use super::{Asked, Credentials, CredentialsError, Login, Place};
+use super::{Asked, Credentials, CredentialsError, DatabaseAddress, Login};
 
 /// Leaves time for a second try within the shortest time that a connection is commonly given.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -139,9 +139,9 @@ fn parse(text: &str) -> Result<Login, CredentialsError> {
         Some(Value::String(digits)) => Some(digits.parse().map_err(|_| bad_port())?),
         Some(number) => Some(number.to_string().parse().map_err(|_| bad_port())?),
     };
-    let place = Place { host: text_of("host")?, port, database: text_of("dbname")? };
+    let address = DatabaseAddress { host: text_of("host")?, port, database: text_of("dbname")? };
     let password = without_line_end(&password).to_owned();
-    Ok(Login { user: text_of("username")?, password: Some(password), place })
+    Ok(Login { user: text_of("username")?, password: Some(password), address })
 }
 
 fn bad_port() -> CredentialsError {
@@ -169,12 +169,12 @@ mod tests {
                      "dbname": "shop", "port": {port}, "dbInstanceIdentifier": "shop", "masterarn": null}}"#
             );
             let login = parse(&of_rds).expect("it is a login");
-            let place = Place {
+            let address = DatabaseAddress {
                 host: Some("db.example.com".to_owned()),
                 port: Some(6432),
                 database: Some("shop".to_owned()),
             };
-            assert_eq!(login, Login { place, ..Login::new("relay", "pw") });
+            assert_eq!(login, Login { address, ..Login::new("relay", "pw") });
         }
     }
 

@@ -19,7 +19,7 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::dead::{Deaths, Place, Selection};
+use crate::operator::messages::dead::{Deaths, Selection, SortKey};
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -82,7 +82,7 @@ pub struct Progress {
     /// By the database's clock; 0 before the first step.
     pub(crate) began_us: i64,
     /// The last message of the last finished batch.
-    after: Place,
+    after: SortKey,
     /// Messages changed in the destination of `after`. Destinations are handled one after the other.
     n_of_destination: i64,
 }
@@ -94,7 +94,7 @@ impl Default for Progress {
             n_messages: 0,
             n_already_there: 0,
             began_us: 0,
-            after: Place::default(),
+            after: SortKey::default(),
             n_of_destination: 0,
         }
     }
@@ -121,7 +121,7 @@ pub(crate) struct Batch {
     /// In ascending order.
     pub(crate) ids: Vec<i64>,
     /// The message that was found last.
-    last: Place,
+    last: SortKey,
 }
 
 /// The batches of an operation that is under way.
@@ -208,7 +208,7 @@ impl<'a> Batches<'a> {
     }
 
     /// Returns the next messages, and the limit that it asked for.
-    async fn look(&self, store: &Store) -> Result<(Vec<Place>, usize), Error> {
+    async fn look(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
         let selection = self.selection;
         let after = &self.progress.after;
         if self.reach.pending {
@@ -218,7 +218,7 @@ impl<'a> Batches<'a> {
         let after = (after.destination.as_str(), after.id);
         if let Some(ids) = &selection.ids {
             let mut found = store.dead_among(selection, self.deaths(), ids).await?;
-            found.retain(|place| (place.destination.as_str(), place.id) > after);
+            found.retain(|sort_key| (sort_key.destination.as_str(), sort_key.id) > after);
             return Ok((found, usize::MAX));
         }
         Ok((store.next_dead(selection, self.deaths(), after, BATCH_SIZE).await?, BATCH_SIZE))
@@ -264,7 +264,7 @@ impl<'a> Batches<'a> {
 }
 
 /// Cuts the found messages into batches, each of one destination.
-fn cut(found: Vec<Place>) -> VecDeque<Batch> {
+fn cut(found: Vec<SortKey>) -> VecDeque<Batch> {
     let mut batches: VecDeque<Batch> = VecDeque::new();
     for last in found {
         let destination = last.destination.clone();
@@ -289,13 +289,13 @@ mod tests {
 
     #[test]
     fn a_batch_has_one_destination_and_is_bounded() {
-        let place = |destination: &str, id| Place {
+        let sort_key = |destination: &str, id| SortKey {
             destination: destination.into(),
             id,
-            ..Place::default()
+            ..SortKey::default()
         };
-        let found = (1..=5_001).map(|id| place("events", id));
-        let batches = cut(found.chain([place("orders", 3)]).collect());
+        let found = (1..=5_001).map(|id| sort_key("events", id));
+        let batches = cut(found.chain([sort_key("orders", 3)]).collect());
         let cut: Vec<_> = batches.iter().map(|b| (b.destination.as_str(), b.ids.len())).collect();
         assert_eq!(cut, [("events", 5_000), ("events", 1), ("orders", 1)]);
         assert_eq!(batches[1].ids, [5_001]);

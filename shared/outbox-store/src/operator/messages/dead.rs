@@ -76,7 +76,7 @@ impl Selection {
 
 /// Where a message stands in the order in which an operation finds them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct SortKey {
     pub(crate) destination: String,
     /// Empty for none, and for the dead, which are found in order of their ids.
     pub(crate) message_group: String,
@@ -126,7 +126,7 @@ impl Store {
         deaths: Deaths,
         (destination, id): (&str, i64),
         n_most: usize,
-    ) -> Result<Vec<Place>, Error> {
+    ) -> Result<Vec<SortKey>, Error> {
         let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
         let params = [
             (&selection.destination as _, Type::TEXT),
@@ -139,7 +139,7 @@ impl Store {
             (&n_most as _, Type::INT8),
         ];
         let [rows] = self.guarded([(include_str!("next_dead.sql"), &params)]).await?;
-        Ok(rows.iter().map(place).collect())
+        Ok(rows.iter().map(sort_key).collect())
     }
 
     /// Those of these ids that are dead and match the rest of a selection, in order of destination and id.
@@ -148,7 +148,7 @@ impl Store {
         selection: &Selection,
         deaths: Deaths,
         ids: &[i64],
-    ) -> Result<Vec<Place>, Error> {
+    ) -> Result<Vec<SortKey>, Error> {
         let params = [
             (&ids as _, Type::INT8_ARRAY),
             (&selection.destination as _, Type::TEXT),
@@ -158,7 +158,7 @@ impl Store {
             (&deaths.earliest_us as _, Type::INT8),
         ];
         let [rows] = self.guarded([(include_str!("dead_among.sql"), &params)]).await?;
-        let mut found: Vec<Place> = rows.iter().map(place).collect();
+        let mut found: Vec<SortKey> = rows.iter().map(sort_key).collect();
         found.sort_unstable_by(|a, b| (&a.destination, a.id).cmp(&(&b.destination, b.id)));
         Ok(found)
     }
@@ -170,8 +170,8 @@ impl Store {
     }
 }
 
-fn place(row: &Row) -> Place {
-    Place { destination: row.get("destination"), id: row.get("id"), ..Place::default() }
+fn sort_key(row: &Row) -> SortKey {
+    SortKey { destination: row.get("destination"), id: row.get("id"), ..SortKey::default() }
 }
 
 #[expect(clippy::ref_option, reason = "serde passes the field as it is")]

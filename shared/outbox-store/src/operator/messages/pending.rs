@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
 
 use crate::error::Error;
-use crate::operator::messages::dead::{Place, Selection};
+use crate::operator::messages::dead::{Selection, SortKey};
 use crate::store::Store;
 
 /// Pending messages of one destination.
@@ -61,9 +61,9 @@ impl Store {
     pub(crate) async fn next_pending(
         &self,
         selection: &Selection,
-        after: &Place,
+        after: &SortKey,
         n_most: usize,
-    ) -> Result<Vec<Place>, Error> {
+    ) -> Result<Vec<SortKey>, Error> {
         let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
         let params = [
             (&selection.ids as _, Type::INT8_ARRAY),
@@ -76,11 +76,11 @@ impl Store {
             (&n_most as _, Type::INT8),
         ];
         let [rows] = self.guarded([(include_str!("next_pending.sql"), &params)]).await?;
-        let places = rows.iter().map(|row| Place {
+        let sort_keys = rows.iter().map(|row| SortKey {
             destination: row.get("destination"),
             message_group: row.get("message_group"),
             id: row.get("id"),
         });
-        Ok(places.collect())
+        Ok(sort_keys.collect())
     }
 }
