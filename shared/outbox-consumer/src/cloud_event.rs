@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use crate::message::MESSAGE_ID;
 use crate::raw_json::Object;
+use crate::transport::MESSAGE_ID;
 
 const CONTENT_TYPE: &str = "application/cloudevents+json";
 const DEFAULT_SOURCE_PREFIX: &str = "/outbox/";

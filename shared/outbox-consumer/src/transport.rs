@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::event::SqsRecord;
-use crate::message::{MESSAGE_ID, Unreadable};
 use crate::raw_json::Object;
+
+/// The attribute that every copy carries.
+pub(crate) const MESSAGE_ID: &str = "message_id";
 
 pub(crate) struct Contents {
     pub(crate) body: String,
@@ -12,7 +14,8 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    pub(crate) fn of(record: &SqsRecord) -> Result<Self, Unreadable> {
+    /// `None` for a malformed notification of SNS.
+    pub(crate) fn of(record: &SqsRecord) -> Option<Self> {
         let attributes = record.message_attributes.iter();
         let attributes = attributes
             .filter_map(|(name, it)| Some((name.clone(), it.string_value.clone()?)))
@@ -20,9 +23,9 @@ impl Contents {
         let mut contents = Self { body: record.body.clone(), attributes };
         let is_notification = |it: &Object<'_>| it.text("Type").as_deref() == Some("Notification");
         if let Some(notification) = contents.wrapper().filter(is_notification) {
-            contents = Self::of_notification(&notification).ok_or(Unreadable::Notification)?;
+            contents = Self::of_notification(&notification)?;
         }
-        Ok(contents.wrapper().and_then(|it| Self::of_bus_event(&it)).unwrap_or(contents))
+        Some(contents.wrapper().and_then(|it| Self::of_bus_event(&it)).unwrap_or(contents))
     }
 
     /// With a `message_id`, the body is the relay's own, even if it looks like a wrapper.

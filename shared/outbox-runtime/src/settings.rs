@@ -45,6 +45,7 @@ pub use wake::{probe_queue, run_interval, wake_queue};
 pub(crate) use auth::Auth;
 use reader::Reader;
 pub(crate) use security::Security;
+pub(crate) use sources::CONNECTIONS;
 pub(crate) use value::{unwrapped, without_line_end};
 
 /// All settings there are, in the order of `.env.example`: for documents and the tests that check them.

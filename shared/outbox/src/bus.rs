@@ -1,32 +1,9 @@
-//! An event bus as a target, and the event that a message becomes there.
+//! An event bus as a target.
 //!
 //! There are two kinds. A *Classic* bus is `event-bus/NAME`. A *Custom Event Bus* is `event-busv2/NAME/ID`, and is FIFO.
-//! Both get the same event.
 //!
-//! Programs match [`Target`] and build [`Destination`] exhaustively, so neither can grow. A bus is therefore stored as a
-//! [`Target::Topic`] whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it has options. Only this file knows that form.
-
-use std::collections::BTreeMap;
-use std::time::SystemTime;
-
-use serde_json::value::{RawValue, to_raw_value};
-
-use crate::attribute::{Attribute, AttributeType};
-use crate::bytes;
-use crate::defect::Defect;
-use crate::destination::Destination;
-use crate::message::Message;
-use crate::target::{Target, TargetError};
-
-/// AWS reserves sources with this prefix for its own services.
-const RESERVED_PREFIX: &str = "aws.";
-
-/// What AWS counts for an event's time.
-const TIME_BYTES: usize = 14;
-
-/// A Custom Event Bus stores an event in a JSON envelope of about 200 bytes. AWS doesn't say whether that counts against
-/// the limit of a request, so the relay leaves room for it.
-const ENVELOPE_BYTES: usize = 256;
+//! Programs match `Target` and build `Destination` exhaustively, so neither can grow. A bus is therefore stored as a
+//! `Target::Topic` whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it has options. Only this file knows that form.
 
 /// How the last part of an ARN starts, for each kind of bus.
 const CLASSIC: &str = "event-bus/";
@@ -35,7 +12,7 @@ const CUSTOM: &str = "event-busv2/";
 /// The length of the id that AWS gives a Custom Event Bus.
 const ID_CHARS: usize = 25;
 
-/// An event bus and its options, from [`Target::bus`].
+/// An event bus and its options, from [`Target::bus`](crate::Target::bus).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Bus<'a> {
@@ -43,19 +20,8 @@ pub struct Bus<'a> {
     pub arn: &'a str,
     /// The bus's region, from its ARN.
     pub region: &'a str,
-    source: Option<&'a str>,
-    detail_type: Option<&'a str>,
-}
-
-impl Target {
-    /// The event bus, if the target is one. Ask this before matching on the variants.
-    pub fn bus(&self) -> Option<Bus<'_>> {
-        let Self::Topic { arn, region } = self else { return None };
-        let mut parts = arn.splitn(3, ' ');
-        let mut next = || parts.next().filter(|part| !part.is_empty());
-        let arn = next().filter(|arn| arn.split(':').nth(2) == Some("events"))?;
-        Some(Bus { arn, region, source: next(), detail_type: next() })
-    }
+    pub(crate) source: Option<&'a str>,
+    pub(crate) detail_type: Option<&'a str>,
 }
 
 /// The bus's name in the last part of its ARN. A Custom Event Bus calls a malformed ARN invalid input, as it does a malformed
@@ -79,6 +45,14 @@ pub(crate) fn name_in_arn<'a>(account: &str, resource: &'a str) -> Result<&'a st
 }
 
 impl<'a> Bus<'a> {
+    /// Reads what [`Bus::stored`] wrote. `None` for a topic's ARN.
+    pub(crate) fn read(arn: &'a str, region: &'a str) -> Option<Self> {
+        let mut parts = arn.splitn(3, ' ');
+        let mut next = || parts.next().filter(|part| !part.is_empty());
+        let arn = next().filter(|arn| arn.split(':').nth(2) == Some("events"))?;
+        Some(Bus { arn, region, source: next(), detail_type: next() })
+    }
+
     /// Whether it is a Classic bus, with rules. Otherwise it is a Custom Event Bus, with subscribers.
     pub fn is_classic(self) -> bool {
         !self.arn.contains(CUSTOM)
@@ -89,92 +63,11 @@ impl<'a> Bus<'a> {
         self.arn.split('/').nth(1).unwrap_or_default()
     }
 
-    /// The events' `source`: the option of that name, or else the destination's name.
-    pub fn source(self, destination: &'a Destination) -> &'a str {
-        self.source.unwrap_or(&destination.name)
-    }
-
-    /// An event's `detail-type`: the option `detail_type`, or else the message's type.
-    pub fn detail_type(self, message: &'a Message) -> &'a str {
-        self.detail_type.unwrap_or(&message.message_type)
-    }
-
-    /// An event's `time`: when its message was enqueued. Without one, AWS takes the time of the request.
-    pub fn time(self, message: &Message) -> Option<SystemTime> {
-        message.created_at?.system_time()
-    }
-
-    /// The bytes that AWS counts for an event, beside its `detail`.
-    pub(crate) fn bytes_beside_detail(self, destination: &Destination, message: &Message) -> usize {
-        let time = self.time(message).map_or(0, |_| TIME_BYTES);
-        let added = if self.is_classic() { time } else { ENVELOPE_BYTES };
-        self.source(destination).len() + self.detail_type(message).len() + added
-    }
-
-    /// The bus with these options, as the target of the destination `name`.
-    pub(crate) fn with_options(
-        self,
-        name: &str,
-        source: Option<&str>,
-        detail_type: Option<&str>,
-    ) -> Result<Target, TargetError> {
-        let is_source =
-            |it: &str| (1..=256).contains(&it.len()) && it.bytes().all(|b| b.is_ascii_graphic());
-        if !source.is_none_or(is_source) || source.unwrap_or(name).starts_with(RESERVED_PREFIX) {
-            return Err(TargetError::new(
-                self.arn,
-                "an event bus with an invalid source (the destination's name by default)",
-                "1 to 256 ASCII characters without spaces, not starting with \"aws.\", for example \
-                 \"source\": \"shop.orders\"",
-            ));
-        }
-        let is_detail_type = |it: &str| {
-            !it.trim().is_empty() && it.chars().count() <= 128 && !it.contains(char::is_control)
-        };
-        if !detail_type.is_none_or(is_detail_type) {
-            return Err(TargetError::new(
-                self.arn,
-                "an event bus with an invalid detail_type",
-                "1 to 128 printable characters, for example \"detail_type\": \"Order Changed\"",
-            ));
-        }
-        let arn = match (source.unwrap_or_default(), detail_type.unwrap_or_default()) {
+    /// The `arn` under which a target stores the bus with these options.
+    pub(crate) fn stored(self, source: Option<&str>, detail_type: Option<&str>) -> String {
+        match (source.unwrap_or_default(), detail_type.unwrap_or_default()) {
             ("", "") => self.arn.to_owned(),
             (source, detail_type) => format!("{} {source} {detail_type}", self.arn),
-        };
-        Ok(Target::Topic { arn, region: self.region.to_owned() })
+        }
     }
 }
-
-/// An event's `detail`. Events have no attributes, so these go under `metadata`. The payload goes under `data`, as stored.
-/// Bytes in base64 become a JSON string there.
-pub(crate) fn detail(message: &Message, attributes: &[Attribute]) -> Result<String, Defect> {
-    let payload = &message.payload;
-    let quote = if bytes::is_base64(message) {
-        "\""
-    } else if serde_json::from_str::<&RawValue>(payload).is_ok_and(|it| it.get().starts_with('{')) {
-        ""
-    } else {
-        return Err(Defect::NOT_AN_OBJECT);
-    };
-    let mut metadata = BTreeMap::new();
-    for Attribute { name, data_type, value } in attributes {
-        let value = match data_type {
-            AttributeType::Number if !is_huge_integer(value) => {
-                RawValue::from_string(value.clone())
-            }
-            AttributeType::Number | AttributeType::String => to_raw_value(value),
-        };
-        metadata.insert(name, value.map_err(|_| Defect::Headers)?);
-    }
-    let metadata = serde_json::to_string(&metadata).map_err(|_| Defect::Headers)?;
-    Ok(format!(r#"{{"metadata":{metadata},"data":{quote}{payload}{quote}}}"#))
-}
-
-/// AWS documents only integers of 64 bits for events. A header beyond that goes as a string, which keeps its digits.
-fn is_huge_integer(number: &str) -> bool {
-    !number.contains(['.', 'e', 'E']) && number.parse::<i64>().is_err()
-}
-
-#[cfg(test)]
-mod tests;

@@ -1,7 +1,8 @@
 //! An entry: a message made ready for the wire, exactly as it will be sent each time.
 
 use crate::attribute::Attribute;
-use crate::bus::{self, Bus};
+use crate::bus::Bus;
+use crate::bus_event;
 use crate::check;
 use crate::claim_check::{StoredBody, media_type, size_attribute};
 use crate::cloud_event;
@@ -159,7 +160,7 @@ impl Entry {
     ) -> Result<Parts, Defect> {
         let with = |attributes: Attributes| {
             let attributes = attributes.into_vec();
-            let detail = bus::detail(message, &attributes)?;
+            let detail = bus_event::detail(message, &attributes)?;
             // One byte extra, because a request to a bus must stay below the limit.
             let bytes = bus.bytes_beside_detail(destination, message) + detail.len() + 1;
             check::size(bytes, destination)?;

@@ -14,6 +14,7 @@
 mod attribute;
 mod backoff;
 mod bus;
+mod bus_event;
 mod bytes;
 mod check;
 mod claim_check;

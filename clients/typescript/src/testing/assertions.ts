@@ -2,7 +2,8 @@ import { AssertionError } from "node:assert";
 import { inspect } from "node:util";
 import type { PayloadIn, TypeIn } from "../message.js";
 import type { Outbox } from "../outbox.js";
-import { type AsJson, type EnqueuedMessage, enqueued } from "./database.js";
+import { enqueued } from "./database.js";
+import type { AsJson, EnqueuedMessage } from "./enqueued-message.js";
 import { type Filter, matcher } from "./filter.js";
 
 const MOST_LISTED = 10;

@@ -2,7 +2,7 @@ import { isDeepStrictEqual, types } from "node:util";
 import { asObject } from "../consumer/json.js";
 import { FIELDS, type Message, type PayloadIn, type TypeIn } from "../message.js";
 import { bytesOf, isThenable, kindOf, toJson } from "../payload.js";
-import type { EnqueuedMessage } from "./database.js";
+import type { EnqueuedMessage } from "./enqueued-message.js";
 
 /** A matcher of Jest or Vitest, such as `expect.any(String)`. */
 interface Matcher {

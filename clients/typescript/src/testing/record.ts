@@ -1,7 +1,7 @@
 // Turns an enqueued message into the record that Lambda gives a consumer. docs/limits.md has the relay's rules for attributes.
 
 import { createHash, randomUUID } from "node:crypto";
-import type { EnqueuedMessage } from "./database.js";
+import type { EnqueuedMessage } from "./enqueued-message.js";
 
 const MOST_ATTRIBUTES = 10;
 const REGION = "us-east-1";

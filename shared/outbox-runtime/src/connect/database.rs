@@ -25,11 +25,7 @@ use crate::connect::error::Error;
 use crate::connect::explain::{explain_failure, may_be_resuming, refuses_login};
 use crate::connect::idle::Idle;
 use crate::connect::tls;
-use crate::settings::Database;
-
-/// One for a claim and one for the marks. A relay has up to eight batches under way side by side, but each needs the
-/// database for moments only. There may be many containers, and each holds its connections while it is frozen.
-pub(crate) const CONNECTIONS: usize = 2;
+use crate::settings::{CONNECTIONS, Database};
 
 /// How long a connection may take to prove that it is alive before it is replaced.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::connect::database::CONNECTIONS;
 use crate::settings::reader::Reader;
 use crate::settings::{Source, read_text, table};
+
+/// The connections to one outbox: one for a claim and one for the marks. A relay has up to eight batches under way, but each
+/// needs the database only briefly. There may be many containers, and each keeps its connections while it is frozen.
+pub(crate) const CONNECTIONS: usize = 2;
 
 /// How to find the sources, and how to visit them.
 #[derive(Clone)]

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Generator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractAsyncContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
+from .._calls import checked_text
 from .._errors import NotCommitted, NotInTransaction, is_aborted
-from .._scopes import SHARED, Scope, Stack, current_caller
+from .._scopes import SHARED, Scope, Stack, current_caller, stack_of
+from .._statements import statement
 from .._wake import Waker, log
-
-if TYPE_CHECKING:
-    from .driver import Driver
+from .base import Adapter
 
 ABORTED = "Postgres rolled this block back, because a statement in it failed; to go on after an error, put that statement in a nested block"
 _ENDED_INSIDE = "code in this block ended its transaction; leave the commit and the rollback to the block"
@@ -32,8 +32,43 @@ class Transaction:
         return self.id is None and not self.seems_open()
 
 
+class BlockDriver(Adapter):
+    """What a block needs from a driver."""
+
+    def __init__(self, connection: Any) -> None:
+        self.connection = connection
+        self.stack = stack_of(connection)
+
+    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+        """Runs the statement, and returns its only value."""
+        raise NotImplementedError
+
+    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
+        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
+        raise NotImplementedError
+
+    async def enter(self, own_block: Any) -> None:
+        raise NotImplementedError
+
+    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
+        raise NotImplementedError
+
+    def locked(self) -> AbstractAsyncContextManager[Any]:
+        """Keeps a block from beginning or ending between a call's check and its statement."""
+        raise NotImplementedError
+
+    async def disconnect(self) -> None:
+        self.connection.close()
+
+    async def settle(self) -> None:
+        """Waits for statements that the application has sent ahead, and raises their errors."""
+
+    async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
+        return checked_text(await self.fetch(statement(name, tuple(arguments), "", self.style), arguments), pattern)
+
+
 class Block(Scope):
-    def __init__(self, driver: Driver) -> None:
+    def __init__(self, driver: BlockDriver) -> None:
         super().__init__(is_exclusive=not _is_opened_by_framework())
         self.commits = False  # A savepoint doesn't.
         self.is_dry_run = False

@@ -7,50 +7,19 @@ from typing import Any
 from .._calls import Call, checked_text
 from .._coroutines import run_now, uninterrupted
 from .._errors import NotInTransaction
-from .._scopes import ENDED, current_caller, stack_of
+from .._scopes import ENDED, current_caller
 from .._statements import guarded_statement, statement
 from .._wake import Waker
-from .base import Adapter, AsyncAdapter, SyncAdapter, T
-from .block import Block, innermost_block, wake_after
+from .base import AsyncAdapter, SyncAdapter, T
+from .block import Block, BlockDriver, innermost_block, wake_after
 
 
-class Driver(Adapter):
+class Driver(BlockDriver):
     how_to_begin = "put both the change and this call in one outbox.transaction(connection)"
-
-    def __init__(self, connection: Any) -> None:
-        self.connection = connection
-        self.stack = stack_of(connection)
-
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
-        """Runs the statement, and returns its only value."""
-        raise NotImplementedError
-
-    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
-        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
-        raise NotImplementedError
-
-    async def enter(self, own_block: Any) -> None:
-        raise NotImplementedError
-
-    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
-        raise NotImplementedError
-
-    def locked(self) -> AbstractAsyncContextManager[Any]:
-        """Keeps a block from beginning or ending between a call's check and its statement."""
-        raise NotImplementedError
-
-    async def disconnect(self) -> None:
-        self.connection.close()
-
-    async def settle(self) -> None:
-        """Waits for statements that the application has sent ahead, and raises their errors."""
 
     def may_commit_alone(self) -> bool:
         """Whether a statement can queue behind another caller's ROLLBACK, and then commit by itself."""
         return bool(self.connection.autocommit)
-
-    async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
-        return checked_text(await self.fetch(statement(name, tuple(arguments), "", self.style), arguments), pattern)
 
     async def run_checked(self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
         arguments = call.make_arguments()
