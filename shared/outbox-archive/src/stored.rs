@@ -63,16 +63,17 @@ impl Archive {
         Ok(Contents { text, e_tag: fetched.e_tag })
     }
 
-    /// Replaces an object by some of its lines, unless it has changed since it was read. Without any lines, it is deleted.
+    /// Replaces an object by some of its lines, or deletes it if there are none. Returns `None` and replaces nothing if it has
+    /// changed since it was read.
     pub async fn keep_only(
         &self,
         object: &StoredObject,
         read: &Contents,
         lines: &[&str],
-    ) -> Result<Former, String> {
+    ) -> Result<Option<Former>, String> {
         let (bucket, key) = (self.location.bucket(), object.key.as_str());
         let changed = if lines.is_empty() {
-            self.objects.delete(bucket, key).await
+            self.objects.delete(bucket, key).await.map(Some)
         } else {
             let body = packed(lines).expect("it is packed in memory").into();
             let object = outbox_s3::Object { bucket, key, content_type: CONTENT_TYPE, body };

@@ -51,16 +51,19 @@ impl Objects {
         Ok(Fetched { body: body.into_bytes(), e_tag: object.e_tag })
     }
 
-    /// Writes over an object, unless it has changed since it had that tag.
+    /// Writes over an object. Returns `None` and writes nothing if it has changed since it had that tag.
     pub async fn replace(
         &self,
         object: crate::Object<'_>,
         e_tag: Option<String>,
-    ) -> Result<Former, String> {
+    ) -> Result<Option<Former>, String> {
         let put = self.client.put_object().bucket(object.bucket).key(object.key);
         let put = put.content_type(object.content_type).body(ByteStream::from(object.body));
-        let put = put.set_if_match(e_tag).send().await.map_err(|error| cause(&error))?;
-        Ok(former(put.version_id.as_deref()))
+        match put.set_if_match(e_tag).send().await {
+            Ok(put) => Ok(Some(former(put.version_id.as_deref()))),
+            Err(error) if error.code() == Some("PreconditionFailed") => Ok(None),
+            Err(error) => Err(cause(&error)),
+        }
     }
 
     /// Deletes an object.

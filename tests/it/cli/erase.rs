@@ -219,3 +219,16 @@ async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
     assert!(ended.stdout.contains("old versions of s3://"), "{}", ended.output);
     assert_eq!(ended.code, Some(1));
 }
+
+#[tokio::test]
+async fn an_archived_object_that_another_erasure_has_rewritten_is_not_overwritten() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    customers(&db).await;
+    purge(&db, &bucket).await;
+    let archive = bucket.archive();
+    let object = archive.list().await.unwrap().remove(0);
+    let read = archive.read(&object).await.unwrap();
+    assert!(archive.keep_only(&object, &read, &["first"]).await.unwrap().is_some());
+    assert_eq!(archive.keep_only(&object, &read, &["second"]).await, Ok(None));
+    assert_eq!(archive.read(&object).await.unwrap().text, "first\n");
+}

@@ -12,15 +12,14 @@ use tokio::time::sleep;
 
 use super::Backend;
 use crate::archive::{Line, fits, is_own, lines, location, own_location};
-use crate::aws::sign_in;
 use crate::output::messages;
+use outbox_runtime::aws_access::sign_in;
 
 const REQUESTS_AT_ONCE: usize = 16;
 
 const MOST_LISTED: usize = 20;
 
-/// S3's code when another erasure has rewritten an object since this one read it. The object is then read again.
-const CHANGED_MEANWHILE: &str = "PreconditionFailed";
+/// An object is read again if another erasure has rewritten it since this one read it.
 const MOST_TRIES: usize = 10;
 
 impl Backend {
@@ -189,13 +188,7 @@ impl S3Eraser {
         }
         for (n_done, object) in objects.iter().enumerate() {
             show(format!("searching {address}: {n_done} of {} objects", objects.len()));
-            let mut done = self.erase_object(&archive, object, erasure).await;
-            for _ in 1..MOST_TRIES {
-                if done.as_ref().is_err_and(|problem| problem.contains(CHANGED_MEANWHILE)) {
-                    done = self.erase_object(&archive, object, erasure).await;
-                }
-            }
-            if let Err(problem) = done {
+            if let Err(problem) = self.erase_object(&archive, object, erasure).await {
                 self.leave(problem);
             }
         }
@@ -207,12 +200,27 @@ impl S3Eraser {
         object: &StoredObject,
         erasure: &Erasure<'_>,
     ) -> Result<(), String> {
+        for _ in 0..MOST_TRIES {
+            if self.try_to_erase(archive, object, erasure).await? {
+                return Ok(());
+            }
+        }
+        Err(format!("cannot rewrite {}: PreconditionFailed", archive.address(object)))
+    }
+
+    /// Returns `false` if the object has changed meanwhile.
+    async fn try_to_erase(
+        &mut self,
+        archive: &Archive,
+        object: &StoredObject,
+        erasure: &Erasure<'_>,
+    ) -> Result<bool, String> {
         let contents = archive.read(object).await?;
         let lines = lines(archive, object, &contents)?;
         let (gone, kept): (Vec<_>, Vec<_>) =
             lines.iter().partition(|(_, it)| is_of(it, erasure.erase));
         if gone.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         // The bodies go first, because only these lines lead to them.
         let address = archive.address(object);
@@ -226,10 +234,12 @@ impl S3Eraser {
             return Err(format!("{address} keeps its lines until their bodies can be deleted"));
         }
         let kept: Vec<_> = kept.iter().map(|(text, _)| *text).collect();
-        let former = archive.keep_only(object, &contents, &kept).await?;
+        let Some(former) = archive.keep_only(object, &contents, &kept).await? else {
+            return Ok(false);
+        };
         self.done.archived_messages += gone.len() as u64;
         self.note_former(&address, former);
-        Ok(())
+        Ok(true)
     }
 
     fn note_former(&mut self, address: &str, former: Former) {
