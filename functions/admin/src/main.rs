@@ -11,11 +11,12 @@ mod sources;
 use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
+use outbox_advice::scope;
 use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{Diagnosis, Doctor, Event, Failure, Reply, Request, VerbError};
 use outbox_runtime::settings::{Migration, wake_queue};
 use outbox_runtime::{Database, Invocation, Metrics, Program, Settings, logs};
-use outbox_sources::{Place, Servers, wake};
+use outbox_sources::{Connections, Outbox, wake};
 use outbox_store::{Schema, Store, TimeLimits};
 use outbox_wake::WakeQueue;
 
@@ -68,7 +69,8 @@ impl Function {
     async fn invoke(&self, event: LambdaEvent<Event>) -> Result<Reply, Diagnostic> {
         let _invocation = Invocation::begin(&event.context.request_id);
         let is_via = event.payload.is_via;
-        let answer = self.answer(event).await;
+        let suggest_via = event.payload.suggest_via.clone();
+        let answer = scope::through(suggest_via, self.answer(event)).await;
         if is_via {
             return Ok(Reply::new(&Envelope::new(answer)));
         }
@@ -77,7 +79,7 @@ impl Function {
 
     async fn answer(&self, event: LambdaEvent<Event>) -> Result<Reply, Failure> {
         let run = self.metrics.start();
-        let Event { request, operator, source, is_via } = event.payload;
+        let Event { request, operator, source, is_via, .. } = event.payload;
         let request = request.map_err(|error| self.failure(&error, &self.settings.database))?;
         // Lambda sets this to the ARN that IAM has authorized.
         let invoked = &event.context.invoked_function_arn;
@@ -113,10 +115,9 @@ impl Function {
             }
             (Some(sources), Some(name), _) => {
                 let for_migrate = matches!(request, Request::Migrate(_));
-                let place = sources.find(name, for_migrate).await.inspect_err(log::failed)?;
-                let answered = self.run_on_source(&call, &sources.catalogue.servers, &place);
-                let answered = Box::pin(logs::of_source(name, answered)).await;
-                answered.map_err(|it| it.naming_source(call.source))?.naming_source(call.source)
+                let outbox = sources.find(name, for_migrate).await.inspect_err(log::failed)?;
+                let answered = self.run_on_source(&call, &sources.catalogue.connections, &outbox);
+                Box::pin(logs::of_source(name, answered)).await?
             }
         };
         run.answered();
@@ -126,23 +127,23 @@ impl Function {
     async fn run_on_source(
         &self,
         call: &Call<'_>,
-        servers: &Servers,
-        place: &Place,
+        connections: &Connections,
+        outbox: &Outbox,
     ) -> Result<Reply, Failure> {
         if let &Request::Migrate(command) = call.request {
-            let migration = Migration::for_source(&self.settings.database, &place.source);
+            let migration = Migration::for_source(&self.settings.database, &outbox.source);
             let migration = migration.map_err(Failure::usage).inspect_err(log::failed)?;
             let limits = self.limits(call.deadline);
             let migrated =
-                migrate::run(command, migration.as_ref(), &place.schema, call.actor, limits).await;
+                migrate::run(command, migration.as_ref(), &outbox.schema, call.actor, limits).await;
             // The connection's task says goodbye now, before Lambda freezes the function.
             tokio::task::yield_now().await;
             return migrated;
         }
-        let slot = servers.enter(&place.database).await.inspect_err(log::failed)?;
-        let answered = self.run(call, &slot.store(place)).await;
+        let slot = connections.enter(outbox).await.inspect_err(log::failed)?;
+        let answered = self.run(call, &slot.store).await;
         slot.close().await;
-        answered.map_err(|error| self.failure(&error, &place.database))
+        answered.map_err(|error| self.failure(&error, &outbox.database))
     }
 
     /// Runs a request, and does its part that needs the wake queue.

@@ -3,18 +3,16 @@
 //! Only this command reads the migration secret, and it never uses the function's own login, which may not exist yet. The host and
 //! all names come from the settings, so an invoker can't choose who gets access.
 
+use outbox_advice::Command;
 use outbox_ops::{Failure, Migrate, MigrateReport, Reply};
-use outbox_runtime::connect_directly;
 use outbox_runtime::settings::Migration;
+use outbox_runtime::{connect_directly, describe};
 use outbox_store::{
     Client, Login, LoginStep, Schema, TimeLimits, end_session_when_idle, set_up_login,
 };
 
 use crate::log;
 
-const NO_SECRET: &str = "migrate needs the login of the schema's owner: set MigrationSecretArn \
-    (OUTBOX_MIGRATION_SECRET_ARN) to a secret with its username and password, or run `outbox \
-    migrate` on the command line";
 const DIRECT_HOST: &str =
     "set MigrationDatabaseHost (OUTBOX_MIGRATION_HOST) to the database's own host";
 const OWNER: &str = "the login in MigrationSecretArn must own the schema, and needs CREATE on \
@@ -29,12 +27,12 @@ pub(crate) async fn run(
     actor: &str,
     limits: TimeLimits,
 ) -> Result<Reply, Failure> {
-    let migration = migration.ok_or_else(|| Failure::usage(NO_SECRET)).inspect_err(log::failed)?;
+    let migration = migration.ok_or_else(no_secret).inspect_err(log::failed)?;
     tracing::info!(actor, check = command.check, "migrate started");
     let work = async {
         let mut client = connect_directly(&migration.database).await.map_err(connection_failure)?;
         set_up(&mut client, schema, migration, command).await.map_err(|error| {
-            let failure = Failure::of_store(&migration.database, &error);
+            let failure = Failure::from(describe(&migration.database, &error));
             if error.is_forbidden() { failure.and(OWNER) } else { failure }
         })
     };
@@ -90,6 +88,15 @@ async fn set_up(
     Ok(MigrateReport { ready, schema, logins, problems })
 }
 
+fn no_secret() -> Failure {
+    Failure::usage(format!(
+        "migrate needs the login of the schema's owner: set MigrationSecretArn \
+         (OUTBOX_MIGRATION_SECRET_ARN) to a secret with its username and password, or run `{}` on \
+         the command line",
+        Command::new("migrate")
+    ))
+}
+
 fn connection_failure(error: outbox_runtime::Error) -> Failure {
     let message = match &error {
         outbox_runtime::Error::Pooled { database } => {
@@ -103,7 +110,5 @@ fn connection_failure(error: outbox_runtime::Error) -> Failure {
         }
         _ => error.to_string(),
     };
-    let mut failure = Failure::from(error);
-    failure.message = message;
-    failure
+    Failure { message, ..error.into() }
 }

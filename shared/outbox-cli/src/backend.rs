@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use crate::args::Who;
 use crate::context::{Context, actor};
 use crate::source::chosen;
-use crate::wake::{wake_or_check_timer, warn};
+use crate::wake::{wake_or_check_timer, warn_once};
 pub(crate) use function::AdminFunction;
 
 pub(crate) enum Backend {
@@ -84,7 +84,7 @@ impl Backend {
     }
 
     /// Runs a request to its end, and wakes the relay. A redrive or a discard moves the bar after each step. Also returns the
-    /// warning about the wake, if it printed one.
+    /// warning about the wake, if there is one.
     pub(crate) async fn run(
         &self,
         mut request: Request,
@@ -114,7 +114,7 @@ impl Backend {
                 Ok(Ok(Some(next))) => progress = next,
                 Ok(Ok(None)) => break answered,
                 Ok(Err(_)) => break Err(self.unreadable_reply(request.effect())),
-                Err(failure) => break Err(failure.clone().after_steps(action, &progress)),
+                Err(failure) => break Err(action.failed_after(&progress, failure.clone())),
             }
             bar.set_position(progress.n_messages);
         };
@@ -125,8 +125,8 @@ impl Backend {
             }
             _ => None,
         };
-        warn(warning.as_deref());
-        Ok((ended?.naming_source(self.source()), warning))
+        warn_once(warning.as_deref());
+        Ok((ended?, warning))
     }
 
     /// Runs a replay or an erasure to its end, without showing progress. Returns `None` for any other request.
@@ -164,7 +164,6 @@ impl Backend {
             }
             Self::Function(function) => Box::pin(function.send(&request, actor)).await?,
         };
-        let reply = reply.naming_source(self.source());
         let read = reply.read().map_err(|_| self.unreadable_reply(request.effect()))?;
         Ok((read, reply.needs_wake))
     }

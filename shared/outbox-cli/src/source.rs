@@ -2,12 +2,12 @@
 
 use std::sync::OnceLock;
 
-use outbox_ops::{Failure, naming_source};
+pub(crate) use outbox_advice::scope::chosen_source as chosen;
+use outbox_advice::{Failure, scope};
 use outbox_runtime::settings::{Source, Sources, chosen_source};
 
 use crate::args::{Migrate, Verb};
 
-static CHOSEN: OnceLock<String> = OnceLock::new();
 static NAME_IN_WAKES: OnceLock<String> = OnceLock::new();
 
 /// Takes the source from the flag, or else from the setting.
@@ -28,7 +28,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
     let has_one_database = !is_via
         && Sources::from_env().is_none()
         && !matches!(verb, Verb::Verify(_) | Verb::Relay(_));
-    let slot = if flag.is_none() && has_one_database { &NAME_IN_WAKES } else { &CHOSEN };
+    let is_only_for_wakes = flag.is_none() && has_one_database;
     let Some(name) = flag.or_else(chosen_source) else { return Ok(()) };
     // The value is not shown, because it may be a database URL.
     if !Source::is_name(&name) {
@@ -36,20 +36,15 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
             "--source and OUTBOX_SOURCE take a name of 1 to 63 letters, digits, - and _",
         ));
     }
-    slot.get_or_init(|| name);
+    if is_only_for_wakes {
+        NAME_IN_WAKES.get_or_init(|| name);
+    } else {
+        scope::choose_source(name);
+    }
     Ok(())
-}
-
-pub(crate) fn chosen() -> Option<&'static str> {
-    CHOSEN.get().map(String::as_str)
 }
 
 /// The name by which a relay with many sources knows the only outbox of these settings.
 pub(crate) fn name_in_wakes() -> Option<&'static str> {
     NAME_IN_WAKES.get().map(String::as_str)
-}
-
-/// One of our sentences, with the chosen source in the commands that it suggests.
-pub(crate) fn suggesting(text: &str) -> String {
-    naming_source(text, chosen())
 }

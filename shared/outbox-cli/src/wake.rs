@@ -1,6 +1,7 @@
 //! Wakes the relay after a verb has made messages ready to send. A failed wake is only a warning, because the change is committed.
 
 use std::io::{self, Write};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use outbox_ops::age_in_words;
@@ -11,7 +12,7 @@ use outbox_store::Store;
 use outbox_wake::WakeQueue;
 use tokio::sync::OnceCell;
 
-use crate::source::{name_in_wakes, suggesting};
+use crate::source::name_in_wakes;
 
 /// Does nothing without a wake queue. Returns a warning if the wake fails.
 pub(crate) async fn wake_relay(source: Option<&str>) -> Option<String> {
@@ -59,8 +60,17 @@ impl StepWaker {
     }
 }
 
+/// Doesn't repeat the first warning, which a command for all sources would get for each of them.
+pub(crate) fn warn_once(warning: Option<&str>) {
+    static FIRST: OnceLock<String> = OnceLock::new();
+    if let Some(warning) = warning.filter(|it| FIRST.get().is_none_or(|first| first != it)) {
+        FIRST.get_or_init(|| warning.to_owned());
+        warn(Some(warning));
+    }
+}
+
 pub(crate) fn warn(warning: Option<&str>) {
     if let Some(warning) = warning {
-        _ = writeln!(io::stderr(), "outbox: {}", suggesting(warning));
+        _ = writeln!(io::stderr(), "outbox: {warning}");
     }
 }

@@ -1,12 +1,9 @@
-//! The commands that `status` and `show` suggest, and which of them helps a dead message. Names are quoted for a shell.
+//! The commands that `status` and `show` suggest, and which of them helps a dead message.
 
+use outbox_advice::Command;
 use outbox_store::ALL_DESTINATIONS;
 
 use crate::meaning::{can_be_redriven, class_of};
-use crate::words::for_a_shell;
-
-/// The end of every command that changes something.
-pub(crate) const REASON: &str = "--reason \"...\"";
 
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";
@@ -41,23 +38,30 @@ impl Cure {
     }
 }
 
-/// An option with its value. A value that starts with a hyphen needs the `=`, or it would be read as another option.
-pub(crate) fn option(name: &str, value: &str) -> String {
-    let separator = if value.starts_with('-') { '=' } else { ' ' };
-    format!("--{name}{separator}{}", for_a_shell(value))
-}
-
 /// Ends a pause, and makes an open breaker try at once.
-pub(crate) fn resume(destination: &str) -> String {
+pub(crate) fn resume(destination: &str) -> Command {
     if destination == ALL_DESTINATIONS {
-        return format!("outbox resume {REASON}");
+        return Command::new("resume").reason();
     }
-    format!("outbox resume {} {REASON}", for_a_shell(destination))
+    Command::new("resume").arg(destination).reason()
 }
 
 /// Lets a group continue without the dead message that holds it.
-pub(crate) fn resume_group(destination: &str, group: &str) -> String {
-    format!("outbox resume {} {} {REASON}", for_a_shell(destination), option("group", group))
+pub(crate) fn resume_group(destination: &str, group: &str) -> Command {
+    Command::new("resume").arg(destination).option("group", group).reason()
+}
+
+pub(crate) fn show(id: i64) -> Command {
+    Command::new("show").arg(id)
+}
+
+pub(crate) fn drain() -> Command {
+    Command::new("relay").flag("until-drained")
+}
+
+/// A sentence of the store, which suggests `migrate` but knows no source.
+pub(crate) fn from_store(text: &str) -> String {
+    Command::new("migrate").fill_in_backticks(text)
 }
 
 /// The advice with placeholders for its destination and group, so that similar problems can share it.
@@ -89,8 +93,8 @@ pub fn advice_for_any(next: &str) -> String {
     words.join(" ")
 }
 
-/// What follows the first word, which [`for_a_shell`] wrote.
-pub(crate) fn after_shell_word(text: &str) -> &str {
+/// What follows the first word, which a [`Command`] wrote.
+fn after_shell_word(text: &str) -> &str {
     let escapes_in_quotes = text.starts_with("$'");
     let mut is_quoted = false;
     let mut characters = text.chars();
@@ -136,6 +140,7 @@ mod tests {
                 "{name}"
             );
         }
-        assert_eq!(advice_for_any(&resume("*")), resume("*"));
+        let of_all = resume("*").to_string();
+        assert_eq!(advice_for_any(&of_all), of_all);
     }
 }

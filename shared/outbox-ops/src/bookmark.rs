@@ -1,7 +1,9 @@
 //! Whether the bookmark hides messages, for `status` and `doctor`. Status counts from the bookmark on, so only the table can show that.
 
+use outbox_advice::Command;
 use outbox_store::{Store, TableCheck};
 
+use crate::advice::drain;
 use crate::words::messages_in_words;
 
 /// The SQLSTATE class of a value that Postgres can't read.
@@ -54,15 +56,19 @@ impl BookmarkTrouble {
     pub(crate) fn cure(&self, schema: &str) -> String {
         match self {
             Self::Hides { .. } | Self::Unreadable => format!(
-                "a running relay repairs this within five minutes. To repair it now, run \
-                 `DELETE FROM {schema}.relay_bookmark` as the schema's owner, or: outbox relay --until-drained"
+                "a running relay usually repairs this within five minutes. To repair it now, run \
+                 `DELETE FROM {schema}.relay_bookmark` as the schema's owner, or: {}",
+                drain()
             ),
             Self::CheckTimedOut => format!(
                 "end any old transaction, because it slows the check. For exact counts (slow): \
                  SELECT * FROM {schema}.backlog"
             ),
             Self::CheckFailed(_) => {
-                "try again. If the error stays, check the login's rights, and repair the schema: outbox migrate".to_owned()
+                format!(
+                    "try again. If the error stays, check the login's rights, and repair the schema: {}",
+                    Command::new("migrate")
+                )
             }
         }
     }

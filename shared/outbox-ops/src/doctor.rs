@@ -21,6 +21,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use outbox_store::{Backlog, Login, Role, Store};
 use serde::{Deserialize, Serialize};
 
+use crate::advice::from_store;
 use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
 #[cfg(feature = "destinations")]
@@ -143,7 +144,7 @@ fn or_finding<T>(
         Ok(answer) => Ok(Some(answer)),
         Err(error) if error.is_transient() => Err(error.into()),
         Err(error) => {
-            findings.push(Finding::problem("outbox", error.to_string()));
+            findings.push(Finding::problem("outbox", from_store(&error.to_string())));
             Ok(None)
         }
     }

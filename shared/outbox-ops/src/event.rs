@@ -47,6 +47,8 @@ pub struct Event {
     pub source: Option<String>,
     /// Whether the reply goes into an [`Envelope`](crate::via::Envelope).
     pub is_via: bool,
+    /// The `--via` for the commands that the reply suggests. `outbox verify` sends it.
+    pub suggest_via: Option<String>,
 }
 
 impl Event {
@@ -61,6 +63,7 @@ impl Event {
     fn read(mut event: Value) -> Self {
         let mut take = |name| event.as_object_mut()?.remove(name);
         let is_via = take("via") == Some(json!(true));
+        let suggest_via = take("suggest_via").and_then(|name| name.as_str().map(str::to_owned));
         let operator = take("operator").map(|name| match name {
             Value::String(name) => operator_name(&name),
             other => Err(wrong_operator(&other.to_string())),
@@ -71,13 +74,15 @@ impl Event {
             Some(other) => Some(other.to_string()), // Tenants often have numbers for names.
         };
         match operator.transpose() {
-            Ok(operator) => Self { request: request_of(event), operator, source, is_via },
+            Ok(operator) => {
+                Self { request: request_of(event), operator, source, is_via, suggest_via }
+            }
             Err(problem) => Self::refused(VerbError::Usage(problem), is_via),
         }
     }
 
     fn refused(error: VerbError, is_via: bool) -> Self {
-        Self { request: Err(error), operator: None, source: None, is_via }
+        Self { request: Err(error), operator: None, source: None, is_via, suggest_via: None }
     }
 }
 

@@ -14,6 +14,8 @@ mod advice;
 mod age;
 mod audit;
 mod bookmark;
+#[cfg(feature = "sources")]
+pub mod catalogue;
 mod commit_order;
 mod doctor;
 mod erase;
@@ -29,6 +31,8 @@ mod pause;
 mod protocol;
 #[cfg(feature = "purge")]
 mod purge;
+#[cfg(all(feature = "sources", feature = "purge"))]
+pub mod purger;
 mod repairs;
 mod replay;
 mod sources;
@@ -46,7 +50,7 @@ pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
 pub use erase::{Erase, Erased, ErasedInS3, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
-pub use failure::{Failure, FailureKind, VerbError, how_to_grant};
+pub use failure::{VerbError, how_to_grant};
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::list::{Item, List, Page};
@@ -55,6 +59,7 @@ pub use messages::show::{LastError, PastAction, Show, Shown, ShownMessage};
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
+pub use outbox_advice::{Failure, FailureKind, for_a_shell};
 pub use outbox_store::{KnownDestination, KnownDestinations};
 pub use pause::{Pause, Paused, Resume, Resumed};
 pub use protocol::{Effect, Reply, Request};
@@ -65,7 +70,7 @@ pub use replay::{
     ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
     ReplaySelection, ReplayState, Replayed, Replays,
 };
-pub use sources::{SourceName, SourceNames, naming_source};
+pub use sources::{SourceName, SourceNames};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::verdict::{
@@ -73,4 +78,4 @@ pub use status::verdict::{
     SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, unknown_destination,
 };
 pub use status::{DestinationRow, Status, StatusOptions, status};
-pub use words::{age_in_words, for_a_shell, messages_in_words, messages_wait_in_words};
+pub use words::{age_in_words, messages_in_words, messages_wait_in_words};

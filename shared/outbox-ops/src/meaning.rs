@@ -3,6 +3,8 @@
 //! This table only explains. The relay decides by `CODES` of `outbox-publish`, which the admin function cannot use without
 //! linking the SDKs. `make docs` fails if the two disagree.
 
+use outbox_advice::Command;
+
 /// Codes that the relay handles in the same way.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -25,6 +27,13 @@ pub struct Row {
     pub meaning: &'static str,
     /// What the operator should do.
     pub advice: &'static str,
+}
+
+impl Row {
+    /// The advice, with commands that name the current source. A test checks that no row suggests another verb.
+    fn advice_in_scope(&self) -> String {
+        Command::new("doctor").fill_in(&Command::new("migrate").fill_in(self.advice))
+    }
 }
 
 /// The values of a message's `last_error_code`.
@@ -366,12 +375,12 @@ pub(crate) fn can_be_redriven(code: &str) -> bool {
 }
 
 /// What a message's code means, and what to do. The longest matching pattern wins.
-pub(crate) fn meaning(code: &str) -> (&'static str, &'static str) {
+pub(crate) fn meaning(code: &str) -> (&'static str, String) {
     match row_of(code) {
-        Some(row) => (row.meaning, row.advice),
+        Some(row) => (row.meaning, row.advice_in_scope()),
         None => (
             "the relay does not know this code and treats the failure as temporary",
-            "read the error text. Redrive the message if it is dead",
+            "read the error text. Redrive the message if it is dead".to_owned(),
         ),
     }
 }
@@ -397,9 +406,9 @@ pub(crate) fn class_of(code: &str) -> Option<&'static str> {
 }
 
 /// What to do about a run that failed with this code.
-pub(crate) fn advice_for_run(code: &str) -> Option<&'static str> {
+pub(crate) fn advice_for_run(code: &str) -> Option<String> {
     let of_run = RUN_FAILURES.iter().find(|row| row.codes.split(' ').any(|listed| listed == code));
-    of_run.or_else(|| row_of(code)).map(|row| row.advice)
+    of_run.or_else(|| row_of(code)).map(Row::advice_in_scope)
 }
 
 fn patterns() -> impl Iterator<Item = (&'static str, &'static Row)> {
@@ -415,7 +424,15 @@ mod tests {
     fn every_listed_code_gets_its_own_row() {
         for (pattern, row) in patterns() {
             let code = pattern.replace('*', "Other");
-            assert_eq!(meaning(&code), (row.meaning, row.advice), "{code}");
+            assert_eq!(meaning(&code), (row.meaning, row.advice.to_owned()), "{code}");
+        }
+    }
+
+    #[test]
+    fn every_suggested_command_names_the_source() {
+        for row in patterns().map(|(_, row)| row).chain(RUN_FAILURES) {
+            let advice = outbox_advice::scope::about_source("a", || row.advice_in_scope());
+            assert_eq!(advice, row.advice.replace("outbox ", "outbox --source a "));
         }
     }
 

@@ -2,11 +2,14 @@
 
 use std::fmt;
 
+use outbox_advice::Command;
 use outbox_store::{
     Client, Error, Repairs, SCHEMA_VERSION, Schema, UpToDate, bring_up_to_date, lacking_in,
     pending_migrations,
 };
 use serde::{Deserialize, Serialize};
+
+use crate::advice::from_store;
 
 /// Asks to bring the schema up to date.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +82,7 @@ impl Migrate {
                 Repairs::default()
             };
             let missing = statements(&lacking);
-            return Ok(Migrated::Checked { pending, missing, unrepaired: lacking.left });
+            return Ok(Migrated::Checked { pending, missing, unrepaired: unrepaired(&lacking) });
         }
         let UpToDate { applied, repaired, finished, unfinished, .. } =
             bring_up_to_date(client, schema).await?;
@@ -88,9 +91,13 @@ impl Migrate {
             repaired: statements(&repaired),
             finished,
             unfinished,
-            unrepaired: repaired.left,
+            unrepaired: unrepaired(&repaired),
         })
     }
+}
+
+fn unrepaired(repairs: &Repairs) -> Vec<String> {
+    repairs.left.iter().map(|text| from_store(text)).collect()
 }
 
 impl Migrated {
@@ -127,7 +134,7 @@ impl fmt::Display for Migrated {
                 list("cannot repair:", unrepaired);
                 list("not finished:", unfinished);
                 if !unfinished.is_empty() {
-                    lines.push("Then run `outbox migrate` again.".to_owned());
+                    lines.push(format!("Then run `{}` again.", Command::new("migrate")));
                 }
             }
         }

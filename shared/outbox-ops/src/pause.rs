@@ -1,10 +1,11 @@
 //! Pause and resume: relays claim nothing for a paused destination.
 
+use outbox_advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Store};
 use serde::{Deserialize, Serialize};
 
+use crate::advice::resume;
 use crate::failure::VerbError;
-use crate::words::for_a_shell;
 
 /// Which destination to pause, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,13 +127,8 @@ impl Resume {
             .iter()
             .filter(stands)
             .map(|pause| match pause.destination.as_str() {
-                ALL_DESTINATIONS => {
-                    "all destinations (run outbox resume --reason \"...\")".to_owned()
-                }
-                name => {
-                    let arg = for_a_shell(name);
-                    format!("{name} (run outbox resume {arg} --reason \"...\")")
-                }
+                ALL_DESTINATIONS => format!("all destinations (run {})", resume(ALL_DESTINATIONS)),
+                name => format!("{name} (run {})", resume(name)),
             })
             .collect();
         (!standing.is_empty()).then(|| format!("still paused: {}", standing.join("; ")))
@@ -140,11 +136,8 @@ impl Resume {
 }
 
 fn unknown(name: &str) -> String {
-    let arg = for_a_shell(name);
-    format!(
-        "no message has the destination {name}. If that is a typo, undo the pause: outbox resume \
-         {arg} --reason \"misspelt\""
-    )
+    let undo = Command::new("resume").arg(name).because("misspelt");
+    format!("no message has the destination {name}. If that is a typo, undo the pause: {undo}")
 }
 
 fn check(verb: &str, destination: Option<&str>, reason: &str) -> Result<(), VerbError> {

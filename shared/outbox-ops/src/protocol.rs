@@ -3,6 +3,7 @@
 //! A new verb is a variant of [`Request`] and an arm in [`Request::run`]. The JSON of both is released: fields may be added,
 //! but never renamed or removed.
 
+use outbox_advice::Failure;
 use outbox_store::{Followed, Progress, Store, TimeLimits};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -11,7 +12,7 @@ use crate::audit;
 use crate::commit_order::CommitOrder;
 use crate::doctor::Doctor;
 use crate::erase::Erase;
-use crate::failure::{Failure, VerbError};
+use crate::failure::VerbError;
 use crate::messages::action::Action;
 use crate::messages::list::List;
 use crate::messages::operation::Operation;
@@ -249,7 +250,7 @@ impl Reply {
         to_raw_value(reply).expect("a reply has string keys").into()
     }
 
-    pub(crate) fn wake_if(self, needs_wake: bool) -> Self {
+    fn wake_if(self, needs_wake: bool) -> Self {
         Self { needs_wake, ..self }
     }
 

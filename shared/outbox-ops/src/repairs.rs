@@ -2,9 +2,6 @@
 
 use outbox_store::{EVERYBODY, HiddenRows, Repair, Repairs};
 
-/// Who mends it, and how.
-pub(crate) const MIGRATE: &str = "outbox migrate as the schema's owner";
-
 /// Missing rights, by role.
 pub fn lost_rights(repairs: &Repairs) -> Option<String> {
     let mut counts: Vec<(&str, usize)> = Vec::new();

@@ -17,6 +17,7 @@ mod selection;
 mod state;
 mod step;
 
+use outbox_advice::Command;
 use outbox_store::{Store, StoredReplay};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -143,7 +144,8 @@ impl CancelReplay {
 }
 
 async fn stored(store: &Store, id: i64) -> Result<StoredReplay, VerbError> {
-    let unknown = || VerbError::Usage(format!("there is no replay {id}; see outbox replay --list"));
+    let list = Command::new("replay").flag("list");
+    let unknown = || VerbError::Usage(format!("there is no replay {id}; see {list}"));
     store.replays(Some(id), None, 1).await?.pop().ok_or_else(unknown)
 }
 

@@ -8,10 +8,10 @@
 
 use std::time::Duration;
 
+use outbox_advice::Failure;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::failure::Failure;
 use crate::protocol::{Effect, Request};
 
 /// The longest that the function works on one step of a redrive or a discard, even if its timeout is longer.

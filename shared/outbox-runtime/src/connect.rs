@@ -8,5 +8,6 @@ pub(crate) mod database;
 pub(crate) mod describe;
 pub(crate) mod error;
 pub(crate) mod explain;
+mod failure;
 mod idle;
 pub(crate) mod tls;

@@ -3,6 +3,7 @@
 use outbox_tests::{Ended, Function, LambdaAnswer, Process, Queue, ScriptedLambda, program};
 use tokio::process::Command;
 
+mod advice;
 mod errors;
 mod parity;
 mod read_only;

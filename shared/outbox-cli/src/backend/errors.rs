@@ -5,6 +5,7 @@ use std::iter;
 
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::operation::invoke::InvokeError;
+use outbox_advice::Command;
 use outbox_ops::via::READ_ONLY;
 use outbox_ops::{Effect, Failure};
 use outbox_runtime::{SdkConfig, sign_in};
@@ -16,10 +17,11 @@ pub(super) const WHICH: &str = "use the stack's output AdminFunctionArn";
 
 /// For a failure after which the function may have run.
 pub(super) fn in_doubt(failure: Failure, effect: Effect) -> Failure {
+    let (status, check) = (Command::new("status"), Command::new("migrate").flag("check"));
     match effect {
         Effect::Reads => failure,
-        Effect::Changes => failure.and("the change may have been made: check outbox status"),
-        Effect::Migrates => failure.and("the migration may have run: see outbox migrate --check"),
+        Effect::Changes => failure.and(&format!("the change may have been made: check {status}")),
+        Effect::Migrates => failure.and(&format!("the migration may have run: see {check}")),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Invokes the admin function. `Invoke` is the only request, so one permission is enough.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::env;
 use std::time::{Duration, Instant};
 
@@ -10,6 +10,7 @@ use aws_sdk_lambda::error::SdkError;
 use aws_sdk_lambda::operation::invoke::InvokeError;
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::{Client, Config};
+use outbox_advice::scope;
 use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{Effect, Event, Failure, Reply, Request};
 use outbox_runtime::{SdkConfig, aws_config_in, sign_in};
@@ -43,6 +44,7 @@ pub(crate) struct AdminFunction {
     client: Client,
     /// The version in its latest reply.
     version: RefCell<String>,
+    refuses_suggest_via: Cell<bool>,
 }
 
 impl AdminFunction {
@@ -64,7 +66,10 @@ impl AdminFunction {
                 sign_in(&aws).await.map_err(Failure::usage)?;
                 aws
             }
-            _ => Box::pin(crate::aws::sign_in(Some(&format!("the function {name}")))).await?,
+            _ => {
+                Box::pin(outbox_runtime::aws_access::sign_in(Some(&format!("the function {name}"))))
+                    .await?
+            }
         };
         Ok(Self {
             name: name.to_owned(),
@@ -72,6 +77,7 @@ impl AdminFunction {
             client: Client::new(&aws),
             aws,
             version: RefCell::default(),
+            refuses_suggest_via: Cell::new(false),
         })
     }
 
@@ -105,7 +111,8 @@ impl AdminFunction {
         if let Some(source) = &self.source {
             event["source"] = source.as_str().into();
         }
-        let Envelope { version, result, .. } = self.invoke(&event, request.effect()).await?;
+        let Envelope { version, result, .. } =
+            self.invoke_in_scope(&event, request.effect()).await?;
         self.version.replace(version);
         match result {
             Ok(reply) => Ok(reply.into()),
@@ -126,6 +133,20 @@ impl AdminFunction {
             self.name,
             plain(&self.version.borrow()),
         ))
+    }
+
+    /// Has the function suggest commands with our `--via`. An older one refuses that field before it does anything.
+    async fn invoke_in_scope(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {
+        if let Some(function) = scope::via().filter(|_| !self.refuses_suggest_via.get()) {
+            let mut event = event.clone();
+            event["suggest_via"] = function.into();
+            let envelope = self.invoke(&event, effect).await?;
+            if !envelope.result.as_ref().is_err_and(|failure| failure.is_unreadable) {
+                return Ok(envelope);
+            }
+            self.refuses_suggest_via.set(true);
+        }
+        self.invoke(event, effect).await
     }
 
     async fn invoke(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use outbox_advice::Command;
 use outbox_ops::{
     ArchivedBatch, ArchivedLine, ContinueReplay, Failure, Replay, ReplayPreview, Replayed, Request,
 };
@@ -126,8 +127,9 @@ impl Backend {
 fn with_how_to_go_on(failure: Failure, id: i64, n_replayed: Option<u64>) -> Failure {
     let Some(n_replayed) = n_replayed else { return failure };
     failure.and(&format!(
-        "replay {id} stopped after at least {}; outbox replay --continue {id} goes on without sending any twice",
-        messages(n_replayed)
+        "replay {id} stopped after at least {}; {} goes on without sending any twice",
+        messages(n_replayed),
+        Command::new("replay").option("continue", id)
     ))
 }
 

@@ -20,9 +20,11 @@ mod statements;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use outbox_advice::Command;
 use outbox_ops::Failure;
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::Role;
+use outbox_sources::run_failure;
 use outbox_store::{Bench, BenchServer, LeftOver, Store};
 
 use crate::args;
@@ -30,7 +32,6 @@ use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::prompt::{ask, can_ask};
-use crate::service::engine::run_failure;
 use crate::signals::stop_at_signal;
 
 use load::{Load, size};
@@ -101,8 +102,9 @@ fn check(server: &BenchServer) -> Result<(), Failure> {
         let create: Vec<_> =
             server.missing_roles.iter().map(|role| format!("CREATE ROLE {role} NOLOGIN")).collect();
         return Err(Failure::problem(format!(
-            "the outbox roles don't exist, and this login can't create them. Run outbox migrate \
+            "the outbox roles don't exist, and this login can't create them. Run {} \
              first, or have an administrator run {}",
+            Command::new("migrate"),
             create.join("; ")
         )));
     }
@@ -153,7 +155,7 @@ async fn remove(context: &Context, bench: &mut Bench) -> Result<(), Failure> {
 fn failure(context: &Context, load: &Load, ended: &Ended) -> Failure {
     match ended {
         Ended::Store(error) => context.store_failure(error),
-        Ended::Relay(error) => run_failure(context, error),
+        Ended::Relay(error) => run_failure(&context.settings.database, error),
         Ended::Stopped => Failure::problem("stopped by a signal, so there are no results"),
         Ended::Incomplete { dispatched, what } => Failure::problem(format!(
             "{what} dispatched only {dispatched} of {} messages, so there are no results",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use outbox_ops::{Diagnosis, Failure, Finding, Request, Severity, naming_source};
+use outbox_ops::{Diagnosis, Failure, Finding, Request, Severity};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{Role as SourceRole, wake_queue};
 use outbox_runtime::{Program, aws_config};
@@ -10,14 +10,14 @@ use outbox_store::{Login, Role, Store};
 use outbox_wake::WakeQueue;
 use tokio::sync::OnceCell;
 
+use crate::all_sources::AllSources;
+use crate::all_sources::summary::{Judged, Summary, Trouble};
 use crate::args::Doctor;
-use crate::aws::sign_in_for;
 use crate::backend::Backend;
 use crate::context::Context;
 use crate::exit::Exit;
-use crate::fleet::Fleet;
-use crate::fleet::summary::{Judged, Summary, Trouble};
 use crate::output::{Output, hanging, plain, width};
+use outbox_runtime::aws_access::sign_in_for;
 
 pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Result<Exit, Failure> {
     let login = if args.role == Some(Login::Relay) { SourceRole::Relay } else { SourceRole::Admin };
@@ -35,11 +35,12 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
     };
     let report = match Box::pin(async { of(&backend.await?).await }).await {
         Err(failure) if failure.needs_source() => {
-            let fleet = match via {
-                Some(_) => Fleet::open(via, login).await?,
-                None => Fleet::direct(context(args.role)?.0, login)?,
+            let sources = match via {
+                Some(_) => AllSources::open(via, login).await?,
+                None => AllSources::direct(context(args.role)?.0, login)?,
             };
-            return Summary::of(Box::pin(fleet.each(of)).await?).show(output, None);
+            let all = Summary::of(Box::pin(sources.each(of)).await?);
+            return all.expecting_sources().show(output, None);
         }
         report => report?,
     };
@@ -68,11 +69,7 @@ impl Examiner {
         let Backend::Database { context, store } = backend else {
             return backend.send(Request::Doctor(outbox_ops::Doctor { role: self.role })).await;
         };
-        let mut findings = self.examine_here(context, store).await?;
-        for finding in &mut findings {
-            finding.advice = naming_source(&finding.advice, backend.source());
-        }
-        Ok(findings.into())
+        Ok(self.examine_here(context, store).await?.into())
     }
 
     /// Checks this machine's settings, which may be a relay's.

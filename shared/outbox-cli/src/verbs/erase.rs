@@ -1,5 +1,6 @@
 //! `outbox erase`: count, ask, erase, and say what is left.
 
+use outbox_advice::Command;
 use outbox_ops::{Erase, Erased, ErasedInS3, Failure};
 
 use crate::args;
@@ -8,7 +9,6 @@ use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask, progress_line};
-use crate::source::suggesting;
 
 pub(crate) async fn run(
     args: args::Erase,
@@ -87,14 +87,12 @@ fn text(erased: &Erased, erase: &Erase) -> String {
         lines.push("no message has this group or correlation id: check its spelling".to_owned());
     }
     if erased.waiting > 0 {
-        let ids: Vec<_> = erased.waiting_ids.iter().map(i64::to_string).collect();
+        let ids = &erased.waiting_ids;
         let first = if erased.waiting > ids.len() as u64 { "the first of them" } else { "them" };
         lines.push(format!("not erased: {} still waiting to be sent", messages(erased.waiting)));
         lines.push(format!("Erase again once they are sent, or delete {first} now:"));
-        lines.push(suggesting(&format!(
-            "  outbox discard --pending --tried {} --reason \"...\"",
-            ids.join(" ")
-        )));
+        let discard = Command::new("discard").flag("pending").flag("tried");
+        lines.push(format!("  {}", ids.iter().fold(discard, Command::arg).reason()));
     }
     lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")
 }

@@ -1,5 +1,6 @@
 //! `outbox list`
 
+use outbox_advice::Command;
 use outbox_ops::{Failure, Item, List, Page, Request, age_in_words};
 
 use crate::args;
@@ -7,7 +8,6 @@ use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::Exit;
 use crate::output::{Output, hanging, messages, text_table, width, wrapped};
-use crate::source::suggesting;
 
 pub(crate) async fn run(
     args: args::List,
@@ -112,7 +112,8 @@ fn cut(page: &Page) -> Option<String> {
 fn remarks(page: &Page) -> Vec<String> {
     let mut remarks = Vec::from_iter(cut(page));
     if page.messages.iter().any(|item| item.status == "dead") {
-        remarks.push(suggesting("to see why a message is dead and what to do, run outbox show ID"));
+        let show = Command::new("show").arg("ID");
+        remarks.push(format!("to see why a message is dead and what to do, run {show}"));
     }
     remarks
 }

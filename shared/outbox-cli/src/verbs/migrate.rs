@@ -6,20 +6,20 @@ mod print;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish};
+use outbox_advice::Command;
 use outbox_ops::{Failure, MigrateReport, Migrated, Request};
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::Role;
 use outbox_store::stop_with_client;
 use serde::Serialize;
 
+use crate::all_sources::summary::{Judged, Rank, Summary, Trouble, sources_in_words};
+use crate::all_sources::{AllSources, visit_with_bar};
 use crate::args::Migrate;
 use crate::backend::Backend;
 use crate::context::Context;
 use crate::exit::Exit;
-use crate::fleet::summary::{Judged, Rank, Summary, Trouble, sources_in_words};
-use crate::fleet::{Fleet, visit_with_bar};
 use crate::output::Output;
-use crate::source::suggesting;
 
 /// The JSON that this verb prints. Only the admin function sets up logins.
 #[derive(Serialize)]
@@ -50,7 +50,7 @@ pub(crate) async fn run(
         }
         report => Printed::from(report?),
     };
-    output.show(&printed, || suggesting(&printed.lines().join("\n")))?;
+    output.show(&printed, || printed.lines().join("\n"))?;
     Ok(if printed.is_ready { Exit::Ok } else { Exit::Problem })
 }
 
@@ -78,17 +78,17 @@ async fn migrate_all(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let fleet = Fleet::open(via, Role::Owner).await?;
+    let sources = AllSources::open(via, Role::Owner).await?;
     let of = async |name: &str| {
-        let report = match &fleet {
-            Fleet::Direct(direct) => migrate(command, direct.context(name)?).await,
-            Fleet::Function(function) => {
+        let report = match &sources {
+            AllSources::Direct(direct) => migrate(command, direct.context(name)?).await,
+            AllSources::Function(function) => {
                 function.on_source(Some(name)).send(Request::Migrate(command)).await
             }
         };
         report.map(Printed::from)
     };
-    let all = Summary::of(visit_with_bar(&fleet.list(true).await?, of).await);
+    let all = Summary::of(visit_with_bar(&sources.list(true).await?, of).await);
     let n_changed = all.results().filter(|it| it.has_changed()).count();
     all.show(output, (!command.check).then(|| format!("migrated {}", sources_in_words(n_changed))))
 }
@@ -127,7 +127,8 @@ impl Judged for Printed {
     fn troubles(&self, source: &str) -> Vec<Trouble> {
         let texts = match &self.schema {
             Migrated::Checked { pending, .. } if !pending.is_empty() => {
-                vec![format!("migrations are pending, from {} on: run outbox migrate", pending[0])]
+                let migrate = Command::new("migrate");
+                vec![format!("migrations are pending, from {} on: run {migrate}", pending[0])]
             }
             Migrated::Checked { missing, unrepaired, .. } => {
                 let first = missing.iter().chain(&self.logins).take(1);

@@ -1,5 +1,6 @@
 //! `outbox replay`: count, ask, send, and report.
 
+use outbox_advice::Command;
 use outbox_ops::{
     CancelReplay, Failure, Replay, ReplayPreview, ReplaySelection, ReplayState, Replayed, Replays,
     Request, age_in_words,
@@ -11,7 +12,6 @@ use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table, text_table};
 use crate::prompt::{ask, can_ask, progress_line};
-use crate::source::suggesting;
 use crate::wake::warn;
 
 pub(crate) async fn run(
@@ -120,9 +120,8 @@ async fn finish(
     let has_warned = std::cell::Cell::new(false);
     let show = |replay: &Replayed| {
         let waits = replay.waits_for.map(|n_unsent| {
-            suggesting(&format!(
-                "waiting for the relay to send {n_unsent} copies; see outbox status"
-            ))
+            let status = Command::new("status");
+            format!("waiting for the relay to send {n_unsent} copies; see {status}")
         });
         // A log shows no progress line, so it gets this once.
         if progress.is_hidden() && waits.is_some() && !has_warned.replace(true) {

@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind, Write};
 
+use outbox_advice::Command;
 use outbox_ops::{Failure, PastAction, Request, Show, Shown, ShownMessage};
 
 use crate::args::{self, Which};
@@ -60,8 +61,8 @@ fn write_payload(shown: &Shown) -> Result<Exit, Failure> {
     }
 }
 
-fn advice(shown: &Shown) -> &str {
-    shown.advice.as_deref().unwrap_or("see outbox list")
+fn advice(shown: &Shown) -> String {
+    shown.advice.clone().unwrap_or_else(|| format!("see {}", Command::new("list")))
 }
 
 fn text(shown: &Shown, width: usize, colour: Colour) -> String {

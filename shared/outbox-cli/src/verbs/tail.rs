@@ -5,6 +5,7 @@ mod follow;
 use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
+use outbox_advice::Command;
 use outbox_ops::{Failure, Request, TAIL_LIMIT};
 use outbox_store::Seen;
 
@@ -21,7 +22,8 @@ use follow::{Event, Following};
 /// Longest wait between two tries while the database is away.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-const CUT_NOTE: &str = "many messages are pending or dead, so changes to the older ones may be missing: see outbox list";
+const CUT_NOTE: &str =
+    "many messages are pending or dead, so changes to the older ones may be missing";
 
 pub(crate) async fn run(
     args: &Tail,
@@ -55,9 +57,9 @@ async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Fail
     let mut following = begin(&backend).await?;
     let colour = Colour::for_stdout();
     let mut pause = interval;
-    let mut cut_note = Some(CUT_NOTE);
+    let mut cut_note = Some(format!("{CUT_NOTE}: see {}", Command::new("list")));
     loop {
-        warn(cut_note.take_if(|_| following.is_cut));
+        warn(cut_note.take_if(|_| following.is_cut).as_deref());
         match poll(&backend, &following).await {
             Ok((seen, is_full)) => {
                 pause = interval;

@@ -20,8 +20,8 @@ pub(super) fn suggest(destinations: &outbox::Destinations, ordered: &[String]) -
             let advice = format!(
                 "off for {name}, which has a FIFO target. Concurrent transactions can publish a \
                  group's messages against the order of their commits. Unless your application \
-                 locks each group itself, run `outbox commit-order on {} --reason \"...\"`",
-                crate::words::for_a_shell(name)
+                 locks each group itself, run `{}`",
+                outbox_advice::Command::new("commit-order").arg("on").arg(name).reason()
             );
             Finding::note(SUBJECT, advice)
         })

@@ -1,9 +1,9 @@
 //! What is found of the login: what it is for, and which rights it lacks.
 
+use outbox_advice::migrate_as_owner;
 use outbox_store::{Lacking, Login};
 
 use super::finding::Finding;
-use crate::repairs::MIGRATE;
 
 /// What a login is for, by the roles that it is a member of. Whoever is a member of all, as a superuser is, or of none, as
 /// the owner is, counts as a relay, which is what most often has to work.
@@ -28,14 +28,15 @@ pub(super) fn judge(login: &str, role: Login, lacking: &[Lacking], has_lost: boo
         let grants = rights.iter().map(|right| format!("GRANT {right} TO {to}"));
         grants.collect::<Vec<_>>().join("; ")
     };
+    let migrate = migrate_as_owner();
     let mend = if !lacking.iter().any(|lacking| lacking.is_member) {
         format!("Run `GRANT {group} TO {login}`, or run doctor with the {work}'s login")
     } else if !has_lost {
         format!("This schema doesn't use the shared roles. Run `{}`", grants_to(login))
     } else if rights.len() <= FEW {
-        format!("The role {group} has lost these rights. Run `{}`, or {MIGRATE}", grants_to(group))
+        format!("The role {group} has lost these rights. Run `{}`, or {migrate}", grants_to(group))
     } else {
-        format!("The role {group} has lost these rights. Run {MIGRATE}")
+        format!("The role {group} has lost these rights. Run {migrate}")
     };
     let rights = rights.join(", ");
     Finding::problem("role", format!("{login} lacks {rights}, which the {work} needs. {mend}"))

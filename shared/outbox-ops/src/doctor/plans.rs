@@ -1,5 +1,6 @@
 //! What is found of plans: a statement of every run that goes past its indexes.
 
+use outbox_advice::Command;
 use outbox_store::Plan;
 
 use super::finding::Finding;
@@ -22,8 +23,9 @@ fn stray(Plan { statement, unused_indexes }: &Plan, schema: &str) -> Finding {
         "plans",
         format!(
             "query {statement} does not use {indexes}, so it slows down as the table grows. If an \
-             index is missing, run `outbox migrate`. Otherwise run \
-             `REINDEX TABLE CONCURRENTLY {schema}.message`"
+             index is missing, run `{}`. Otherwise run \
+             `REINDEX TABLE CONCURRENTLY {schema}.message`",
+            Command::new("migrate")
         ),
     )
 }

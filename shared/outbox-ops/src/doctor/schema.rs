@@ -1,9 +1,11 @@
 //! What is found of the schema: how it differs from a new install, and what its row security hides.
 
+use outbox_advice::migrate_as_owner;
 use outbox_store::{Cure, Difference, HiddenRows, Login};
 
 use super::finding::Finding;
-use crate::repairs::{MIGRATE, hidden_rows};
+use crate::advice::from_store;
+use crate::repairs::hidden_rows;
 
 /// The most differences that one finding names.
 const FEW: usize = 4;
@@ -13,8 +15,8 @@ pub(super) fn judge(differences: &[Difference]) -> Vec<Finding> {
     let mut groups: Vec<(_, Vec<&str>)> = Vec::new();
     for Difference { subject, text, is_harmful, cure } in differences {
         let advice = match cure {
-            Cure::Migrate { .. } => format!("Run {MIGRATE}"),
-            Cure::ByHand(advice) => advice.clone(),
+            Cure::Migrate { .. } => format!("Run {}", migrate_as_owner()),
+            Cure::ByHand(advice) => from_store(advice),
         };
         let key = (*subject, *is_harmful, advice);
         match groups.iter_mut().find(|(known, _)| *known == key) {

@@ -3,10 +3,11 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use outbox_advice::migrate_as_owner;
 use outbox_store::{Error, Examination, Login, Repairs, SCHEMA_VERSION};
 
 use super::finding::Finding;
-use crate::repairs::{MIGRATE, lost_ids, lost_rights};
+use crate::repairs::{lost_ids, lost_rights};
 
 /// Clocks that are set over the network are closer than this.
 const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(5);
@@ -67,10 +68,11 @@ pub(super) fn outbox_is_there() -> Finding {
 
 /// What a restore or a replication has left behind. Ids that are behind stop those who insert: a relay goes on.
 pub(super) fn judge_copy(repairs: &Repairs, role: Login) -> Vec<Finding> {
+    let migrate = migrate_as_owner();
     let rights = lost_rights(repairs);
-    let rights = rights.map(|lost| Finding::problem("rights", format!("{lost}. Run {MIGRATE}")));
+    let rights = rights.map(|lost| Finding::problem("rights", format!("{lost}. Run {migrate}")));
     let ids = lost_ids(repairs).map(|(lost, statements)| {
-        let advice = format!("{lost}. Run {MIGRATE}, or `{statements}`");
+        let advice = format!("{lost}. Run {migrate}, or `{statements}`");
         match role {
             Login::Producer | Login::Admin => Finding::problem("ids", advice),
             _ => Finding::note("ids", advice),

@@ -49,14 +49,11 @@ pub(crate) async fn count(
 
 fn explain(code: &str) -> Meaning {
     let (meaning, advice) = match code {
-        "" => {
-            ("no error code was recorded", "read a message's dead reason, then redrive or discard")
-        }
+        "" => (
+            "no error code was recorded",
+            "read a message's dead reason, then redrive or discard".to_owned(),
+        ),
         code => meaning(code),
     };
-    Meaning {
-        meaning: meaning.to_owned(),
-        advice: advice.to_owned(),
-        can_redrive: can_be_redriven(code),
-    }
+    Meaning { meaning: meaning.to_owned(), advice, can_redrive: can_be_redriven(code) }
 }

@@ -205,7 +205,7 @@ impl From<Message> for ShownMessage {
                 code: of.last_error_code,
                 text: of.last_error,
                 meaning: meaning.to_owned(),
-                advice: advice.to_owned(),
+                advice,
             }
         });
         Self {

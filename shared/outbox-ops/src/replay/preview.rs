@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use outbox_advice::{Command, for_a_shell};
 use outbox_store::{Store, StoredReplay};
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,6 @@ use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed};
 use crate::failure::VerbError;
 use crate::moment::time;
 use crate::walk::{STEP_TIME, rest_ms};
-use crate::words::for_a_shell;
 
 const MOST_IN_A_STEP: usize = 50_000;
 
@@ -109,7 +109,8 @@ async fn other_unfinished(
     let is_other =
         |it: &&StoredReplay| it.ended_ms.is_none() && own.is_none_or(|own| own.id != it.id);
     Ok(first_two.iter().find(is_other).map(|StoredReplay { id, .. }| {
-        format!("Another replay, {id}, is unfinished and may select the same messages. See outbox replay --list.")
+        let list = Command::new("replay").flag("list");
+        format!("Another replay, {id}, is unfinished and may select the same messages. See {list}.")
     }))
 }
 

@@ -1,5 +1,7 @@
 //! One cause of trouble, with its symptoms and what to do about it.
 
+use std::fmt::Display;
+
 use serde::{Deserialize, Serialize};
 
 /// A problem, or a note. An older admin function sends only `code`, `text` and `next`.
@@ -60,8 +62,8 @@ impl Problem {
         Self { code: code.to_owned(), text: text.into(), ..Self::default() }
     }
 
-    pub(super) fn advise(self, next: impl Into<String>) -> Self {
-        Self { next: Some(next.into()), ..self }
+    pub(super) fn advise(self, next: impl Display) -> Self {
+        Self { next: Some(next.to_string()), ..self }
     }
 
     pub(super) fn about(self, destination: &str) -> Self {

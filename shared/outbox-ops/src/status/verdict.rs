@@ -14,6 +14,7 @@ mod waiting;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
+use outbox_advice::Command;
 use outbox_store::{
     ActivePause, BlockedProducers, Counted, DatabaseStatus, DestinationStatus, FirstDead,
     HiddenRows, LastRun, LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
@@ -143,7 +144,8 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     let mut notes = Vec::new();
     if facts.last_runs.relay.as_ref().is_some_and(names_ten_unknown) {
         let text = "there may be more unknown destinations, because a run records only ten";
-        let next = "list them all, with the relay's settings: outbox doctor --as relay";
+        let doctor = Command::new("doctor").option("as", "relay");
+        let next = format!("list them all, with the relay's settings: {doctor}");
         notes.push(Problem::note(more_unknown, text).advise(next));
     }
     let paused = facts.pauses.iter().map(|pause| &pause.destination);

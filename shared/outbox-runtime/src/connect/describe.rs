@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use outbox_advice::Command;
+
 use crate::connect::error::Error;
 use crate::connect::explain::explain;
 use crate::settings::Database;
@@ -43,7 +45,11 @@ impl fmt::Display for Cause<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Connection(error) => error.fmt(f),
-            Self::Statement(error) => error.fmt(f),
+            // An upgrade that gets no lock suggests `status`.
+            Self::Statement(error) => {
+                let text = Command::new("migrate").fill_in_backticks(&error.to_string());
+                f.write_str(&Command::new("status").fill_in(&text))
+            }
         }
     }
 }

@@ -10,6 +10,8 @@ use std::any::Any;
 use std::io;
 use std::panic::{self, PanicHookInfo};
 
+#[doc(hidden)]
+pub use outbox_advice::scope::{about_source, of_source};
 use tracing::level_filters::LevelFilter;
 use tracing::{Metadata, Subscriber};
 use tracing_subscriber::Layer;
@@ -30,22 +32,6 @@ pub enum Stream {
     Stdout,
     /// Standard error, for a command line whose output is its answer.
     Stderr,
-}
-
-tokio::task_local! {
-    static SOURCE: String;
-}
-
-/// Names that source in every line that `work` logs.
-#[doc(hidden)]
-pub async fn of_source<T>(name: &str, work: impl Future<Output = T>) -> T {
-    SOURCE.scope(name.to_owned(), work).await
-}
-
-/// The same for lines that are logged at once.
-#[doc(hidden)]
-pub fn about_source(name: &str, log: impl FnOnce()) {
-    SOURCE.sync_scope(name.to_owned(), log);
 }
 
 /// Starts the logs of this process. A second call changes nothing.

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_lambda::operation::invoke::InvokeError;
 use aws_sdk_lambda::primitives::Blob;
-use outbox_ops::{Diagnosis, Doctor, Failure, Finding, Request, Severity, naming_source};
+use outbox_advice::scope;
+use outbox_ops::{Diagnosis, Doctor, Failure, Finding, Request, Severity};
 use outbox_publish::stack::aws_failure;
 use serde_json::{Value, json};
 
@@ -54,14 +55,9 @@ async fn examine_admin(admin: &Backend) -> Result<Diagnosis, Failure> {
 
 async fn examine(stack: &Stack, function: &str, source: Option<&str>) -> Result<Diagnosis, String> {
     let name = format!("{}-{function}", stack.name);
-    let reply = invoke(stack, &name, json!({"command": "doctor"}), source).await?;
-    let mut diagnosis: Diagnosis = serde_json::from_value(reply)
-        .map_err(|_| format!("{name} has the code of an earlier release: deploy this release"))?;
-    // As the admin function does, so that equal findings are shown once.
-    for finding in &mut diagnosis.findings {
-        finding.advice = naming_source(&finding.advice, source);
-    }
-    Ok(diagnosis)
+    let event = json!({"command": "doctor", "suggest_via": scope::via()});
+    serde_json::from_value(invoke(stack, &name, event, source).await?)
+        .map_err(|_| format!("{name} has the code of an earlier release: deploy this release"))
 }
 
 /// Invokes the relay or the purge, and returns its reply.

@@ -1,9 +1,8 @@
 //! Sends one message from the database, through the wake and the relay, into the stack's own queue.
 
-use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use outbox_advice::Command;
 use outbox_ops::{Finding, Operation, Request, Show, Shown};
 use outbox_store::Probe;
 use serde_json::json;
@@ -17,14 +16,6 @@ const SUBJECT: &str = "probe";
 
 /// A wake takes well under a second, or a few with a cold start in a VPC.
 const SLOW_WAKE_MS: i64 = 10_000;
-
-/// The probes of this command. One of them at a time reads the queue for all, because a receive hides the others' messages.
-#[derive(Default)]
-pub(super) struct Awaited {
-    /// By payload: when the queue accepted it.
-    probes: RefCell<HashMap<String, Option<i64>>>,
-    is_receiving: Cell<bool>,
-}
 
 /// What starts the run that sends the probe.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,7 +110,10 @@ async fn travel(stack: &Stack, admin: &Backend, trigger: Trigger) -> Result<i64,
     if Box::pin(discard(admin, &probe)).await {
         return Err(cause);
     }
-    Err(format!("{cause}. The probe is still in the outbox: outbox show {}", probe.id))
+    Err(format!(
+        "{cause}. The probe is still in the outbox: {}",
+        Command::new("show").arg(probe.id)
+    ))
 }
 
 async fn arrival(
@@ -135,22 +129,7 @@ async fn arrival(
         let ran = invoke(stack, &relay, event, admin.source()).await;
         ran.map_err(|cause| format!("cannot run the relay: {cause}"))?;
     }
-    let deadline = Instant::now() + trigger.patience();
-    let Awaited { probes, is_receiving } = &stack.awaited;
-    probes.borrow_mut().insert(probe.payload.clone(), None);
-    loop {
-        if is_receiving.replace(true) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        } else {
-            let taken = stack.queues.take_any(url, |body| probes.borrow().contains_key(body)).await;
-            is_receiving.set(false);
-            probes.borrow_mut().extend(taken?.into_iter().map(|(body, ms)| (body, Some(ms))));
-        }
-        let sent_ms = probes.borrow()[&probe.payload];
-        if sent_ms.is_some() || Instant::now() >= deadline {
-            return Ok(sent_ms);
-        }
-    }
+    stack.awaited.arrival(&stack.queues, url, &probe.payload, trigger.patience()).await
 }
 
 /// What `outbox show` says about the probe.
@@ -170,11 +149,10 @@ async fn why_not(stack: &Stack, admin: &Backend, probe: &Probe) -> String {
             stack.name
         );
     }
-    let cure = message
-        .next
-        .into_iter()
-        .find(|command| command.split(' ').take(4).any(|word| word == "resume"))
-        .unwrap_or(log);
+    // The first command ends a pause or closes a breaker. If nothing holds the probe back, the log says more than `status`.
+    let is_cure =
+        |next: &String| message.status == "pending" && *next != Command::new("status").to_string();
+    let cure = message.next.into_iter().find(is_cure).unwrap_or(log);
     format!(
         "It waits for {}. Fix the problems above, or run {cure}",
         message.waits_for.join("; ").trim_end_matches('.')

@@ -1,14 +1,12 @@
 //! Whether the schedules are enabled, and whether their runs show in the database.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use aws_sdk_scheduler::operation::get_schedule::GetScheduleError;
-use aws_sdk_scheduler::types::ScheduleState;
 use outbox_ops::{Failure, Finding, Request, age_in_words};
-use outbox_publish::stack::aws_failure;
 use outbox_store::TimerRuns;
 
-use super::stack::{Found, Stack, missing};
+use super::schedule::Schedule;
+use super::stack::{Stack, missing};
 use crate::backend::Backend;
 
 /// The next minute's run is recorded by then, counted from the command's start, unless it lingers.
@@ -16,72 +14,6 @@ const PATIENCE: Duration = Duration::from_secs(80);
 
 /// A run that lingers is recorded a minute after its start.
 const LINGER: Duration = Duration::from_secs(65);
-
-pub(super) struct Schedule {
-    is_enabled: bool,
-    expression: String,
-    /// Scheduler may start a run so much later.
-    window_seconds: f64,
-    changed_seconds_ago: f64,
-}
-
-pub(super) async fn find(
-    scheduler: &aws_sdk_scheduler::Client,
-    stack: &str,
-    function: &str,
-) -> Found<Schedule> {
-    let get = scheduler.get_schedule().group_name(format!("{stack}-outbox"));
-    let found = match Box::pin(get.name(format!("{stack}-{function}")).send()).await {
-        Ok(found) => found,
-        Err(error)
-            if error
-                .as_service_error()
-                .is_some_and(GetScheduleError::is_resource_not_found_exception) =>
-        {
-            return Ok(None);
-        }
-        Err(error) => return Err(aws_failure("scheduler:GetSchedule", &error)),
-    };
-    let changed = found.last_modification_date.and_then(|at| SystemTime::try_from(at).ok());
-    let window = found.flexible_time_window().and_then(|it| it.maximum_window_in_minutes);
-    Ok(Some(Schedule {
-        is_enabled: found.state != Some(ScheduleState::Disabled),
-        expression: found.schedule_expression.unwrap_or_default(),
-        window_seconds: f64::from(window.unwrap_or_default()) * 60.0,
-        changed_seconds_ago: changed
-            .and_then(|at| at.elapsed().ok())
-            .unwrap_or_default()
-            .as_secs_f64(),
-    }))
-}
-
-impl Schedule {
-    pub(super) fn fires_every_minute(&self) -> bool {
-        self.is_enabled && self.interval_seconds().is_some_and(|seconds| seconds <= 60.0)
-    }
-
-    /// Of `rate(5 minutes)`. A cron expression has none.
-    fn interval_seconds(&self) -> Option<f64> {
-        let (count, unit) =
-            self.expression.strip_prefix("rate(")?.strip_suffix(')')?.split_once(' ')?;
-        let seconds = match unit.trim_end_matches('s') {
-            "minute" => 60.0,
-            "hour" => 3_600.0,
-            "day" => 86_400.0,
-            _ => return None,
-        };
-        Some(count.parse::<f64>().ok()? * seconds)
-    }
-
-    /// The longest gap between the ends of two runs. Scheduler is exact to a minute, and a run takes a while.
-    fn longest_gap_seconds(&self) -> Option<f64> {
-        Some(self.interval_seconds()? + self.window_seconds + 150.0)
-    }
-
-    fn has_fired(&self, last_seconds: Option<f64>) -> bool {
-        last_seconds.is_some_and(|last| self.longest_gap_seconds().is_some_and(|gap| last <= gap))
-    }
-}
 
 /// The recorded runs. If the relay's schedule fires every minute and has no recent run, this waits for the next.
 pub(super) async fn wait_for_run(stack: &Stack, admin: &Backend) -> Result<TimerRuns, Failure> {

@@ -4,10 +4,10 @@ use outbox_ops::{Failure, Finding, Severity};
 use serde::Serialize;
 
 use super::stack::Stack;
-use super::{as_commands, functions, probe};
+use super::{functions, probe};
+use crate::all_sources::AllSources;
+use crate::all_sources::summary::{Judged, Summary, Trouble, sources_in_words};
 use crate::backend::Backend;
-use crate::fleet::Fleet;
-use crate::fleet::summary::{Judged, Summary, Trouble, sources_in_words};
 
 #[derive(Serialize)]
 pub(super) struct Verified {
@@ -22,34 +22,27 @@ pub(super) struct Verified {
 
 pub(super) async fn verify_all(
     stack: &Stack,
-    fleet: &Fleet,
+    sources: &AllSources,
     is_woken: bool,
 ) -> Result<Summary<Verified>, Failure> {
     let verify = async |admin: &Backend| {
         let source = admin.source().unwrap_or_default();
-        let checked = Box::pin(functions::check_source(stack, admin)).await;
         let functions::Checked { mut findings, has_outbox, .. } =
-            checked.map_err(|mut failure| {
-                failure.message = as_commands(&failure.message, &stack.name, Some(source));
-                failure
-            })?;
+            Box::pin(functions::check_source(stack, admin)).await?;
         let mut probe_latency_ms = None;
         if has_outbox {
             let (finding, latency_ms) = Box::pin(probe::send(stack, admin, is_woken)).await;
             probe_latency_ms = latency_ms;
             findings.push(finding);
         }
-        for finding in &mut findings {
-            finding.advice = as_commands(&finding.advice, &stack.name, Some(source));
-        }
         Ok(Verified { probe_latency_ms, findings, source: source.to_owned(), has_outbox })
     };
-    Ok(Summary::of(Box::pin(fleet.each(verify)).await?))
+    Ok(Summary::of(Box::pin(sources.each(verify)).await?).expecting_sources())
 }
 
 impl Summary<Verified> {
     /// The source whose recorded runs show whether the schedules fire. The healthy ones come last.
-    pub(super) fn witness(&self) -> Option<&str> {
+    pub(super) fn healthiest(&self) -> Option<&str> {
         self.results().filter(|it| it.has_outbox).last().map(|it| it.source.as_str())
     }
 
@@ -62,9 +55,13 @@ impl Summary<Verified> {
         let probes =
             format!("a probe went through {n_arrived} of {}", sources_in_words(self.sources.len()));
         match self.slowest_probe_ms() {
-            _ if !self.ok => Finding::problem("sources", format!("some have problems; {probes}")),
-            Some(ms) => Finding::ok("sources", format!("{probes}, the slowest in {ms} ms")),
-            None => Finding::note("sources", "none is listed, so no probe was sent"),
+            _ if self.sources.is_empty() => {
+                Finding::problem("sources", "none is listed, so no probe was sent")
+            }
+            Some(ms) if self.ok => {
+                Finding::ok("sources", format!("{probes}, the slowest in {ms} ms"))
+            }
+            _ => Finding::problem("sources", format!("some have problems; {probes}")),
         }
     }
 }
@@ -73,5 +70,15 @@ impl Judged for Verified {
     fn troubles(&self, source: &str) -> Vec<Trouble> {
         let problems = self.findings.iter().filter(|it| it.severity == Severity::Problem);
         problems.map(|finding| Trouble::of_finding(source, finding)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stack_with_an_empty_list_of_sources_does_not_pass() {
+        assert_eq!(Summary::<Verified>::of(Vec::new()).finding().severity, Severity::Problem);
     }
 }

@@ -7,10 +7,10 @@ use outbox_ops::{Failure, Finding, messages_in_words};
 use outbox_publish::stack::{StackQueues, aws_failure};
 use outbox_runtime::SdkConfig;
 
-use super::probe::Awaited;
-use super::schedules::{self, Schedule};
-use crate::aws::sign_in;
+use super::awaited::Awaited;
+use super::schedule::{self, Schedule};
 use crate::backend::Backend;
+use outbox_runtime::aws_access::sign_in;
 
 /// A function's doctor may use the whole of the relay's timeout.
 const CALL_TIME: Duration = Duration::from_secs(100);
@@ -53,8 +53,8 @@ impl Stack {
             queue("failures"),
             queue("wake"),
             queue("probe"),
-            schedules::find(&scheduler, name, "relay"),
-            schedules::find(&scheduler, name, "purge"),
+            schedule::find(&scheduler, name, "relay"),
+            schedule::find(&scheduler, name, "purge"),
         );
         let stack = Self {
             name: name.to_owned(),

@@ -1,5 +1,7 @@
 //! What a redrive or a discard must and must not ask for.
 
+use outbox_advice::Command;
+
 use super::Operation;
 use crate::failure::VerbError;
 use crate::messages::action::Action;
@@ -53,8 +55,9 @@ impl Operation {
         }
         if let Some(id) = self.ids().iter().find(|&&id| id < 1) {
             return Some(format!(
-                "the id {id} is not allowed; allowed: whole numbers from 1, as `outbox list` \
-                 shows them, for example 7"
+                "the id {id} is not allowed; allowed: whole numbers from 1, as `{}` shows them, \
+                 for example 7",
+                Command::new("list")
             ));
         }
         if self.ids().len() > MAX_IDS {

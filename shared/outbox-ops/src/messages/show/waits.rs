@@ -1,11 +1,11 @@
 //! What a message waits for, in sentences, and the commands that a person may type next.
 
+use outbox_advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf};
 
-use crate::advice::{Cure, REASON, resume, resume_group};
+use crate::advice::{Cure, resume, resume_group, show};
 use crate::meaning::can_be_redriven;
 use crate::moment::time;
-use crate::words::for_a_shell;
 
 /// What it waits for, and what to type.
 pub(super) fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
@@ -17,24 +17,28 @@ pub(super) fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
             let verbs =
                 if code.is_none_or(can_be_redriven) { "redrive or discard" } else { "discard" };
             let mut waits = vec![format!("an operator to {verbs} it")];
-            let redrive = format!("outbox redrive {id} {REASON}");
+            let redrive = Command::new("redrive").arg(id).reason();
             let mut next = match Cure::of(code) {
-                Cure::Redrive => vec![redrive],
+                Cure::Redrive => vec![redrive.to_string()],
                 Cure::FixFirst => vec![format!("{redrive}   # after the fix, or it dies again")],
                 Cure::Reroute => vec![
                     format!("{redrive}   # after fixing OUTBOX_DESTINATIONS"),
-                    format!("outbox redrive {id} --to DESTINATION {REASON}"),
+                    Command::new("redrive")
+                        .arg(id)
+                        .option("to", "DESTINATION")
+                        .reason()
+                        .to_string(),
                 ],
                 Cure::Replace | Cure::Discard => Vec::new(),
             };
-            next.push(format!("outbox discard {id} --yes {REASON}"));
+            next.push(Command::new("discard").arg(id).flag("yes").reason().to_string());
             if let (true, Some(group)) = (message.holds_group, &message.message_group) {
                 waits.push("until then it blocks the rest of its group".to_owned());
-                next.push(resume_group(&message.destination, group));
+                next.push(resume_group(&message.destination, group).to_string());
             }
             (waits, next)
         }
-        "claimed" => (vec![claimed(message)], vec![format!("outbox show {id}")]),
+        "claimed" => (vec![claimed(message)], vec![show(id).to_string()]),
         _ => pending(message),
     }
 }
@@ -54,7 +58,7 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
         let since = time(*paused_ms);
         let why = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         waits.push(format!("the end of a pause of {what}, since {since} by {paused_by}{why}"));
-        next.push(resume(name));
+        next.push(resume(name).to_string());
     }
     if let Some(BreakerOf { opened_ms, probe_ms, code }) = &message.breaker {
         let code = code.as_deref().unwrap_or("no code");
@@ -71,7 +75,7 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
     if let Some(GroupHead { id, is_dead }) = message.head {
         let what = if is_dead { ", which is dead and blocks the group" } else { "" };
         waits.push(format!("the earlier message {id} of its group{what}"));
-        next.push(format!("outbox show {id}"));
+        next.push(show(id).to_string());
     }
     if let Some(at) = message.available_ms.filter(|&at| at > message.now_ms) {
         let what = if message.first_failed_ms.is_some() {
@@ -83,7 +87,7 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
     }
     if waits.is_empty() {
         waits.push(format!("a relay that has {destination} in its settings: it is due"));
-        next.push("outbox status".to_owned());
+        next.push(Command::new("status").to_string());
     }
     (waits, next)
 }

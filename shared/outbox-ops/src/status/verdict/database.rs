@@ -1,10 +1,11 @@
 //! Problems of the database itself.
 
+use outbox_advice::migrate_as_owner;
 use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
 
 use super::{Facts, exceeds};
 use crate::bookmark::BookmarkTrouble;
-use crate::repairs::{MIGRATE, hidden_rows, lost_ids, lost_rights};
+use crate::repairs::{hidden_rows, lost_ids, lost_rights};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
@@ -23,7 +24,7 @@ pub(super) fn problems(facts: &Facts) -> Vec<Problem> {
     let database = &facts.database;
     let ids = lost_ids(&facts.repairs).map(|(lost, statements)| {
         Problem::new(Critical, "ids_behind", "Ids are behind after a copy", lost)
-            .advise(format!("{MIGRATE}; or {statements}"))
+            .advise(format!("{}; or {statements}", migrate_as_owner()))
     });
     let stopping = stops_relays(facts);
     let rights = rights_missing(facts).filter(|rights| Some(rights) != stopping.as_ref());
@@ -54,7 +55,10 @@ pub(super) fn stops_relays(facts: &Facts) -> Option<Problem> {
 
 fn rights_missing(facts: &Facts) -> Option<Problem> {
     let lost = lost_rights(&facts.repairs)?;
-    Some(Problem::new(Critical, "rights_missing", "Roles have lost rights", lost).advise(MIGRATE))
+    Some(
+        Problem::new(Critical, "rights_missing", "Roles have lost rights", lost)
+            .advise(migrate_as_owner()),
+    )
 }
 
 /// Only what hides messages, pauses or runs from a relay or an operator. `outbox doctor` reports the rest.

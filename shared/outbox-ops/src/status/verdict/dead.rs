@@ -2,11 +2,12 @@
 
 use std::cmp::Reverse;
 
+use outbox_advice::Command;
 use outbox_store::{DeadCount, DestinationStatus, NotSentReason};
 
 use super::Facts;
 use super::waiting::{at_least, first_of, oldest};
-use crate::advice::{Cure, EXPIRED, REASON, option, resume_group};
+use crate::advice::{Cure, EXPIRED, resume_group, show};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::words::messages_in_words;
@@ -58,23 +59,26 @@ fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Fact
 }
 
 fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String {
-    let destination = option("destination", &of.backlog.destination);
-    let those = code.map(|code| format!("{destination} {}", option("code", code)));
-    match (Cure::of(code), those, id) {
-        (Cure::Redrive, Some(those), _) => {
-            format!("once the target works again: outbox redrive {those} {REASON}")
+    let name = &of.backlog.destination;
+    let those =
+        |verb, code: &str| Command::new(verb).option("destination", name).option("code", code);
+    match (Cure::of(code), code, id) {
+        (Cure::Redrive, Some(code), _) => {
+            format!("once the target works again: {}", those("redrive", code).reason())
         }
-        (Cure::Reroute, Some(those), _) => format!(
-            "add it to OUTBOX_DESTINATIONS and redrive, or send them elsewhere: outbox redrive \
-             {those} --to OTHER {REASON}"
+        (Cure::Reroute, Some(code), _) => format!(
+            "add it to OUTBOX_DESTINATIONS and redrive, or send them elsewhere: {}",
+            those("redrive", code).option("to", "OTHER").reason()
         ),
-        (Cure::Discard, Some(those), _) => format!("outbox discard {those} {REASON}"),
-        (Cure::Replace, Some(those), _) => format!(
-            "a redrive would fail again. Fix the producer, enqueue valid messages, then: outbox \
-             discard {those} {REASON}"
+        (Cure::Discard, Some(code), _) => those("discard", code).reason().to_string(),
+        (Cure::Replace, Some(code), _) => format!(
+            "a redrive would fail again. Fix the producer, enqueue valid messages, then: {}",
+            those("discard", code).reason()
         ),
-        (_, _, Some(id)) => format!("see what to fix before a redrive: outbox show {id}"),
-        (_, _, None) => format!("outbox list --status dead {destination}"),
+        (_, _, Some(id)) => format!("see what to fix before a redrive: {}", show(id)),
+        (_, _, None) => {
+            Command::new("list").option("status", "dead").option("destination", name).to_string()
+        }
     }
 }
 
@@ -104,9 +108,9 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
         problem.message_id = Some(wait.id);
         problem.message_group = Some(group.clone());
         problem.next = Some(format!(
-            "redrive or discard the dead message (`outbox show {}` says which), or let its group \
+            "redrive or discard the dead message (`{}` says which), or let its group \
              continue without it: {}",
-            wait.id,
+            show(wait.id),
             resume_group(name, group)
         ));
     }
@@ -127,5 +131,5 @@ fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
     Problem::new(severity, EXPIRED, "Messages expired", text)
         .about(name)
         .showing([format!("{} expired", at_least(n_expired, is_cut(of)))])
-        .advise(format!("outbox discard {} --code {EXPIRED} {REASON}", option("destination", name)))
+        .advise(advice(of, Some(EXPIRED), None))
 }

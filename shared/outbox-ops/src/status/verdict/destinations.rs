@@ -1,10 +1,11 @@
 //! Causes that stop a whole destination: no relay has it, its breaker is open, or it is paused.
 
+use outbox_advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, OpenBreaker};
 
 use super::waiting::Waiting;
 use super::{Facts, exceeds};
-use crate::advice::{REASON, option, resume};
+use crate::advice::resume;
 use crate::meaning::{class_of, is_like, meaning};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
@@ -74,13 +75,13 @@ pub fn unknown_destination(of: &DestinationStatus) -> Problem {
     let n_waiting = due + retrying + scheduled + claimed;
     let messages_wait = messages_wait_in_words(n_waiting.unsigned_abs());
     let text = format!("{messages_wait} for {name}, which no relay has in its settings");
+    let redrive = Command::new("redrive").flag("pending").option("destination", name);
     Problem::new(Critical, "unknown_destination", "No relay has this destination", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
         .advise(format!(
-            "add it to OUTBOX_DESTINATIONS, or if it is misspelt: outbox redrive --pending {} \
-             --to NAME {REASON}",
-            option("destination", name)
+            "add it to OUTBOX_DESTINATIONS, or if it is misspelt: {}",
+            redrive.option("to", "NAME").reason()
         ))
 }
 
@@ -126,7 +127,7 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     let title = code.and_then(failure_title).unwrap_or("Requests keep failing");
     // The advice for other classes is about single messages.
     let fix = code.filter(|code| class_of(code) == Some("DestinationFault"));
-    let fix = fix.map_or("check the target and the network", |code| meaning(code).1);
+    let fix = fix.map_or("check the target and the network".to_owned(), |code| meaning(code).1);
     // `resume` would also end a pause.
     let retry = if has_pause(name, facts) {
         "The relay tries again after the pause".to_owned()

@@ -3,14 +3,15 @@
 //! A dead or scheduled message explains those behind it. If no relay can work, that explains all others. An age becomes a
 //! problem of its own only if nothing explains it.
 
+use outbox_advice::Command;
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
 use outbox_store::{DestinationStatus, Wait};
 
 use super::destinations::{failure_title, is_stopped, may_be_overdue, when};
-use super::runs::{self, SEND_NOW};
+use super::runs::{self, send_now};
 use super::waiting::Waiting;
 use super::{Facts, database, exceeds};
-use crate::advice::REASON;
+use crate::advice::show;
 use crate::meaning::class_of;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -122,7 +123,8 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
     .showing(Waiting::among(of, &[wait], facts).symptoms())
     .advise(format!(
         "give scheduled messages a group of their own. Have the application reschedule this \
-             one, or delete it: outbox discard --pending {id} {REASON}"
+             one, or delete it: {}",
+        Command::new("discard").flag("pending").arg(id).reason()
     ));
     pointing_at(wait, problem)
 }
@@ -141,7 +143,7 @@ fn retrying(wait: &Wait, waiting: &Waiting<'_>) -> Problem {
     let problem = Problem::new(Warning, "retrying", title, text)
         .about(name)
         .showing(waiting.symptoms())
-        .advise(format!("see the error and its fix: outbox show {id}"));
+        .advise(format!("see the error and its fix: {}", show(wait.id)));
     pointing_at(wait, problem)
 }
 
@@ -159,17 +161,17 @@ fn due_too_long(
         Some(Wait { reason: Claimed, id, .. }) => (
             "Claimed, but not sent yet",
             "a relay has claimed it",
-            format!("see which relay, and when its lease ends: outbox show {id}"),
+            format!("see which relay, and when its lease ends: {}", show(*id)),
         ),
         _ if is_behind => (
             "Relay is behind",
             "the relay's last run ended with messages left",
-            format!("raise OUTBOX_CONCURRENCY, add a relay, or {SEND_NOW}"),
+            format!("raise OUTBOX_CONCURRENCY, add a relay, or {}", send_now()),
         ),
         _ => (
             "Messages are overdue",
             "nothing in the outbox holds it back",
-            format!("check that a running relay has this destination, or {SEND_NOW}"),
+            format!("check that a running relay has this destination, or {}", send_now()),
         ),
     };
     let age = age_in_words(waiting.oldest_seconds);

@@ -1,9 +1,11 @@
 //! Problems of a relay or a purge that fails or does not run.
 
+use outbox_advice::Command;
 use outbox_store::LastRun;
 
 use super::waiting::Waiting;
 use super::{Facts, exceeds};
+use crate::advice::drain;
 use crate::meaning::advice_for_run;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -16,13 +18,15 @@ pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
 /// A purge runs each hour, or each day.
 pub const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
 
-pub(super) const SEND_NOW: &str = "send the backlog now: outbox relay --until-drained";
+pub(super) fn send_now() -> String {
+    format!("send the backlog now: {}", drain())
+}
 
 /// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a message needs one.
 pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem> {
     let not_running = |text: String| {
         Problem::new(Critical, "relay_not_running", "No relay is running", text)
-            .advise(format!("check the relay's schedule and logs, or {SEND_NOW}"))
+            .advise(format!("check the relay's schedule and logs, or {}", send_now()))
     };
     let Some(last) = &facts.last_runs.relay else {
         let ages = facts.destinations.iter().map(|of| of.oldest_waiting_seconds);
@@ -40,7 +44,8 @@ pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem>
     }
     let code = last.error_code.as_ref()?;
     let text = format!("the relay's last run, {age} ago, failed with {code}");
-    let next = advice_for_run(code).unwrap_or("search the relay's log for \"run failed\"");
+    let next = advice_for_run(code);
+    let next = next.as_deref().unwrap_or("search the relay's log for \"run failed\"");
     Some(Problem::new(Critical, "relay_failed", "Relay's last run failed", text).advise(next))
 }
 
@@ -54,7 +59,7 @@ pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem 
     let text = format!("the relay last ran {age} ago{timer}{}", waiting.sentence());
     Problem::new(Warning, "waiting_for_run", "Waiting for the relay's next run", text)
         .showing(waiting.symptoms())
-        .advise(format!("check {check}, or {SEND_NOW}"))
+        .advise(format!("check {check}, or {}", send_now()))
 }
 
 pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
@@ -64,7 +69,7 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let text = format!("the purge's last run, {age} ago, failed with {code}");
     Some(
         Problem::new(Warning, "purge_failed", "Purge's last run failed", text)
-            .advise("outbox purge"),
+            .advise(Command::new("purge")),
     )
 }
 

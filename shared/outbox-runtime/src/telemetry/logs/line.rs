@@ -2,13 +2,13 @@
 
 use std::fmt;
 
+use outbox_advice::scope;
 use serde_json::{Value, json};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::format::{Format, FormatFields, Json, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent};
 use tracing_subscriber::registry::LookupSpan;
 
-use super::SOURCE;
 use crate::invocation;
 
 /// `timestamp`, `level`, `message`, `target` and the event's fields side by side; during an invocation `requestId`, by which
@@ -49,9 +49,9 @@ where
                 invocation.is_cold_start
             )?;
         }
-        SOURCE
-            .try_with(|name| write!(writer, "\"outbox.source\":{},", json!(name)))
-            .unwrap_or(Ok(()))?;
+        if let Some(name) = scope::source() {
+            write!(writer, "\"outbox.source\":{},", json!(name))?;
+        }
         writer.write_str(object.strip_prefix('{').ok_or(fmt::Error)?)
     }
 }
@@ -71,7 +71,9 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        SOURCE.try_with(|name| write!(writer, "[{name}] ")).unwrap_or(Ok(()))?;
+        if let Some(name) = scope::source() {
+            write!(writer, "[{name}] ")?;
+        }
         self.0.format_event(context, writer, event)
     }
 }

@@ -1,6 +1,7 @@
 //! The fields of one message. Those that only an export has are checked or skipped.
 
 use outbox::{NewMessage, json_problem};
+use outbox_advice::Command;
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, IntoDeserializer, MapAccess};
 use serde_json::Value;
@@ -197,7 +198,12 @@ impl<'de, 'a, A: MapAccess<'de>> Fields<'a, A> {
             };
             return Err(A::Error::custom(format!(
                 "the message was exported without its {what}; export rows of outbox.message, or \
-                 use outbox show ID --payload --headers --output ndjson"
+                 use {}",
+                Command::new("show")
+                    .arg("ID")
+                    .flag("payload")
+                    .flag("headers")
+                    .option("output", "ndjson")
             )));
         }
         Ok(())

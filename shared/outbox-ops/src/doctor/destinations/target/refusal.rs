@@ -1,6 +1,7 @@
 //! What a queue or topic refuses or does not answer, and what to do about it.
 
 use outbox::{Failure, FailureClass, Target};
+use outbox_advice::Command;
 
 use super::{address, kind};
 use crate::Severity;
@@ -51,8 +52,8 @@ pub(super) fn refused(target: &Target, failure: &Failure) -> (Severity, String) 
         return (Severity::Problem, unanswered(target, failure));
     }
     let advice = format!(
-        "could not test sending to the {kind} {address} ({code}). Check `outbox status` after the \
-         first message"
+        "could not test sending to the {kind} {address} ({code}). Check `{}` after the first message",
+        Command::new("status")
     );
     (Severity::Note, advice)
 }

@@ -1,0 +1,63 @@
+//! Turns errors into the [`Failure`] that a program reports.
+
+use outbox_advice::{Failure, how_to_get_role};
+
+use crate::connect::describe::{Cause, describe};
+use crate::connect::error::Error;
+use crate::settings::{Database, SettingsError};
+
+impl Database {
+    /// Explains a failed statement or connection. `role` has the rights for the work; `None` if only the schema's owner has.
+    #[doc(hidden)]
+    pub fn failure(&self, error: &outbox_store::Error, role: Option<&str>) -> Failure {
+        let failure = Failure::from(describe(self, error));
+        match role {
+            _ if !error.is_forbidden() => failure,
+            Some(role) => failure.and(&how_to_get_role(role)),
+            None => failure.and("run this as the schema's owner, with CREATE on the database"),
+        }
+    }
+}
+
+impl From<Cause<'_>> for Failure {
+    fn from(cause: Cause<'_>) -> Self {
+        Self { is_transient: cause.is_transient(), ..Self::new(cause.code(), cause.to_string()) }
+    }
+}
+
+impl From<SettingsError> for Failure {
+    fn from(error: SettingsError) -> Self {
+        Error::from(error).into()
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { is_transient: error.is_transient(), ..Self::new(error.code(), error.to_string()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use outbox_advice::FailureKind;
+
+    use super::*;
+
+    #[test]
+    fn a_database_that_is_down_or_refuses_us_is_unreachable_and_a_bad_setting_is_wrong_usage() {
+        let text = String::new;
+        let no_secret =
+            Error::Credentials { database: text(), problem: text(), is_transient: false };
+        for (error, kind) in [
+            (Error::Unreachable { database: text(), problem: text() }, FailureKind::Unreachable),
+            (Error::Busy { database: text(), problem: text() }, FailureKind::Unreachable),
+            (Error::SignIn { database: text(), problem: text() }, FailureKind::Unreachable),
+            (Error::Tls { database: text(), problem: text() }, FailureKind::Unreachable),
+            (no_secret, FailureKind::Unreachable),
+            (Error::Pooled { database: text() }, FailureKind::Usage),
+            (Error::CaFile { path: "ca.pem".into(), problem: text() }, FailureKind::Usage),
+        ] {
+            assert_eq!(Failure::from(error.clone()).kind(), kind, "{error:?}");
+        }
+    }
+}

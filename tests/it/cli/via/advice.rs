@@ -1,0 +1,28 @@
+//! The commands that the admin function suggests to `outbox verify`.
+
+use std::time::Duration;
+
+use outbox_tests::LambdaAnswer::Run;
+use serde_json::json;
+
+use super::admin;
+use crate::function::sources::{QUERY, tenants};
+
+#[tokio::test]
+async fn suggested_commands_have_the_via_and_the_source_of_their_own_event() {
+    let db = tenants(&[]).await;
+    db.run("INSERT INTO public.tenant VALUES ('a', 'a'), ('b', 'b')").await;
+    let (function, _lambda) = admin(&db.url(), &[("OUTBOX_SOURCES", QUERY)], &[Run]).await;
+    // The missing outbox is a finding of the doctor, and a failure of the status.
+    for command in ["doctor", "status"] {
+        for (source, via, suggested) in [
+            ("a", Some("shop-admin"), "`outbox --via shop-admin --source a migrate`"),
+            ("b", None, "`outbox --source b migrate`"),
+        ] {
+            let event =
+                json!({"command": command, "source": source, "via": true, "suggest_via": via});
+            let reply = function.invoke(&event, Duration::from_mins(1)).await.unwrap();
+            assert!(reply.to_string().contains(suggested), "{reply}");
+        }
+    }
+}
