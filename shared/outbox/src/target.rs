@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::bus;
+use crate::bus::{self, Bus};
 use crate::limits::{MAX_CUSTOM_BUS_ENTRIES, MAX_ENTRIES};
 
 const ALLOWED: &str = "an SQS queue URL, an SQS queue ARN, an SNS topic ARN or an event bus ARN, \
@@ -106,6 +106,12 @@ impl Target {
             return Err("a URL with a space, a query or a fragment");
         }
         Ok(Self::Queue { url: url.to_owned(), region: region_of_host(host) })
+    }
+
+    /// The event bus, if the target is one. Ask this before matching on the variants.
+    pub fn bus(&self) -> Option<Bus<'_>> {
+        let Self::Topic { arn, region } = self else { return None };
+        Bus::read(arn, region)
     }
 
     /// Whether the target keeps each group in order and drops duplicates. A Custom Event Bus does, and so does a queue or

@@ -77,6 +77,7 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     given.check_batch_groups(&target).map_err(of_target)?;
     let max_age = given.max_age().map_err(of_target)?;
     let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
+    given.check_placeholders(&target).map_err(of_target)?;
     let destination = Destination::new(name, target);
     let max_bytes = given.max_bytes(&destination)?;
     let claim_check = given.claim_check(&destination.name, max_bytes)?;
@@ -86,6 +87,25 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     let mut configured = Configured { max_age, ..Configured::from(destination) };
     configured.batches_groups |= given.batch_groups == Some(true);
     Ok(configured)
+}
+
+fn is_plain_url(url: &str) -> bool {
+    let has_only = |text: &str, signs: &str| {
+        text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
+    };
+    let path = url.splitn(4, '/').last().unwrap_or_default();
+    has_only(url, "-_./:[]") && has_only(path, "-_./")
+}
+
+/// Finds `{x}`, `$x`, `$(x)`, `<x>` and `%x%`. The names of types, such as `Order$Paid` and `Event<Order>`, pass.
+fn has_placeholder(text: &str) -> bool {
+    let is_placeholder = |word: &str| match word.as_bytes() {
+        [b'$' | b'<', first, ..] | [b'%', first, .., b'%'] => {
+            first.is_ascii_alphabetic() || *first == b'('
+        }
+        _ => false,
+    };
+    text.contains(['{', '}']) || text.split([' ', '.', '/', ':', '-', '=']).any(is_placeholder)
 }
 
 impl Given {
@@ -136,6 +156,19 @@ impl Given {
                        {\"target\": \"arn:aws:events:eu-west-1:123456789012:event-bus/shop\", \
                        \"source\": \"shop.orders\"}";
         Err(TargetError::new(given, problem, allowed))
+    }
+
+    /// Checks the texts whose own syntax would let a placeholder pass.
+    fn check_placeholders(&self, target: &Target) -> Result<(), TargetError> {
+        let problem = if matches!(target, Target::Queue { url, .. } if !is_plain_url(url)) {
+            "a URL with a placeholder, or with a character that no queue's URL has"
+        } else if self.source.iter().chain(&self.detail_type).any(|text| has_placeholder(text)) {
+            "set to a source or detail_type with a placeholder that nothing replaces"
+        } else {
+            return Ok(());
+        };
+        let allowed = "no placeholder but {source}, which needs OUTBOX_SOURCES, for example \"orders-{source}\"";
+        Err(TargetError::new(self.target.trim(), problem, allowed))
     }
 
     /// Refuses a `batch_groups` that the relay would not follow.

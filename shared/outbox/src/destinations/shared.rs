@@ -23,6 +23,10 @@ impl Destinations {
     /// # Errors
     /// As [`Destinations::from_json`].
     pub fn shared_from_json(json: &str) -> Result<Self, DestinationError> {
+        if json.contains("${source}") || json.contains("%{source}") {
+            let problem = format!("write {PLACEHOLDER} without a $ or % before it");
+            return Err(DestinationError::Malformed { problem });
+        }
         let destinations = Self::from_json(&json.replace(PLACEHOLDER, SAMPLE))?;
         // Each name is a metric, so their number must not grow with the sources.
         if serde_json::from_str(json)
@@ -93,6 +97,48 @@ mod tests {
             assert_eq!((destinations.source(), &orders.target), (Some("acme"), &queue.unwrap()));
             let bodies = &orders.claim_check.as_ref().unwrap().location;
             assert_eq!(bodies.to_string(), "s3://bodies/outbox/acme");
+        }
+    }
+
+    /// Every text of a destination, with `HERE` where a placeholder could be.
+    const TEXTS: [&str; 9] = [
+        r#""target": "https://sqs.eu-west-1.amazonaws.com/123456789012/orders-HERE""#,
+        r#""target": "https://sqs.eu-west-1.amazonaws.com/HERE/orders""#,
+        r#""target": "https://sqs.HERE.amazonaws.com/123456789012/orders""#,
+        r#""target": "arn:aws:sns:eu-west-1:123456789012:orders-HERE""#,
+        r#""target": "arn:aws:sqs:eu-west-1:1:q", "claim_check": "s3://bodies/HERE""#,
+        r#""target": "arn:aws:sqs:eu-west-1:1:q", "claim_check": "s3://bodies-HERE""#,
+        r#""target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "cloudevents", "source": "/shop/HERE""#,
+        r#""target": "arn:aws:events:eu-west-1:123456789012:event-bus/b", "source": "shop.HERE""#,
+        r#""target": "arn:aws:events:eu-west-1:123456789012:event-bus/b", "detail_type": "Of HERE""#,
+    ];
+
+    fn filled(text: &str, with: &str) -> String {
+        format!(r#"{{"orders": {{{}}}}}"#, text.replace("HERE", with))
+    }
+
+    #[test]
+    fn a_wrong_placeholder_is_refused_in_every_text_at_the_start_and_at_a_reload() {
+        let wrong = "{tenant} {Source} {} {source source} {{source}} ${source} a${source} %{source} \
+                     ${TENANT} $source $(source) <source> %TENANT_ID%";
+        for text in TEXTS {
+            let right = filled(text, PLACEHOLDER);
+            let in_force = Destinations::shared_from_json(&right).unwrap();
+            assert!(Destinations::from_json(&right).is_err(), "{right}");
+            for json in wrong.split(' ').map(|placeholder| filled(text, placeholder)) {
+                assert!(Destinations::from_json(&json).is_err(), "{json}");
+                assert!(Destinations::shared_from_json(&json).is_err(), "{json}");
+                assert!(in_force.reread(&json).is_err(), "{json}");
+            }
+        }
+    }
+
+    #[test]
+    fn text_that_only_resembles_a_placeholder_is_accepted() {
+        Destinations::from_json(r#"{"a": "http://[::1]:4566/queue/1/a_b.fifo/"}"#).unwrap();
+        let [.., detail_type] = TEXTS;
+        for text in ["Order$Paid", "Event<Order>", "< $5", "10% off", "%C3%A4"] {
+            Destinations::from_json(&filled(detail_type, text)).unwrap();
         }
     }
 
