@@ -333,7 +333,7 @@ Parameters:
     MaxValue: 10000
   Concurrency:
     Type: String
-    Description: Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to 256. The default is 64, or 16 for each source.
+    Description: Maximum parallel requests of a process. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to 256. The default is 64.
     Default: ""
     AllowedPattern: "^(0*([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-6]))?$"
   MaxAttempts:
@@ -1368,7 +1368,7 @@ Resources:
       AlarmName: !Sub ["${Prefix}-backlog-age", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
       AlarmDescription: Due messages are waiting too long. Run outbox status (docs/operations.md#backlog-age).
       Namespace: !Ref MetricsNamespace
-      MetricName: outbox.backlog.age
+      MetricName: outbox.unpaused.age
       Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
       Statistic: Maximum
       Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
@@ -1453,7 +1453,7 @@ Resources:
       AlarmName: !Sub ["${Prefix}-breaker-open", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
       AlarmDescription: A destination has been failing for 15 minutes. Run outbox status (docs/operations.md#breaker-open).
       Namespace: !Ref MetricsNamespace
-      MetricName: outbox.breaker.open
+      MetricName: outbox.unpaused.breakers
       Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
       Statistic: Maximum
       Period: 300
@@ -1464,7 +1464,25 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # A source that fails neither fails the run nor reports an age, so only this alarm shows it. Three periods outlast a failover.
+  # The alarms on the age and on breakers leave pauses out, so this one reports a pause that was forgotten.
+  LongPauseAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ["${Prefix}-long-pause", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+      AlarmDescription: A pause holds messages that are over an hour old. Run outbox status (docs/operations.md#long-pause).
+      Namespace: !Ref MetricsNamespace
+      MetricName: outbox.paused.age
+      Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
+      Statistic: Maximum
+      Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
+      EvaluationPeriods: 1
+      Threshold: 3600
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+      OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+
+  # A source that fails reports no age, and the run fails only if all sources do. Three periods outlast a failover.
   # On a slower schedule, one missed visit is already a long wait.
   SourcesUnvisitedAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -1474,6 +1492,25 @@ Resources:
       AlarmDescription: Some sources are not being served. Run outbox status (docs/operations.md#sources-unvisited).
       Namespace: !Ref MetricsNamespace
       MetricName: outbox.sources.unvisited
+      Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
+      Statistic: Maximum
+      Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
+      EvaluationPeriods: !If [RunsEveryMinute, 3, 1]
+      Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+      OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+
+  # A wrong row can stay for days, so it must not keep the alarm above on.
+  SourcesInvalidAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Condition: HasSources
+    Properties:
+      AlarmName: !Sub ["${Prefix}-sources-invalid", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+      AlarmDescription: Some sources are defined wrongly, so nothing serves them. Run outbox status (docs/operations.md#sources-invalid).
+      Namespace: !Ref MetricsNamespace
+      MetricName: outbox.sources.invalid
       Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
       Statistic: Maximum
       Period: !If [AlarmsHourly, 3600, !Ref AlarmPeriodSeconds]
@@ -1668,6 +1705,7 @@ Resources:
               "${DeadMessagesAlarm.Arn}",
               "${HeldGroupsAlarm.Arn}",
               "${BreakerOpenAlarm.Arn}",
+              "${LongPauseAlarm.Arn}",
               ${SourceAlarms}
               "${RelayFailuresAlarm.Arn}",
               ${TimerAlarms}
@@ -1682,7 +1720,9 @@ Resources:
             "title": "Age of the oldest due message, in seconds", "region": "${AWS::Region}", "view": "timeSeries", "period": 60, "yAxis": {"left": {"min": 0}},
             "annotations": {"horizontal": [{"label": "alarm", "value": ${OldestDueLimitSeconds}}]},
             "metrics": [
-              ["${MetricsNamespace}", "outbox.backlog.age", "service", "${RelayFunction}", {"stat": "Maximum", "label": "all destinations"}]
+              ["${MetricsNamespace}", "outbox.backlog.age", "service", "${RelayFunction}", {"stat": "Maximum", "label": "all destinations"}],
+              ["${MetricsNamespace}", "outbox.unpaused.age", "service", "${RelayFunction}", {"stat": "Maximum", "label": "not paused"}],
+              ["${MetricsNamespace}", "outbox.paused.age", "service", "${RelayFunction}", {"stat": "Maximum", "label": "paused"}]
             ]
           } },
           { "type": "metric", "x": 12, "y": 2, "width": 12, "height": 6, "properties": {
@@ -1713,7 +1753,8 @@ Resources:
             "title": "Held groups and open breakers", "region": "${AWS::Region}", "view": "timeSeries", "period": 60, "yAxis": {"left": {"min": 0}},
             "metrics": [
               ["${MetricsNamespace}", "outbox.held.groups", "service", "${RelayFunction}", {"stat": "Maximum", "label": "groups held by a dead message"}],
-              ["${MetricsNamespace}", "outbox.breaker.open", "service", "${RelayFunction}", {"stat": "Maximum", "label": "destinations with an open breaker"}]
+              ["${MetricsNamespace}", "outbox.breaker.open", "service", "${RelayFunction}", {"stat": "Maximum", "label": "destinations with an open breaker"}],
+              ["${MetricsNamespace}", "outbox.unpaused.breakers", "service", "${RelayFunction}", {"stat": "Maximum", "label": "of those, not paused"}]
             ]
           } },
           { "type": "metric", "x": 0, "y": 14, "width": 6, "height": 6, "properties": {
@@ -1731,6 +1772,7 @@ Resources:
               ["${MetricsNamespace}", "outbox.run.failed", "service", "${RelayFunction}", {"stat": "Sum", "label": "relay, failed"}],
               ${WakeFailures}
               ${UnvisitedSources}
+              ${InvalidSources}
               ["${MetricsNamespace}", "outbox.run.count", "service", "${PurgeFunction}", {"stat": "Sum", "label": "purge"}],
               ["${MetricsNamespace}", "outbox.run.failed", "service", "${PurgeFunction}", {"stat": "Sum", "label": "purge, failed"}],
               ["${MetricsNamespace}", "outbox.run.count", "service", "${AdminFunction}", {"stat": "Sum", "label": "admin"}],
@@ -1764,6 +1806,7 @@ Resources:
             "title": "Last errors", "region": "${AWS::Region}", "view": "table",
             "query": "SOURCE '${RelayLogGroup}' | SOURCE '${PurgeLogGroup}' | SOURCE '${AdminLogGroup}' | fields @timestamp, message, `error.type`, error, record.status, @log | filter level = 'ERROR' or record.status in ['error', 'timeout'] | sort @timestamp desc | limit 20"
           } }
+          ${WorstSources}
         ] }
       - TimerAlarms: !If [ReliesOnTimer, !Sub '"${RelayDurationAlarm.Arn}",', ""]
         WakeAlarms: !If [WakesUp, !Sub '"${WakeFailuresAlarm.Arn}", "${WakeWaitingAlarm.Arn}",', ""]
@@ -1771,10 +1814,22 @@ Resources:
           - WakesUp
           - !Sub '["${MetricsNamespace}", "outbox.wake.failed", "service", "${RelayFunction}", {"stat": "Sum", "label": "wakes not sent"}],'
           - ""
-        SourceAlarms: !If [HasSources, !Sub '"${SourcesUnvisitedAlarm.Arn}",', ""]
+        SourceAlarms: !If [HasSources, !Sub '"${SourcesUnvisitedAlarm.Arn}", "${SourcesInvalidAlarm.Arn}",', ""]
         UnvisitedSources: !If
           - HasSources
           - !Sub '["${MetricsNamespace}", "outbox.sources.unvisited", "service", "${RelayFunction}", {"stat": "Maximum", "label": "sources not visited"}],'
+          - ""
+        InvalidSources: !If
+          - HasSources
+          - !Sub '["${MetricsNamespace}", "outbox.sources.invalid", "service", "${RelayFunction}", {"stat": "Maximum", "label": "sources defined wrongly"}],'
+          - ""
+        WorstSources: !If
+          - HasSources
+          - !Sub |
+            , { "type": "log", "x": 0, "y": 33, "width": 24, "height": 7, "properties": {
+              "title": "Sources that need attention", "region": "${AWS::Region}", "view": "table",
+              "query": "SOURCE '${RelayLogGroup}' | filter message = 'source needs attention' | stats max(@timestamp) as seen, latest(value) as amount by `outbox.source`, cause | sort seen desc | limit 70"
+            } }
           - ""
         FailureMetric: !If [WakesUp, ApproximateNumberOfMessagesVisible, NumberOfMessagesSent]
         FailureStatistic: !If [WakesUp, Maximum, Sum]

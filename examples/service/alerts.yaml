@@ -1,13 +1,18 @@
 # Prometheus rules for `outbox relay --listen`. The label `alarm` names the template's alarm that a rule stands for, and the limits
 # are the template's defaults. Replicas with the same `namespace` and `job` count as one outbox.
+# The annotation `sources` names the worst sources. It is empty with a single outbox.
 groups:
   - name: outbox
     rules:
+      # Here and for breakers, the metric after `or` counts only for a replica of an earlier release, which lacks the first.
       - alert: OutboxBacklogAge
-        expr: max by (namespace, job, destination) (outbox_backlog_age_seconds) > 300
+        expr: max by (namespace, job, destination) (outbox_unpaused_age_seconds or outbox_backlog_age_seconds) > 300
         labels: { alarm: backlog-age, severity: critical }
         annotations:
           summary: Due messages are waiting too long. Run outbox status (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='backlog_age', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
 
       # Looking back a day keeps it firing after the last replica has gone. The second part covers a relay that was never seen.
       - alert: OutboxRelayNotRunning
@@ -19,7 +24,7 @@ groups:
         annotations:
           summary: No relay run has finished recently. Check the service and the scrape (docs/service.md#alerts).
 
-      # Three of the last five minutes, so that a failover of the database doesn't fire it.
+      # Three of the last five minutes, so that a failover of the database doesn't fire it. An empty or unreadable list of sources does.
       - alert: OutboxRelayFailures
         expr: |
           count_over_time(
@@ -39,19 +44,37 @@ groups:
         labels: { alarm: dead-messages, severity: warning }
         annotations:
           summary: Messages have died. Run outbox list --status dead (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='dead_messages', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
 
       - alert: OutboxHeldGroups
         expr: sum by (namespace, job) (max by (namespace, job, destination) (outbox_held_groups)) > 0
         labels: { alarm: held-groups, severity: warning }
         annotations:
           summary: Dead messages are blocking their groups. Redrive or discard them (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='held_groups', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
 
       - alert: OutboxBreakerOpen
-        expr: max by (namespace, job, destination) (outbox_breaker_open) > 0
+        expr: max by (namespace, job, destination) (outbox_unpaused_breakers or outbox_breaker_open) > 0
         for: 15m
         labels: { alarm: breaker-open, severity: critical }
         annotations:
           summary: A destination has been failing for 15 minutes. Run outbox status (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='breaker_open', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
+
+      - alert: OutboxLongPause
+        expr: max by (namespace, job, destination) (outbox_paused_age_seconds) > 3600
+        labels: { alarm: long-pause, severity: warning }
+        annotations:
+          summary: A pause holds messages that are over an hour old. Run outbox status (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='paused', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
 
       - alert: OutboxSourcesUnvisited
         expr: max by (namespace, job) (outbox_sources_unvisited) > 0
@@ -59,6 +82,19 @@ groups:
         labels: { alarm: sources-unvisited, severity: critical }
         annotations:
           summary: Some sources are not being served. Run outbox status (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='unvisited', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
+
+      - alert: OutboxSourcesInvalid
+        expr: max by (namespace, job) (outbox_sources_invalid) > 0
+        for: 9m
+        labels: { alarm: sources-invalid, severity: warning }
+        annotations:
+          summary: Some sources are defined wrongly, so nothing serves them. Run outbox status (docs/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='invalid', namespace=%q, job=%q}))"
+            $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
 
       - alert: OutboxPurgeFailures
         expr: |

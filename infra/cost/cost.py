@@ -30,9 +30,9 @@ GB_OF_A_CPU = 1769 / 1024
 # A request of ten small messages and its answer; a line of the log and of metrics for each run.
 BYTES_OF_A_MESSAGE = 700
 LOG_BYTES_OF_A_RUN = 2_000
-# Alarms of the template. WakeUp with a slow timer adds two and leaves out one. Sources adds one.
-ALARMS = 11
-ALARMS_WITH_WAKES = 12
+# Alarms of the template. WakeUp with a slow timer adds two and leaves out one. Sources adds two.
+ALARMS = 12
+ALARMS_WITH_WAKES = 13
 
 # The purge writes its runs, failures, duration and purged messages. CloudWatch bills a metric for each hour with data.
 PURGE_METRICS = 4
@@ -49,14 +49,22 @@ HOUR = 3600
 SECONDS_OF_A_WOKEN_RUN = 0.05
 # Lambda keeps up to five long polls of 20 seconds open on the wake queue, and SQS bills each.
 IDLE_POLLS = 5 * MONTH / 20
-# With WakeUp, counts of 0 are not written. That leaves runs, duration and backlog age, and with traffic claimed and published.
-IDLE_METRICS, TRAFFIC_METRICS = 3, 2
+# With WakeUp, counts of 0 are not written. That leaves runs, duration and two ages, and with traffic claimed and published.
+IDLE_METRICS, TRAFFIC_METRICS = 4, 2
 # Aurora Serverless at its smallest. After each run it stays awake to resume, for our idle limit, and for its shortest pause delay.
 AURORA_ACU = 0.5
 AURORA_AWAKE_SECONDS = 15 + 60 + 300
 
-# These metrics are written, and so billed, only when something fails.
-ONLY_ON_FAILURE = ["`outbox.wake.failed`", "`outbox.sources.unvisited`", "`outbox.overtaken.messages`", "`outbox.expired.messages`"]
+# These metrics are written, and so billed, only when something fails or is paused.
+ONLY_ON_FAILURE = [
+    "`outbox.wake.failed`",
+    "`outbox.sources.unvisited`",
+    "`outbox.sources.invalid`",
+    "`outbox.overtaken.messages`",
+    "`outbox.expired.messages`",
+    "`outbox.paused.age`",
+    "`outbox.unpaused.breakers`",
+]
 
 RATES = [1, 100, 1_000, 10_000]
 
@@ -65,7 +73,7 @@ WAIT_OF_A_CONNECTION, CPU_OF_A_CONNECTION = 0.05, 0.0025
 # Eight requests of ten messages at once, each answered in 20 ms.
 WAIT_OF_A_MESSAGE = 0.02 / 80
 LOG_BYTES_OF_A_TURN = 400
-# Of functions/relay/src/sources and shared/outbox-sources.
+# Of shared/outbox-function and shared/outbox-sources.
 SOURCES_OF_A_SLICE, SECONDS_OF_A_SLICE, IDLE_VISITS_AT_ONCE, TURNS_AT_ONCE, WAKES_OF_A_RUN = 1_000, 20, 4, 8, 10
 # The example of docs/sources.md.
 N_SOURCES, N_SERVERS, RATE_OF_A_SOURCE, EXAMPLE_GB = 10_000, 50, 10, 1
@@ -185,7 +193,7 @@ def idle_month_with_sources(n_sources: int, every: int) -> float:
     compute = (MONTH / every * sweep * 0.25 + MONTH / HOUR * purge * 0.125) * PRICE["lambda_gb_second_arm64"]
     # Each further slice is a wake. So is the probe of each further timer run.
     n_runs = MONTH / every * (n_slices(n_sources, sweep) - 1) + 2 * (MONTH / every - MONTH / HOUR)
-    alarms = (1 if every == HOUR else 2) * PRICE["alarm_month"]
+    alarms = (2 if every == HOUR else 3) * PRICE["alarm_month"]
     return idle_month_with_wakes() + alarms + compute + n_runs / MILLION * million_wakes()
 
 
@@ -300,7 +308,7 @@ def check_template() -> None:
     types = re.findall(r"^    Type: AWS::(\S+)$", TEMPLATE.read_text(), re.MULTILINE)
     if unknown := set(types) - PRICED - FREE:
         sys.exit(f"infra/cost/cost.py has no price for {', '.join(sorted(unknown))}")
-    if types.count("CloudWatch::Alarm") != ALARMS_WITH_WAKES + 2:
+    if types.count("CloudWatch::Alarm") != ALARMS_WITH_WAKES + 3:
         sys.exit("infra/cost/cost.py counts other alarms than the template has")
 
 

@@ -20,7 +20,9 @@ locals {
     aws_cloudwatch_metric_alarm.dead_messages.arn,
     aws_cloudwatch_metric_alarm.held_groups.arn,
     aws_cloudwatch_metric_alarm.breaker_open.arn,
+    aws_cloudwatch_metric_alarm.long_pause.arn,
     aws_cloudwatch_metric_alarm.sources_unvisited[*].arn,
+    aws_cloudwatch_metric_alarm.sources_invalid[*].arn,
     aws_cloudwatch_metric_alarm.relay_failures.arn,
     aws_cloudwatch_metric_alarm.relay_duration[*].arn,
     aws_cloudwatch_metric_alarm.relay_throttles.arn,
@@ -37,7 +39,7 @@ resource "aws_cloudwatch_metric_alarm" "backlog_age" {
   alarm_name                = "${var.name_prefix}-backlog-age"
   alarm_description         = "Due messages are waiting too long. Run outbox status (docs/operations.md#backlog-age)."
   namespace                 = var.metrics_namespace
-  metric_name               = "outbox.backlog.age"
+  metric_name               = "outbox.unpaused.age"
   dimensions                = { service = module.relay.name }
   statistic                 = "Maximum"
   period                    = local.alarm_period_seconds
@@ -121,7 +123,7 @@ resource "aws_cloudwatch_metric_alarm" "breaker_open" {
   alarm_name          = "${var.name_prefix}-breaker-open"
   alarm_description   = "A destination has been failing for 15 minutes. Run outbox status (docs/operations.md#breaker-open)."
   namespace           = var.metrics_namespace
-  metric_name         = "outbox.breaker.open"
+  metric_name         = "outbox.unpaused.breakers"
   dimensions          = { service = module.relay.name }
   statistic           = "Maximum"
   period              = 300
@@ -134,7 +136,25 @@ resource "aws_cloudwatch_metric_alarm" "breaker_open" {
   tags                = var.tags
 }
 
-# A source that fails neither fails the run nor reports an age. Three periods outlast a failover.
+# backlog_age and breaker_open leave pauses out, so this one reports a pause that was forgotten.
+resource "aws_cloudwatch_metric_alarm" "long_pause" {
+  alarm_name          = "${var.name_prefix}-long-pause"
+  alarm_description   = "A pause holds messages that are over an hour old. Run outbox status (docs/operations.md#long-pause)."
+  namespace           = var.metrics_namespace
+  metric_name         = "outbox.paused.age"
+  dimensions          = { service = module.relay.name }
+  statistic           = "Maximum"
+  period              = local.alarm_period_seconds
+  evaluation_periods  = 1
+  threshold           = 3600
+  comparison_operator = "GreaterThanThreshold"
+  treat_missing_data  = "notBreaching"
+  alarm_actions       = local.alarm_actions
+  ok_actions          = local.alarm_actions
+  tags                = var.tags
+}
+
+# A source that fails reports no age, and the run fails only if all sources do. Three periods outlast a failover.
 resource "aws_cloudwatch_metric_alarm" "sources_unvisited" {
   count = local.has_sources ? 1 : 0
 
@@ -142,6 +162,26 @@ resource "aws_cloudwatch_metric_alarm" "sources_unvisited" {
   alarm_description   = "Some sources are not being served. Run outbox status (docs/operations.md#sources-unvisited)."
   namespace           = var.metrics_namespace
   metric_name         = "outbox.sources.unvisited"
+  dimensions          = { service = module.relay.name }
+  statistic           = "Maximum"
+  period              = local.alarm_period_seconds
+  evaluation_periods  = local.runs_every_minute ? 3 : 1
+  threshold           = 0
+  comparison_operator = "GreaterThanThreshold"
+  treat_missing_data  = "notBreaching"
+  alarm_actions       = local.alarm_actions
+  ok_actions          = local.alarm_actions
+  tags                = var.tags
+}
+
+# A wrong row can stay for days, so it must not keep sources_unvisited on.
+resource "aws_cloudwatch_metric_alarm" "sources_invalid" {
+  count = local.has_sources ? 1 : 0
+
+  alarm_name          = "${var.name_prefix}-sources-invalid"
+  alarm_description   = "Some sources are defined wrongly, so nothing serves them. Run outbox status (docs/operations.md#sources-invalid)."
+  namespace           = var.metrics_namespace
+  metric_name         = "outbox.sources.invalid"
   dimensions          = { service = module.relay.name }
   statistic           = "Maximum"
   period              = local.alarm_period_seconds

@@ -189,6 +189,90 @@ tests:
         eval_time: 16m
         exp_samples: []
 
+  - name: a paused destination with an open breaker fires only its own alert, and the next incident still fires
+    interval: 1m
+    input_series:
+      - series: 'outbox_backlog_age_seconds{job="outbox", instance="a", destination="orders"}'
+        values: 0+60x90
+      - series: 'outbox_paused_age_seconds{job="outbox", instance="a", destination="orders"}'
+        values: 0+60x90
+      - series: 'outbox_unpaused_age_seconds{job="outbox", instance="a", destination="orders"}'
+        values: 0x69 0+60x20
+      - series: 'outbox_breaker_open{job="outbox", instance="a", destination="orders"}'
+        values: 1x69 2x20
+      - series: 'outbox_unpaused_breakers{job="outbox", instance="a", destination="orders"}'
+        values: 0x69 1x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 61m
+        exp_samples:
+          - { labels: '{alertname="OutboxLongPause"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - { labels: '{alertname="OutboxBacklogAge"}', value: 1 }
+          - { labels: '{alertname="OutboxBreakerOpen"}', value: 1 }
+          - { labels: '{alertname="OutboxLongPause"}', value: 1 }
+
+  - name: a wrong row fires only its own alert, and the next incident still fires
+    interval: 1m
+    input_series:
+      - series: 'outbox_sources_invalid{job="outbox", instance="a"}'
+        values: 1x30
+      - series: 'outbox_sources_unvisited{job="outbox", instance="a"}'
+        values: 0x19 1x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="OutboxSourcesInvalid"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 29m
+        exp_samples:
+          - { labels: '{alertname="OutboxSourcesInvalid"}', value: 1 }
+          - { labels: '{alertname="OutboxSourcesUnvisited"}', value: 1 }
+
+  - name: an empty or unreadable list of sources fails every sweep, which fires
+    interval: 1m
+    input_series:
+      - series: 'outbox_failed_runs_total{job="outbox", instance="a"}'
+        values: 0+6x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{job="outbox", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="OutboxRelayFailures"}', value: 1 }
+
+  - name: an alert names the sources of its own cause and job, each once and the worst first
+    interval: 1m
+    input_series:
+      - series: 'outbox_unpaused_age_seconds{job="outbox", instance="a", destination="orders"}'
+        values: 900x1
+      - series: 'outbox_sources_worst{job="outbox", instance="a", source="acme", cause="backlog_age"}'
+        values: 400x1
+      - series: 'outbox_sources_worst{job="outbox", instance="b", source="acme", cause="backlog_age"}'
+        values: 400x1
+      - series: 'outbox_sources_worst{job="outbox", instance="a", source="globex", cause="backlog_age"}'
+        values: 900x1
+      - series: 'outbox_sources_worst{job="outbox", instance="a", source="initech", cause="paused"}'
+        values: 2000x1
+      - series: 'outbox_sources_worst{job="other", instance="c", source="hooli", cause="backlog_age"}'
+        values: 2000x1
+    alert_rule_test:
+      - alertname: OutboxBacklogAge
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { job: outbox, destination: orders, alarm: backlog-age, severity: critical }
+            exp_annotations:
+              summary: Due messages are waiting too long. Run outbox status (docs/service.md#alerts).
+              sources: "globex acme "
+
   - name: a broken file fires until it is fixed
     interval: 1m
     input_series:

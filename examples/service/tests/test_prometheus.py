@@ -32,6 +32,11 @@ MESSAGES = f"""
     FROM generate_series(1, 221) AS i
 """
 
+OLD_MESSAGE = """
+    INSERT INTO acme.message (destination, message_type, payload) VALUES ('orders', 'type', '1');
+    UPDATE acme.message SET created_at = now() - interval '2 hours'
+"""
+
 
 @dataclass
 class Stage:
@@ -111,6 +116,8 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
         # Only a service with sources has their metrics.
         with_sources = env | {"OUTBOX_SOURCES": '[{"name": "acme", "schema": "acme"}]', "OUTBOX_PURGE_DATABASE_URL": ""}
         subprocess.run(["outbox", "migrate"], env=with_sources, check=True)
+        subprocess.run(["outbox", "pause", "--source", "acme", "--reason", "test"], env=with_sources, check=True)
+        sql(database_url, OLD_MESSAGE)
         many = start(stack, ["outbox", "relay", "--listen", "127.0.0.1:0"], with_sources, folder / "many.log", "serving /metrics")
 
         config = folder / "prometheus.yaml"
@@ -160,11 +167,19 @@ def test_a_scrape_makes_no_query(stage: Stage) -> None:
     eventually("scrapes without a query", scrapes_between_two_polls)
 
 
-def test_prometheus_evaluates_every_rule_and_only_the_dead_message_fires(stage: Stage) -> None:
+def test_prometheus_evaluates_every_rule_and_only_the_dead_message_and_the_pause_fire(stage: Stage) -> None:
     stage.wait_for('ALERTS{alertname="OutboxDeadMessages", alertstate="firing"}')
     [group] = json.loads(get(f"{stage.prometheus}/api/v1/rules"))["data"]["groups"]
     assert [rule["name"] for rule in group["rules"] if rule["health"] == "err"] == []
-    stage.wait_for("count(ALERTS) == 1")
+    stage.wait_for('count(ALERTS) == 2 and count(ALERTS{alertname="OutboxLongPause", job="many"})')
+
+
+def test_an_alert_names_its_source_and_none_with_a_single_outbox(stage: Stage) -> None:
+    def named() -> dict[str, list[str]]:
+        alerts = json.loads(get(f"{stage.prometheus}/api/v1/alerts"))["data"]["alerts"]
+        return {alert["labels"]["alertname"]: alert["annotations"].get("sources", "").split() for alert in alerts}
+
+    eventually("the names", lambda: named() == {"OutboxLongPause": ["acme"], "OutboxDeadMessages": []})
 
 
 def test_every_query_of_the_dashboard_finds_data(stage: Stage) -> None:

@@ -287,7 +287,8 @@ test('an hourly timer and a database that pauses change defaults, but no other v
     const template = synthesized(props);
     for (const name of ['Relay', 'Purge', 'Admin']) assert.equal(variablesOf(template, name).OUTBOX_DATABASE_IDLE_SECONDS, '60');
     const variables = variablesOf(template, 'Relay');
-    const periods = ['BacklogAge', 'HeldGroups', 'WakeFailures'].map((name) => propertiesOf(template, `Outbox${name}Alarm`).Period);
+    const alarms = ['BacklogAge', 'HeldGroups', 'LongPause', 'WakeFailures'];
+    const periods = alarms.map((name) => propertiesOf(template, `Outbox${name}Alarm`).Period);
     return {
       intervals: [...new Set([variables.OUTBOX_RUN_INTERVAL_SECONDS, ...periods].map(Number))],
       connect: Number(variables.OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS),

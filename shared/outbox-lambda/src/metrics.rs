@@ -101,6 +101,9 @@ impl RunMetrics {
             oldest_due_seconds: self.oldest_due_seconds,
             held_groups: self.held_groups,
             open_breakers: self.open_breakers,
+            // The alarms read these two. This API knows no pauses, so everything counts.
+            unpaused_seconds: self.oldest_due_seconds,
+            unpaused_breakers: self.open_breakers.unwrap_or_default(),
             destinations: destinations.collect(),
             ..outbox_runtime::RunMetrics::default()
         }

@@ -156,6 +156,38 @@ async fn a_backlog_of_expired_messages_is_counted_as_dead_and_logged_in_few_line
     );
 }
 
+#[tokio::test]
+async fn a_pause_takes_a_failing_destination_out_of_the_metrics_for_incidents() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let relay = relay(&db.url(), &endpoint, &[]).await;
+    db.fill(1, "destination, created_at", "'orders', now() - interval '2 hours'").await;
+    db.run(
+        "INSERT INTO outbox.destination (name, failed_requests, breaker_opened_at, probe_at)
+         VALUES ('orders', 9, now(), now() + interval '1 hour')",
+    )
+    .await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap();
+    db.run(
+        "UPDATE outbox.destination SET paused_at = now(), paused_by = 'me' WHERE name = 'orders'",
+    )
+    .await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap();
+
+    let mut lines = metric_lines(&relay).await;
+    lines.retain(|line| line["destination"].is_null());
+    for (name, before, after) in [
+        ("outbox.backlog.age", Some(true), Some(true)),
+        ("outbox.breaker.open", Some(true), Some(true)),
+        ("outbox.unpaused.age", Some(true), Some(false)),
+        ("outbox.unpaused.breakers", Some(true), None),
+        ("outbox.paused.age", None, Some(true)),
+    ] {
+        let is_positive = |line: &Value| line[name].as_f64().map(|value| value > 0.0);
+        assert_eq!(lines.iter().map(is_positive).collect::<Vec<_>>(), [before, after], "{name}");
+    }
+}
+
 /// The ages of the overall lines, or of those of a destination: whether each run found something to be delivered.
 fn is_something_due(lines: &[Value]) -> Vec<bool> {
     lines.iter().map(|line| line["outbox.backlog.age"].as_f64().unwrap() > 0.0).collect()
@@ -210,6 +242,7 @@ async fn a_run_that_could_not_ask_for_the_age_says_nothing_of_it() {
         assert_eq!(lines.len(), 1, "{lines:?}");
         assert_eq!(Value::from(values(&lines[0], names).to_vec()), expected);
         assert!(lines[0].get("outbox.backlog.age").is_none(), "{}", lines[0]);
+        assert!(lines[0].get("outbox.unpaused.age").is_none(), "{}", lines[0]);
     }
 }
 
@@ -294,7 +327,7 @@ async fn the_namespace_of_the_metrics_is_a_setting_and_off_writes_none() {
 }
 
 #[tokio::test]
-async fn with_wake_ups_an_idle_run_writes_only_three_metrics() {
+async fn with_wake_ups_an_idle_run_writes_only_four_metrics() {
     let (db, orders, wakes) = tokio::join!(Database::fresh(), Queue::standard(), Queue::standard());
     let mut command = program("relay");
     command
@@ -311,6 +344,9 @@ async fn with_wake_ups_an_idle_run_writes_only_three_metrics() {
     let [idle, busy] = lines.as_slice() else { panic!("{lines:?}") };
     let names = METRICS.iter().map(|metric| metric.name);
     let written: Vec<_> = names.filter(|name| idle.get(name).is_some()).collect();
-    assert_eq!(written, ["outbox.run.count", "outbox.run.duration", "outbox.backlog.age"]);
+    assert_eq!(
+        written,
+        ["outbox.run.count", "outbox.run.duration", "outbox.backlog.age", "outbox.unpaused.age"]
+    );
     assert_eq!(json!(values(busy, COUNTS)), json!([null, 1, null, null, 1]));
 }

@@ -6,18 +6,20 @@ use serde_json::{Value, json};
 use super::{named, otherwise, resources, template};
 
 /// Each alarm, by the name that docs/operations.md has it under, with its metric.
-const ALARMS: [(&str, &str); 14] = [
-    ("backlog-age", "outbox.backlog.age"),
-    ("breaker-open", "outbox.breaker.open"),
+const ALARMS: [(&str, &str); 16] = [
+    ("backlog-age", "outbox.unpaused.age"),
+    ("breaker-open", "outbox.unpaused.breakers"),
     ("dead-messages", "outbox.dead.messages"),
     ("failure-queue", "NumberOfMessagesSent"),
     ("held-groups", "outbox.held.groups"),
+    ("long-pause", "outbox.paused.age"),
     ("purge-failures", "Errors"),
     ("purge-not-running", "outbox.run.count"),
     ("relay-duration", "outbox.run.duration"),
     ("relay-failures", "Errors"),
     ("relay-not-running", "outbox.run.count"),
     ("relay-throttles", "Throttles"),
+    ("sources-invalid", "outbox.sources.invalid"),
     ("sources-unvisited", "outbox.sources.unvisited"),
     ("wake-failures", "outbox.wake.failed"),
     ("wake-waiting", "ApproximateAgeOfOldestMessage"),
@@ -96,7 +98,14 @@ fn a_stop_rings_within_five_minutes_and_a_stack_without_a_first_run_has_insuffic
 #[test]
 fn alarms_on_the_state_of_sources_watch_the_worst_invocation() {
     let alarms = resources(&template(), "AWS::CloudWatch::Alarm");
-    for id in ["BacklogAgeAlarm", "HeldGroupsAlarm", "BreakerOpenAlarm", "SourcesUnvisitedAlarm"] {
+    for id in [
+        "BacklogAgeAlarm",
+        "HeldGroupsAlarm",
+        "BreakerOpenAlarm",
+        "LongPauseAlarm",
+        "SourcesInvalidAlarm",
+        "SourcesUnvisitedAlarm",
+    ] {
         assert_eq!(alarms[id]["Statistic"], "Maximum", "{id}");
     }
 }

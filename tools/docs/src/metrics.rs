@@ -17,7 +17,8 @@ const SERVICE_NOTES: &str = "\
 - Counters move as messages are sent, and start at 0 with each process. Add up the replicas with `sum`.
 - The backlog's age, held groups, breakers and unknown destinations describe the whole outbox, so combine replicas with `max`. They come
   from the relay's last poll, and are absent before the first poll and after a failed run.
-- `destination` is a name from the relay's settings. All other names share the value `(unknown)`, so producers can't add series.";
+- `destination` is a name from the relay's settings. All other names share the value `(unknown)`, so producers can't add series.
+- `outbox_sources_worst` has at most 70 series at a time. [operations.md](operations.md#which-source) lists its causes.";
 
 const FUNCTIONS: &str = "## Functions
 
@@ -26,7 +27,7 @@ The namespace is `OUTBOX_METRICS_NAMESPACE`.";
 
 const NOTES: &str = "\
 - `service` is the function's name. Only the 50 destinations with the oldest messages get a `destination` metric; each is billed.
-- Use `Maximum` for seconds, held groups and open breakers, and `Sum` for the rest.
+- Use `Maximum` for seconds, held groups, open breakers and sources, and `Sum` for the rest.
 - With a wake queue, counts and destination ages of 0 are left out.
 - A run that Lambda kills writes nothing, so base failure alarms on Lambda's `Errors`.";
 
@@ -42,7 +43,7 @@ pub(crate) fn page() -> String {
             metric.about.to_owned(),
         ]
     });
-    let of_service = outbox_cli::service_metrics()
+    let of_service = outbox_service::service_metrics()
         .into_iter()
         .map(|metric| [code(&metric.name), metric.kind, code_list(metric.labels), metric.about]);
     let spans = SPANS.iter().map(|span| {
@@ -68,7 +69,7 @@ pub(crate) fn page() -> String {
         table(["Span", "Kind", "Covers", "Attributes"], spans),
     ];
     markdown::page(
-        "shared/outbox-cli/src/service/metrics/table.rs, shared/outbox-runtime/src/telemetry/metrics/table.rs or shared/outbox/src/telemetry.rs",
+        "shared/outbox-service/src/metrics/table.rs, shared/outbox-runtime/src/telemetry/metrics/table.rs or shared/outbox/src/telemetry.rs",
         &blocks,
     )
 }

@@ -33,7 +33,7 @@ pub struct Metrics {
     namespace: Option<String>,
     service: String,
     /// Set with wake-ups. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
-    /// The overall age is always written, because its alarm reports missing data.
+    /// The overall ages are always written, because their alarm reports missing data.
     omits_zeros: bool,
 }
 
@@ -67,10 +67,16 @@ pub struct RunMetrics {
     pub expired: u64,
     /// Age of the oldest due message of all, in seconds; 0 if none is due, `None` if unknown.
     pub oldest_due_seconds: Option<f64>,
+    /// The same age, leaving out paused destinations.
+    pub unpaused_seconds: Option<f64>,
+    /// Age of the oldest due message that a pause holds, or 0.
+    pub paused_seconds: f64,
     /// Message groups that a dead message holds back; `None` if unknown.
     pub held_groups: Option<u64>,
     /// Destinations whose breaker is open; `None` if unknown.
     pub open_breakers: Option<u64>,
+    /// Destinations whose breaker is open and that are not paused.
+    pub unpaused_breakers: u64,
     /// Those that are to have a line of their own; of too many, the ones with the oldest messages have.
     pub destinations: Vec<DestinationMetrics>,
 }
@@ -110,11 +116,14 @@ impl Metrics {
         write(self.line(None, &[(&table::FAILED_WAKES, Count(1))]));
     }
 
-    /// Counts the sources that an invocation should have served and did not.
-    pub fn sources_unvisited(&self, n_sources: u64) {
-        if n_sources > 0 {
-            write(self.line(None, &[(&table::UNVISITED_SOURCES, Count(n_sources))]));
-        }
+    /// Counts the sources that an invocation failed to serve. Only the timer's invocation counts those that are defined wrongly.
+    pub fn sources(&self, n_unvisited: u64, n_invalid: Option<u64>) {
+        let mut values = vec![
+            (&table::UNVISITED_SOURCES, Count(n_unvisited)),
+            (&table::INVALID_SOURCES, Count(n_invalid.unwrap_or_default())),
+        ];
+        values.retain(|(_, value)| !value.is_zero());
+        write(self.line(None, &values));
     }
 
     fn line(
@@ -165,10 +174,16 @@ impl Run<'_> {
             (&table::LOST_LEASES, Count(run.lease_lost)),
             (&table::RELEASED, Count(run.released)),
         ];
-        // A count of 0 would make every relay pay for metrics that only `batch_groups` and `max_age` need.
-        values.extend((run.overtaken > 0).then_some((&table::OVERTAKEN, Count(run.overtaken))));
-        values.extend((run.expired > 0).then_some((&table::EXPIRED, Count(run.expired))));
+        // Writing 0 would make every relay pay for these metrics.
+        let rare = [
+            (&table::OVERTAKEN, Count(run.overtaken)),
+            (&table::EXPIRED, Count(run.expired)),
+            (&table::PAUSED_AGE, Seconds(run.paused_seconds)),
+            (&table::UNPAUSED_BREAKERS, Count(run.unpaused_breakers)),
+        ];
+        values.extend(rare.into_iter().filter(|(_, value)| !value.is_zero()));
         values.extend(run.oldest_due_seconds.map(|age| (&table::BACKLOG_AGE, Seconds(age))));
+        values.extend(run.unpaused_seconds.map(|age| (&table::UNPAUSED_AGE, Seconds(age))));
         values.extend(run.held_groups.map(|n| (&table::HELD_GROUPS, Count(n))));
         values.extend(run.open_breakers.map(|n| (&table::OPEN_BREAKERS, Count(n))));
         self.end(has_failed, &values);

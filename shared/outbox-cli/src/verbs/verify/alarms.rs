@@ -25,19 +25,36 @@ const IN_EVERY_STACK: [&str; 10] = [
     "relay-not-running",
     "relay-throttles",
 ];
-const IN_SOME_STACKS: [&str; 4] =
-    ["relay-duration", "sources-unvisited", "wake-failures", "wake-waiting"];
+const IN_SOME_STACKS: [&str; 6] = [
+    "long-pause",
+    "relay-duration",
+    "sources-invalid",
+    "sources-unvisited",
+    "wake-failures",
+    "wake-waiting",
+];
+
+/// The parts of a stack that bring alarms of their own.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Parts {
+    pub(super) has_sources: bool,
+    pub(super) is_woken: bool,
+}
 
 /// How long a metric can take to reach `CloudWatch` and be evaluated, beyond the alarm's own periods.
 const DELAY_SECONDS: f64 = 600.0;
 
 /// `working_seconds` is how long ago the relay first ran.
-pub(super) async fn check(stack: &Stack, working_seconds: Option<f64>) -> Vec<Finding> {
+pub(super) async fn check(
+    stack: &Stack,
+    parts: Parts,
+    working_seconds: Option<f64>,
+) -> Vec<Finding> {
     let alarms = match find(stack).await {
         Ok(alarms) => alarms,
         Err(cause) => return vec![Finding::problem(SUBJECT, cause)],
     };
-    let mut findings = judge(&stack.name, &alarms, working_seconds.unwrap_or_default());
+    let mut findings = judge(&stack.name, parts, &alarms, working_seconds.unwrap_or_default());
     let actions: BTreeSet<_> = alarms.iter().flat_map(MetricAlarm::alarm_actions).collect();
     for topic in actions.into_iter().filter(|arn| arn.split(':').nth(2) == Some("sns")) {
         let account_of = |arn: &str| arn.split(':').nth(4).map(str::to_owned);
@@ -62,9 +79,22 @@ async fn find(stack: &Stack) -> Result<Vec<MetricAlarm>, String> {
     Ok(described.metric_alarms.unwrap_or_default())
 }
 
-fn judge(stack: &str, alarms: &[MetricAlarm], working_seconds: f64) -> Vec<Finding> {
+fn required(parts: Parts, alarms: &[MetricAlarm]) -> impl Iterator<Item = &'static str> {
+    // In a stack of an earlier release, the other alarms also ring for pauses and invalid sources.
+    let is_current = alarms.iter().any(|it| it.metric_name() == Some("outbox.unpaused.age"));
+    let of_parts = IN_SOME_STACKS.into_iter().filter(move |end| match *end {
+        "long-pause" => is_current,
+        "sources-invalid" => is_current && parts.has_sources,
+        "sources-unvisited" => parts.has_sources,
+        "wake-failures" | "wake-waiting" => parts.is_woken,
+        _ => false,
+    });
+    IN_EVERY_STACK.into_iter().chain(of_parts)
+}
+
+fn judge(stack: &str, parts: Parts, alarms: &[MetricAlarm], working_seconds: f64) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for name in IN_EVERY_STACK.map(|end| format!("{stack}-{end}")) {
+    for name in required(parts, alarms).map(|end| format!("{stack}-{end}")) {
         if alarms.iter().all(|alarm| alarm.alarm_name() != Some(&name)) {
             findings.push(Finding::problem(SUBJECT, missing(&name)));
         }
@@ -182,7 +212,10 @@ mod tests {
     #[test]
     fn an_alarm_without_data_is_a_problem_only_once_the_relay_has_run_for_a_while() {
         let severities = |state, working_seconds| -> Vec<_> {
-            judge("shop", &alarms(&state), working_seconds).iter().map(|it| it.severity).collect()
+            judge("shop", Parts::default(), &alarms(&state), working_seconds)
+                .iter()
+                .map(|it| it.severity)
+                .collect()
         };
         assert_eq!(severities(StateValue::Ok, 5.0), [Severity::Ok]);
         assert_eq!(severities(StateValue::InsufficientData, 300.0), [Severity::Note]);
@@ -191,9 +224,25 @@ mod tests {
     }
 
     #[test]
+    fn a_stack_needs_the_alarms_of_its_parts_and_of_its_release() {
+        for (metric, has_sources, is_woken, absent) in [
+            ("outbox.backlog.age", true, false, "sources-unvisited"),
+            ("outbox.backlog.age", false, true, "wake-failures wake-waiting"),
+            ("outbox.unpaused.age", false, false, "long-pause"),
+            ("outbox.unpaused.age", true, false, "long-pause sources-invalid sources-unvisited"),
+        ] {
+            let mut alarms = alarms(&StateValue::Ok);
+            alarms[0].metric_name = Some(metric.to_owned());
+            let findings = judge("shop", Parts { has_sources, is_woken }, &alarms, 5.0);
+            let expected = absent.split(' ').map(|end| missing(&format!("shop-{end}")));
+            assert!(findings.into_iter().map(|it| it.advice).eq(expected), "{absent}");
+        }
+    }
+
+    #[test]
     fn a_new_alarm_on_an_old_outbox_is_not_overdue() {
         let mut alarms = alarms(&StateValue::InsufficientData);
         alarms[0].alarm_configuration_updated_timestamp = Some(SystemTime::now().into());
-        assert_eq!(judge("shop", &alarms, 90_000.0)[0].severity, Severity::Note);
+        assert_eq!(judge("shop", Parts::default(), &alarms, 90_000.0)[0].severity, Severity::Note);
     }
 }

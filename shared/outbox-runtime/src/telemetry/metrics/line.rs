@@ -26,6 +26,12 @@ pub(super) enum Measured {
     Seconds(f64),
 }
 
+impl Measured {
+    pub(super) fn is_zero(self) -> bool {
+        matches!(self, Self::Count(0) | Self::Seconds(0.0))
+    }
+}
+
 /// The line, without its end. `None` if nothing is left to say.
 pub(super) fn render(
     namespace: &str,

@@ -49,6 +49,14 @@ const fn count(
     Metric { name, unit: Unit::Count, written_by, is_per_destination: false, about }
 }
 
+const fn seconds(
+    name: &'static str,
+    written_by: &'static [&'static str],
+    about: &'static str,
+) -> Metric {
+    Metric { unit: Unit::Seconds, ..count(name, written_by, about) }
+}
+
 pub(super) const RUNS: Metric =
     count("outbox.run.count", EVERY_FUNCTION, "1 for every run, including failed ones.");
 
@@ -58,13 +66,8 @@ pub(super) const FAILED_RUNS: Metric = count(
     "1 if the run failed or panicked, else 0. A failed relay run still reports its message counts, unless it panicked.",
 );
 
-pub(super) const DURATION: Metric = Metric {
-    name: "outbox.run.duration",
-    unit: Unit::Seconds,
-    written_by: EVERY_FUNCTION,
-    is_per_destination: false,
-    about: "How long the run took.",
-};
+pub(super) const DURATION: Metric =
+    seconds("outbox.run.duration", EVERY_FUNCTION, "How long the run took.");
 
 pub(super) const CLAIMED: Metric = count(
     "outbox.claimed.messages",
@@ -110,6 +113,18 @@ pub(super) const BACKLOG_AGE: Metric = Metric {
     about: "How long the oldest due message has waited when the run ends. 0 if none is due, absent if unknown.",
 };
 
+pub(super) const UNPAUSED_AGE: Metric = seconds(
+    "outbox.unpaused.age",
+    RELAY,
+    "The backlog's age, leaving out messages that a pause holds. Absent if unknown.",
+);
+
+pub(super) const PAUSED_AGE: Metric = seconds(
+    "outbox.paused.age",
+    RELAY,
+    "The backlog's age, counting only messages that a pause holds. Absent if there are none.",
+);
+
 pub(super) const HELD_GROUPS: Metric =
     count("outbox.held.groups", RELAY, "Message groups held by a dead message. Absent if unknown.");
 
@@ -117,6 +132,12 @@ pub(super) const OPEN_BREAKERS: Metric = count(
     "outbox.breaker.open",
     RELAY,
     "Destinations with an open circuit breaker. Absent if unknown.",
+);
+
+pub(super) const UNPAUSED_BREAKERS: Metric = count(
+    "outbox.unpaused.breakers",
+    RELAY,
+    "Destinations with an open circuit breaker that are not paused. Absent if there are none.",
 );
 
 pub(super) const FAILED_WAKES: Metric = count(
@@ -128,7 +149,13 @@ pub(super) const FAILED_WAKES: Metric = count(
 pub(super) const UNVISITED_SOURCES: Metric = count(
     "outbox.sources.unvisited",
     RELAY,
-    "Sources that failed, are defined wrongly, or that a sweep had no time for. Absent if there were none.",
+    "Sources that failed, or that a sweep had no time for. Absent if there were none.",
+);
+
+pub(super) const INVALID_SOURCES: Metric = count(
+    "outbox.sources.invalid",
+    RELAY,
+    "Sources that are defined wrongly, counted in each timer run. Absent if there are none.",
 );
 
 pub(super) const PURGED: Metric = count("outbox.purged.messages", PURGE, "Messages deleted.");
@@ -147,10 +174,14 @@ pub const ALL: &[&Metric] = &[
     &OVERTAKEN,
     &EXPIRED,
     &BACKLOG_AGE,
+    &UNPAUSED_AGE,
+    &PAUSED_AGE,
     &HELD_GROUPS,
     &OPEN_BREAKERS,
+    &UNPAUSED_BREAKERS,
     &FAILED_WAKES,
     &UNVISITED_SOURCES,
+    &INVALID_SOURCES,
     &PURGED,
 ];
 
