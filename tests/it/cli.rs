@@ -22,7 +22,7 @@ mod reader;
 mod recipes;
 mod relay;
 mod replay;
-mod service;
+pub(crate) mod service;
 mod show;
 mod sources;
 mod tail;

@@ -33,7 +33,7 @@ pub(crate) const SESSIONS: &str = "FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-relay'";
 
 /// A password that must not turn up anywhere.
-const PASSWORD: &str = "kEeP-tHiS-tO-yOuRsElF";
+pub(crate) const PASSWORD: &str = "kEeP-tHiS-tO-yOuRsElF";
 
 /// A program on that database, with `orders` as a FIFO queue of the endpoint: its entries carry all ids.
 pub(crate) fn set_up(name: &str, database_url: &str, endpoint: &Endpoint) -> Command {
@@ -54,7 +54,7 @@ async fn relay(database_url: &str, endpoint: &Endpoint, more: &[(&str, &str)]) -
 }
 
 /// The URL with another password.
-fn with_password(url: &str, password: &str) -> String {
+pub(crate) fn with_password(url: &str, password: &str) -> String {
     let mut url = Url::parse(url).unwrap();
     url.set_password(Some(password)).unwrap();
     url.into()

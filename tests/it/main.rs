@@ -33,6 +33,7 @@ mod failover;
 mod fairness;
 mod function;
 mod hold;
+mod hosts;
 mod kill_matrix;
 mod layering;
 mod linger;

@@ -99,6 +99,11 @@ impl Process {
         self.signal(Signal::TERM);
     }
 
+    /// Sends it SIGHUP.
+    pub fn hang_up(&self) {
+        self.signal(Signal::HUP);
+    }
+
     /// Interrupts it, as Ctrl-C does.
     pub fn interrupt(&self) {
         self.signal(Signal::INT);

@@ -18,13 +18,13 @@ mod reload;
 mod sources;
 
 /// A relay that listens on a free port.
-struct Service {
-    process: Process,
+pub(crate) struct Service {
+    pub(crate) process: Process,
     address: String,
 }
 
 impl Service {
-    async fn start(mut command: Command) -> Self {
+    pub(crate) async fn start(mut command: Command) -> Self {
         command.args(["relay", "--listen", "127.0.0.1:0"]).env("AWS_EC2_METADATA_DISABLED", "true");
         let process = Process::start(command);
         let listening = || async { process.logged("serving /metrics, /livez and /readyz") };
@@ -44,11 +44,11 @@ impl Service {
         (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
     }
 
-    async fn status(&self, path: &str) -> u16 {
+    pub(crate) async fn status(&self, path: &str) -> u16 {
         self.request("GET", path).await.0
     }
 
-    async fn metrics(&self) -> String {
+    pub(crate) async fn metrics(&self) -> String {
         self.request("GET", "/metrics").await.1
     }
 
@@ -57,13 +57,23 @@ impl Service {
         metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
     }
 
-    async fn reaches(&self, series: &str, expected: u32) {
+    pub(crate) async fn reaches(&self, series: &str, expected: u32) {
         let is_there =
             || async { (self.value(series).await == Some(expected.into())).then_some(()) };
         eventually(&format!("{series} to be {expected}"), is_there).await;
     }
 
-    async fn logs(&self, message: &str) -> serde_json::Value {
+    pub(crate) async fn exceeds(&self, series: &str, limit: u32) {
+        let is_above = || async { (self.value(series).await > Some(limit.into())).then_some(()) };
+        eventually(&format!("{series} to exceed {limit}"), is_above).await;
+    }
+
+    pub(crate) async fn becomes_ready(&self) {
+        let is_ready = || async { (self.status("/readyz").await == 200).then_some(()) };
+        eventually("readiness", is_ready).await;
+    }
+
+    pub(crate) async fn logs(&self, message: &str) -> serde_json::Value {
         eventually(message, || async { self.process.logged(message) }).await
     }
 }
@@ -149,8 +159,7 @@ async fn without_its_database_a_relay_is_alive_counts_failures_and_shows_no_back
     assert_eq!(service.value(age).await, None);
 
     db.run(&limit(-1)).await;
-    eventually("readiness", || async { (service.status("/readyz").await == 200).then_some(()) })
-        .await;
+    service.becomes_ready().await;
     service.reaches(age, 0).await;
 
     db.run(&limit(0)).await;

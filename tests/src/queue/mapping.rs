@@ -75,6 +75,14 @@ impl Queue {
             == 0
     }
 
+    /// How many messages wait for their delay to end.
+    pub async fn n_delayed(&self) -> u32 {
+        let name = QueueAttributeName::ApproximateNumberOfMessagesDelayed;
+        let get = self.client.get_queue_attributes().queue_url(&self.url);
+        let got = get.attribute_names(name.clone()).send().await.unwrap();
+        got.attributes.unwrap()[&name].parse().unwrap()
+    }
+
     async fn receive_batch(&self) -> Vec<Message> {
         let receive = self.client.receive_message().queue_url(&self.url);
         let receive = receive.max_number_of_messages(10).wait_time_seconds(1);

@@ -1,0 +1,86 @@
+//! Sending, waiting and the limit on requests.
+
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use outbox_tests::endpoint::Answer;
+use outbox_tests::{Queue, eventually};
+
+use super::scene::{SENT, Scene, UNTOUCHED};
+use crate::cli::outbox;
+
+check!(each_message_reaches_its_own_target_once);
+async fn each_message_reaches_its_own_target_once(scene: &Scene) {
+    scene.enqueue(25).await;
+    let host = scene.start(scene.command()).await;
+    scene.drain(&host).await;
+    scene.enqueue(1).await;
+    scene.drain(&host).await;
+    host.stop_without_failures().await;
+
+    for message in scene.endpoint.accepted() {
+        let schema = message.body.trim_matches('"');
+        assert_eq!(message.target, scene.endpoint.topic_arn(&format!("orders-{schema}")));
+        let source = message.attributes.get("outbox_source").map(|(_, name)| name.as_str());
+        assert_eq!(source, scene.has_sources().then_some(schema));
+    }
+    assert_eq!(scene.count("attempts <> 1").await, 0);
+}
+
+check!(a_retry_and_a_scheduled_message_need_no_further_sweep);
+async fn a_retry_and_a_scheduled_message_need_no_further_sweep(scene: &Scene) {
+    let wakes = Queue::standard().await;
+    scene.endpoint.answer_next([Answer::fail(["0"], "InternalError")]);
+    scene.enqueue(1).await;
+    let schedule = "SELECT $schema.enqueue('orders', 't', '1', available_at => clock_timestamp() + interval '1.5 s')";
+    scene.run_in_each(schedule).await;
+    let host = scene.start(scene.command_with_wakes(&wakes)).await;
+    host.tick().await;
+    let all_sent = || async {
+        host.deliver(&wakes).await;
+        scene.is_all_sent().await.then_some(())
+    };
+    eventually("all messages to be sent", all_sent).await;
+
+    let n_sent = scene.count(SENT).await;
+    assert_eq!(scene.endpoint.accepted().len(), n_sent);
+    assert_eq!(scene.endpoint.received().len(), n_sent + 1);
+    assert_eq!(scene.count("id = 2 AND dispatched_at < available_at").await, 0);
+}
+
+check!(the_limit_on_requests_holds_for_the_whole_process);
+async fn the_limit_on_requests_holds_for_the_whole_process(scene: &Scene) {
+    const ANSWER_AFTER: Duration = Duration::from_millis(150);
+    let (arrived, arrivals) = mpsc::channel();
+    scene.endpoint.answer_always(move |_| {
+        _ = arrived.send(Instant::now());
+        Answer::Accept.after(ANSWER_AFTER)
+    });
+    scene.enqueue(40).await;
+    let mut command = scene.command();
+    command.env("OUTBOX_CONCURRENCY", "2");
+    scene.drain(&scene.start(command).await).await;
+
+    // The third request must wait for an answer. A slow machine only widens that gap.
+    let arrivals: Vec<_> = arrivals.try_iter().collect();
+    let shortest = arrivals.windows(3).map(|three| three[2] - three[0]).min().unwrap();
+    assert!(shortest >= ANSWER_AFTER, "three requests within {shortest:?}");
+}
+
+check!(a_pause_holds_only_its_own_messages_and_is_no_failure);
+async fn a_pause_holds_only_its_own_messages_and_is_no_failure(scene: &Scene) {
+    let operate = async |verb: &str| {
+        let ended = outbox(&scene.db.url(), &[verb, "orders", "--reason", "new target"]).await;
+        assert_eq!(ended.code, Some(0), "{}", ended.output);
+    };
+    operate("pause").await;
+    let n_unpaused = scene.enqueue(1).await;
+    scene.db.run("SELECT outbox.enqueue('audit', 't', '1')").await;
+    let host = scene.start(scene.command()).await;
+    host.run_until("the other messages", async || scene.count(SENT).await >= n_unpaused).await;
+    assert_eq!(scene.count(&format!(r#"payload = '"outbox"' AND {UNTOUCHED}"#)).await, 1);
+
+    operate("resume").await;
+    scene.drain(&host).await;
+    host.stop_without_failures().await;
+}
