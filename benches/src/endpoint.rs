@@ -21,13 +21,14 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use uuid::Uuid;
 
-use crate::load;
-
-/// The body of a message that fails at every attempt.
-pub(crate) const REFUSED: &str = "not now";
+use crate::load::{self, REFUSED};
 
 /// About what SQS takes to answer a request from its own region.
 pub(crate) const LIKE_SQS: Duration = Duration::from_millis(20);
+
+/// The queue of this source answers late.
+pub(crate) const SLOW_SOURCE: &str = "slow";
+pub(crate) const SLOW_ANSWER: Duration = Duration::from_secs(4);
 
 /// Serves on a thread of its own until it is dropped.
 pub(crate) struct Endpoint {
@@ -158,7 +159,14 @@ impl Server {
         let operation = operation.clone();
         let body = request.into_body().collect().await?.to_bytes();
         let body = match operation.as_bytes() {
-            b"AmazonSQS.SendMessageBatch" => self.take_batch(&serde_json::from_slice(&body)?)?,
+            b"AmazonSQS.SendMessageBatch" => {
+                let batch: Batch<'_> = serde_json::from_slice(&body)?;
+                let taken = self.take_batch(&batch)?;
+                if batch.queue_url.ends_with(SLOW_SOURCE) {
+                    tokio::time::sleep(SLOW_ANSWER).await;
+                }
+                taken
+            }
             b"AmazonSQS.SendMessage" => self.take_wake(serde_json::from_slice(&body)?)?,
             _ => anyhow::bail!("{operation:?} is not served"),
         };

@@ -14,6 +14,9 @@ const AT_ONCE: u64 = 50_000;
 /// The only destination.
 pub(crate) const DESTINATION: &str = "bench";
 
+/// The body of a message that fails at every attempt.
+pub(crate) const REFUSED: &str = "not now";
+
 /// Text of that many bytes, of hexadecimal digits; different in each row, as real payloads are.
 const PAYLOAD: &str = "left(md5(i::text) || md5((-i)::text) || repeat(md5((i * 7)::text), 8), 300)";
 
@@ -119,7 +122,7 @@ pub(crate) fn incompressible(size: u64) -> String {
 
 /// A group whose first message is refused each time, and so many behind it.
 pub(crate) async fn fill_blocked_group(client: &Client, n: u64) -> anyhow::Result<()> {
-    let head = format!("CASE i WHEN 1 THEN '{}' ELSE {PAYLOAD} END", crate::endpoint::REFUSED);
+    let head = format!("CASE i WHEN 1 THEN '{REFUSED}' ELSE {PAYLOAD} END");
     let columns = "destination, message_group, message_type, payload";
     let of = format!("'{DESTINATION}', 'blocked', 'bench.made.v1', {head}");
     insert(client, n + 1, &format!("outbox.message ({columns}) SELECT {of}")).await

@@ -20,6 +20,7 @@ mod cluster;
 mod endpoint;
 mod figures;
 mod load;
+mod part;
 mod parts;
 mod peers;
 mod pgbench;

@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use serde_json::{Map, Value};
 
 use crate::figures::Results;
-use crate::parts::Part;
+use crate::part::Part;
 
 type Measured = BTreeMap<Part, Results>;
 

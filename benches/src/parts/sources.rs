@@ -3,6 +3,7 @@
 
 mod connections;
 pub(super) mod functions;
+mod history;
 mod live;
 mod sweep;
 mod tenants;
@@ -28,18 +29,23 @@ pub(super) const SERVER: &[&str] = &[
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Many outboxes", &["", "measured", "limit"]);
-    results.about = String::from(
+    results.about = format!(
         "The relay function serves [sources](sources.md) that it lists with a query. Each source has a queue of its own, \
-                     and every message is checked to arrive there. Logins use no password and no TLS.",
+         and every message is checked to arrive there. Logins use no password and no TLS.\n\n\
+         Each healthy source has had a backlog of {} messages. To save time, the relay sent only the last {}, and SQL deleted the others. \
+         The tables were then vacuumed.",
+        count(history::BACKLOG as f64),
+        history::SENT_BY_RELAY,
     );
 
     // These servers are gone before the schemas are made, which halves the disk that the part needs.
     {
         let (first, second) = tokio::try_join!(Cluster::start(SERVER), Cluster::start(SERVER))?;
-        let databases = Tenants::databases([&first, &second], bench.size(200, 16)).await?;
+        let databases =
+            Tenants::databases([&first, &second], bench.size(200, 16), &bench.endpoint).await?;
         sweep::measure(bench, &databases, &mut results).await?;
     }
-    let schemas = Tenants::schemas(&bench.cluster, bench.size(1_000, 60)).await?;
+    let schemas = Tenants::schemas(&bench.cluster, bench.size(1_000, 60), &bench.endpoint).await?;
     sweep::measure(bench, &schemas, &mut results).await?;
     results.note(format!(
         "A sweep's time is the median of {}, each in a new process. Connections and memory are the most of any sweep. Connections \

@@ -18,6 +18,9 @@ use crate::{cluster, load};
 pub(super) const PER_SECOND: u64 = 20;
 const PRODUCERS: usize = 4;
 
+/// Commits a second in the slow source. If each wake kept an instance until the answer, no instance would be left.
+pub(super) const SLOW_PER_SECOND: u64 = 4;
+
 pub(super) const SWEEP_EVERY: u64 = 30;
 
 /// How long live messages may still arrive after the last one was due.
@@ -28,6 +31,8 @@ pub(super) struct Traffic<'a> {
     pub(super) seconds: u64,
     /// A further source, which is woken once at the start.
     pub(super) busy: Option<&'a str>,
+    /// A further source with commits of its own, whose latency doesn't count.
+    pub(super) slow: Option<&'a str>,
     /// Further sources without messages. Each is woken as often as a healthy one.
     pub(super) silent: &'a [String],
 }
@@ -49,8 +54,8 @@ impl Traffic<'_> {
     pub(super) async fn run(&self) -> anyhow::Result<Delivered> {
         let (wakes, queue) = mpsc::unbounded_channel();
         let endpoint = Endpoint::with_wakes(LIKE_SQS, Some(wakes.clone()))?;
-        let n_sources = self.tenants.n + self.silent.len() as u64 + u64::from(self.busy.is_some());
-        let programs = self.tenants.programs(n_sources, &endpoint);
+        let n_further = self.silent.len() + self.busy.iter().chain(&self.slow).count();
+        let programs = self.tenants.programs(self.tenants.n + n_further as u64, &endpoint);
         let functions = Functions::with_wake_ups(programs, &endpoint);
         let (began, stop) = (Instant::now(), CancellationToken::new());
         if let Some(busy) = self.busy {
@@ -87,6 +92,12 @@ impl Traffic<'_> {
             let source = tenants::name(fastrand::u64(..self.tenants.n));
             enqueue(&client, &source, &load::body_of_source(number, &source)).await?;
             wake(wakes, &source)?;
+            if let Some(slow) = self.slow
+                && number % (PER_SECOND / SLOW_PER_SECOND) == 0
+            {
+                enqueue(&client, slow, &format!("unnumbered @{slow} message")).await?;
+                wake(wakes, slow)?;
+            }
             if healthy_per_silent.is_some_and(|every| number % every == 0) {
                 wake(wakes, &self.silent[fastrand::usize(..self.silent.len())])?;
             }

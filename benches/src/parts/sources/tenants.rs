@@ -4,6 +4,7 @@ use futures_util::future::try_join_all;
 use outbox_store::{Schema, install_sql};
 use tokio_postgres::Client;
 
+use super::history;
 use crate::cluster::Cluster;
 use crate::endpoint::Endpoint;
 use crate::programs::Programs;
@@ -30,18 +31,25 @@ pub(super) fn name(number: u64) -> String {
 }
 
 impl<'a> Tenants<'a> {
-    pub(super) async fn schemas(server: &'a Cluster, n: u64) -> anyhow::Result<Self> {
+    pub(super) async fn schemas(
+        server: &'a Cluster,
+        n: u64,
+        endpoint: &Endpoint,
+    ) -> anyhow::Result<Self> {
         let tenants = Self::catalogue("schemas", vec![server], n).await?;
         let install = async |first: u64| {
             let client = server.client_of(DATABASE).await?;
             for name in (first..n).step_by(INSTALLERS).map(name) {
                 client.batch_execute(&install_sql(&Schema::new(&name)?)).await?;
+                history::add_backlog(&client, &name).await?;
                 tenants.list(&name, &name, server.port, DATABASE).await?;
             }
             anyhow::Ok(())
         };
         let set_up = async {
             try_join_all((0..INSTALLERS as u64).map(install)).await?;
+            history::send_backlogs(tenants.programs(n, endpoint), n).await?;
+            history::give_to_single(&tenants.url(), endpoint).await?;
             Ok(tenants.client.batch_execute("VACUUM ANALYZE").await?)
         };
         server.without_fsync(set_up).await?;
@@ -49,10 +57,16 @@ impl<'a> Tenants<'a> {
     }
 
     /// The servers get the databases in turn.
-    pub(super) async fn databases(servers: [&'a Cluster; 2], n: u64) -> anyhow::Result<Self> {
+    pub(super) async fn databases(
+        servers: [&'a Cluster; 2],
+        n: u64,
+        endpoint: &Endpoint,
+    ) -> anyhow::Result<Self> {
         let tenants = Self::catalogue("databases", servers.into(), n).await?;
         let copy = async |server: &Cluster, first: u64| {
-            server.fresh("model").await?.batch_execute("VACUUM ANALYZE").await?;
+            server.fresh("model").await?;
+            history::give_to_single(&server.url("model"), endpoint).await?;
+            server.client_of("model").await?.batch_execute("VACUUM ANALYZE").await?;
             let client = server.client_of("postgres").await?;
             for name in (first..n).step_by(servers.len()).map(name) {
                 client.batch_execute(&format!("CREATE DATABASE {name} TEMPLATE model")).await?;
@@ -88,6 +102,12 @@ impl<'a> Tenants<'a> {
         let sql = "INSERT INTO public.tenant VALUES ($1, $2, $3, $4)";
         self.client.execute(sql, &[&name, &schema, &i32::from(port), &database]).await?;
         Ok(())
+    }
+
+    /// Adds a new source in the catalogue's database. It doesn't count in `n`.
+    pub(super) async fn add_schema(&self, name: &str) -> anyhow::Result<()> {
+        self.client.batch_execute(&install_sql(&Schema::new(name)?)).await?;
+        self.list(name, name, self.servers[0].port, DATABASE).await
     }
 
     pub(super) fn url(&self) -> String {

@@ -1,20 +1,19 @@
-//! Live messages in many sources: first alone, then while one server never answers and one source has a large backlog.
+//! Live messages in many sources: first alone, then beside a silent server, a source with a slow queue, and one with a large backlog.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::time::Instant;
 
 use anyhow::Context;
-use outbox_store::{Schema, install_sql};
 
 use super::functions::{AT_ONCE, BATCH};
-use super::live::{Delivered, PER_SECOND, SWEEP_EVERY, Traffic};
+use super::live::{Delivered, PER_SECOND, SLOW_PER_SECOND, SWEEP_EVERY, Traffic};
 use super::tell;
 use super::tenants::Tenants;
-use crate::endpoint::LIKE_SQS;
+use crate::endpoint::{LIKE_SQS, SLOW_ANSWER, SLOW_SOURCE};
 use crate::figures::{Results, count};
-use crate::load;
 use crate::parts::Bench;
+use crate::{cluster, load};
 
 /// The silent server has one database for this many healthy sources.
 const HEALTHY_PER_SILENT: u64 = 10;
@@ -22,12 +21,15 @@ const HEALTHY_PER_SILENT: u64 = 10;
 /// The source with the backlog, as in `backlog.sql`.
 const BUSY: &str = "busy";
 
+const P99_LIMIT: &str = "2,000 ms";
+
 pub(super) async fn measure(
     bench: &Bench,
     tenants: &Tenants<'_>,
     results: &mut Results,
 ) -> anyhow::Result<()> {
-    let traffic = Traffic { tenants, seconds: bench.size(60, 20), busy: None, silent: &[] };
+    let traffic =
+        Traffic { tenants, seconds: bench.size(60, 20), busy: None, slow: None, silent: &[] };
     report_calm(&traffic.run().await?, results);
 
     // The kernel accepts its connections, and nobody reads them.
@@ -37,24 +39,36 @@ pub(super) async fn measure(
     for name in &silent {
         tenants.list(name, "outbox", server.local_addr()?.port(), name).await?;
     }
+    tenants.add_schema(SLOW_SOURCE).await?;
     // The backlog's numbers follow those of the live messages.
     let backlog = traffic.n_messages()..traffic.n_messages() + bench.size(1_000_000, 100_000);
     tenants.servers[0].without_fsync(add_backlog(tenants, &backlog)).await?;
 
-    let traffic = Traffic { busy: Some(BUSY), silent: &silent, ..traffic };
+    let traffic = Traffic { busy: Some(BUSY), slow: Some(SLOW_SOURCE), silent: &silent, ..traffic };
     let mut delivered = traffic.run().await?;
     delivered.arrivals.by_number.resize(backlog.end as usize, None);
     check_none_is_lost(tenants, &delivered.arrivals.by_number).await?;
-    report_trouble(&traffic, &delivered, results)
+    report_trouble(&traffic, &delivered, results)?;
+    report_slow(tenants, results).await
+}
+
+/// The others must not be fast only because the slow source is never served.
+async fn report_slow(tenants: &Tenants<'_>, results: &mut Results) -> anyhow::Result<()> {
+    let sql =
+        format!("SELECT 100 * count(dispatched_at)::float8 / count(*) FROM {SLOW_SOURCE}.message");
+    let percent = cluster::number(&tenants.client, &sql).await?;
+    anyhow::ensure!(percent > 0.0, "the slow source has sent nothing");
+    let label = "Messages of the slow source sent meanwhile";
+    tell(results, "trouble_slow_sent_percent", percent, [label, &format!("{percent:.0}%"), ""]);
+    Ok(())
 }
 
 async fn add_backlog(tenants: &Tenants<'_>, numbers: &Range<u64>) -> anyhow::Result<()> {
     let client = &tenants.client;
-    client.batch_execute(&install_sql(&Schema::new(BUSY)?)).await?;
+    tenants.add_schema(BUSY).await?;
     let [first, last] = [numbers.start, numbers.end - 1].map(u64::cast_signed);
     client.execute(include_str!("backlog.sql"), &[&first, &last]).await?;
-    client.batch_execute("VACUUM ANALYZE busy.message").await?;
-    Ok(client.batch_execute("INSERT INTO public.tenant VALUES ('busy', 'busy')").await?)
+    Ok(client.batch_execute("VACUUM ANALYZE busy.message").await?)
 }
 
 /// Each message of the backlog must have arrived, or still wait.
@@ -75,10 +89,11 @@ async fn check_none_is_lost(
 fn report_calm(delivered: &Delivered, results: &mut Results) {
     let latency = delivered.latency_until(delivered.ended);
     let title = format!("**{PER_SECOND} wakes a second**, 99th percentile");
-    for (key, ms, label) in
-        [("calm_p99_ms", latency.p99_ms, title.as_str()), ("calm_p50_ms", latency.p50_ms, "Median")]
-    {
-        tell(results, key, ms, [label, &format!("{} ms", count(ms)), ""]);
+    for (key, ms, label, limit) in [
+        ("calm_p99_ms", latency.p99_ms, title.as_str(), P99_LIMIT),
+        ("calm_p50_ms", latency.p50_ms, "Median", ""),
+    ] {
+        tell(results, key, ms, [label, &format!("{} ms", count(ms)), limit]);
     }
 }
 
@@ -98,11 +113,11 @@ fn report_trouble(
     let latency = delivered.latency_until(end);
 
     let title = format!(
-        "**The same beside a silent server and a backlog of {}**, 99th percentile",
+        "**The same beside a silent server, a slow source and a backlog of {}**, 99th percentile",
         count(backlog.len() as f64)
     );
     for (key, value, label, unit, limit) in [
-        ("p99_ms", latency.p99_ms, title.as_str(), "ms", "2,000 ms"),
+        ("p99_ms", latency.p99_ms, title.as_str(), "ms", P99_LIMIT),
         ("p50_ms", latency.p50_ms, "Median", "ms", ""),
         ("backlog_per_second", rate, "The backlog drains meanwhile at", "a second", ""),
         ("peak_mib", delivered.peak_mib, "Peak memory of an instance", "MiB", "128 MB"),
@@ -113,9 +128,11 @@ fn report_trouble(
     results.note(format!(
         "In the last two cases, producers commit {PER_SECOND} messages a second to random schemas for {seconds:.0} s, each with a \
          wake. The backlog is in the same database. The silent server has {} sources, which are woken as often as the others. The \
+         slow source commits and wakes {SLOW_PER_SECOND} times a second, and its queue answers after {} s. The \
          timer sweeps every {SWEEP_EVERY} s. Up to {AT_ONCE} instances take up to {BATCH} wakes each, their cold starts count, \
          and the endpoint answers in {} ms.",
         traffic.silent.len(),
+        SLOW_ANSWER.as_secs(),
         LIKE_SQS.as_millis(),
     ));
     Ok(())

@@ -66,11 +66,16 @@ pub(super) async fn measure(
         results,
         "wake_ratio",
         ratio,
-        ["One against the other", &format!("{ratio:.2} times"), "2 times"],
+        [
+            "The source's time divided by the single outbox's",
+            &format!("{ratio:.2} times"),
+            "2 times",
+        ],
     );
     results.note(format!(
-        "The two relays are woken in turn, {n_rounds} times each. The single outbox is in the same database, and the server ends its \
-         connections after each wake. The time that SQS and Lambda take to deliver a wake is not included."
+        "The two relays are woken in turn, {n_rounds} times each. Both must connect and send one message, because the server ends \
+         their connections after each wake. The single outbox is in the same database, and has had the same backlog. \
+         The time that SQS and Lambda take to deliver a wake is not included."
     ));
     Ok(())
 }

@@ -1,0 +1,48 @@
+//! The names of the benchmark's parts.
+
+use clap::ValueEnum;
+
+/// The parts run in this order, which is also that of the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Part {
+    /// Live traffic before, during and after an open snapshot, for the relay and its peers.
+    Day,
+    /// How fast each of them clears a backlog.
+    CatchUp,
+    /// The database's CPU under live traffic, and for a woken run.
+    Load,
+    /// Millions of messages under one open snapshot.
+    Pinned,
+    /// One group with a backlog.
+    BusyGroup,
+    /// How soon a message is out after a wake, with the template on an emulator.
+    Wake,
+    /// The relay and its peers with an endpoint that answers at once.
+    Throughput,
+    /// A large table, a blocked group, the purge, and several relays.
+    Slowdowns,
+    /// What `outbox.enqueue` adds to a transaction.
+    Enqueue,
+    /// What commit order costs producers.
+    CommitOrder,
+    /// Disk and WAL per message, by payload size.
+    Storage,
+    /// Cold start, size and memory of the function.
+    Start,
+    /// A replay and an erasure in a large table, beside live traffic.
+    Replay,
+    /// One relay for a thousand outboxes: its sweep, its wakes, and sources in trouble.
+    Sources,
+    /// The console's commands on a large outbox. Not on the page.
+    Console,
+    /// Throughput and storage against an earlier commit. Not on the page.
+    Baseline,
+    /// The day with a snapshot that is open for an hour. It runs only if it is named.
+    Hour,
+}
+
+impl Part {
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+}
