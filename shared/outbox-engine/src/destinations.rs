@@ -132,6 +132,12 @@ impl DestinationStates {
         for message in claim.messages.iter().filter(|message| message.message_group.is_none()) {
             *counts.entry(&message.destination).or_default() += 1;
         }
+        let n_grouped = claim.messages.iter().filter(|it| it.message_group.is_some()).count();
+        let is_full =
+            wanted.groups.iter().map(|it| it.n_messages as usize).sum::<usize>() == n_grouped;
+        for quota in &wanted.groups {
+            self.all[self.indexes[&quota.destination]].groups.has_backlog = is_full;
+        }
         for quota in &wanted.ungrouped {
             let name = quota.destination.as_str();
             let state = &mut self.all[self.indexes[name]];

@@ -22,6 +22,10 @@ const PAUSE_PER_GROUP: Duration = Duration::from_micros(100);
 /// No pause is longer, unless the round itself took longer.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
 
+/// Finding a group costs as much as claiming a message. So a backlog is claimed this deep, as long as that leaves enough groups.
+const BACKLOG_DEPTH: usize = 3;
+const ENOUGH_GROUPS: usize = 160;
+
 #[derive(Default)]
 pub(crate) struct Groups {
     /// Where the next page starts. It is empty between rounds.
@@ -33,6 +37,10 @@ pub(crate) struct Groups {
     wants_round: bool,
     n_visited: u32,
     has_found: bool,
+    /// Whether one page has listed them all. Otherwise deeper claims would make a quiet group wait long for its turn.
+    are_few: bool,
+    /// Whether the last claim got all that it asked for.
+    pub(crate) has_backlog: bool,
     paused_until: Option<Instant>,
 }
 
@@ -73,6 +81,7 @@ impl Groups {
 
     pub(crate) fn found(&mut self, page: Vec<Visited>, limit: u32, now: Instant) {
         let is_full = page.len() == limit as usize;
+        self.are_few = self.position.is_empty() && !is_full;
         let end = page.iter().map(|visited| &visited.message_group).max().filter(|_| is_full);
         // This is the next possible name, because text in Postgres has no U+0000.
         self.position = end.map(|end| format!("{end}\u{1}")).unwrap_or_default();
@@ -91,9 +100,14 @@ impl Groups {
         self.paused_until = (!self.has_found).then(|| now + pause.min(longest_pause));
     }
 
-    /// Spreads the messages over as many groups as possible, because a group has only one request in flight.
+    /// Spreads the messages over many groups, because a group has only one request in flight.
     pub(crate) fn take_free(&mut self, destination: &str, n_messages: u32) -> Vec<GroupQuota> {
-        let shares = even_parts(n_messages, self.free.len().min(n_messages as usize));
+        let mut n_groups = self.free.len().min(n_messages as usize);
+        if self.has_backlog && self.are_few {
+            n_groups =
+                n_groups.min((n_messages as usize).div_ceil(BACKLOG_DEPTH).max(ENOUGH_GROUPS));
+        }
+        let shares = even_parts(n_messages, n_groups);
         let groups = shares.zip(self.free.extract_if(|_| true));
         groups.map(|(n_messages, group)| quota(destination, group, n_messages)).collect()
     }
@@ -106,4 +120,24 @@ impl Groups {
 
 fn quota(destination: &str, message_group: String, n_messages: u32) -> GroupQuota {
     GroupQuota { destination: destination.to_owned(), message_group, n_messages }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_backlog_in_few_groups_is_claimed_three_deep() {
+        for (has_backlog, are_few, n_groups) in
+            [(true, true, 167), (false, true, 500), (true, false, 500)]
+        {
+            let free = (0..1_000).map(|n| n.to_string()).collect();
+            let mut groups = Groups { free, are_few, has_backlog, ..Groups::default() };
+            let quotas = groups.take_free("orders", 500);
+            assert_eq!(
+                (quotas.len(), quotas.iter().map(|it| it.n_messages).sum()),
+                (n_groups, 500)
+            );
+        }
+    }
 }
