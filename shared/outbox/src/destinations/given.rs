@@ -97,7 +97,7 @@ fn is_plain_url(url: &str) -> bool {
     has_only(url, "-_./:[]") && has_only(path, "-_./")
 }
 
-/// Finds `{x}`, `$x`, `$(x)`, `<x>` and `%x%`. The names of types, such as `Order$Paid` and `Event<Order>`, pass.
+/// Finds `{x}`, `$x`, `$(x)`, `<x>` and `%x%` where x names a source or a tenant. Other texts, such as `GET /orders/{id}`, may be meant.
 fn has_placeholder(text: &str) -> bool {
     let is_placeholder = |word: &str| match word.as_bytes() {
         [b'$' | b'<', first, ..] | [b'%', first, .., b'%'] => {
@@ -105,7 +105,12 @@ fn has_placeholder(text: &str) -> bool {
         }
         _ => false,
     };
-    text.contains(['{', '}']) || text.split([' ', '.', '/', ':', '-', '=']).any(is_placeholder)
+    let is_about_source = |word: &str| {
+        word.split(|c: char| !c.is_ascii_alphabetic())
+            .any(|part| part.eq_ignore_ascii_case("source") || part.eq_ignore_ascii_case("tenant"))
+    };
+    let mut words = text.split([' ', '.', '/', ':', '-', '=']);
+    words.any(|word| is_about_source(word) && (word.contains(['{', '}']) || is_placeholder(word)))
 }
 
 impl Given {

@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_wrong_placeholder_is_refused_in_every_text_at_the_start_and_at_a_reload() {
-        let wrong = "{tenant} {Source} {} {source source} {{source}} ${source} a${source} %{source} \
+        let wrong = "{tenant} {Source} {source source} {{source}} ${source} a${source} %{source} \
                      ${TENANT} $source $(source) <source> %TENANT_ID%";
         for text in TEXTS {
             let right = filled(text, PLACEHOLDER);
@@ -137,7 +137,9 @@ mod tests {
     fn text_that_only_resembles_a_placeholder_is_accepted() {
         Destinations::from_json(r#"{"a": "http://[::1]:4566/queue/1/a_b.fifo/"}"#).unwrap();
         let [.., detail_type] = TEXTS;
-        for text in ["Order$Paid", "Event<Order>", "< $5", "10% off", "%C3%A4"] {
+        for text in
+            ["Order$Paid", "Event<Order>", "< $5", "10% off", "%C3%A4", "GET /resource/{id}"]
+        {
             Destinations::from_json(&filled(detail_type, text)).unwrap();
         }
     }
