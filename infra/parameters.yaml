@@ -361,7 +361,7 @@ Groups:
       Setting: OUTBOX_CONCURRENCY
       # Not a Number, which cannot be left empty.
       Type: String
-      Add: From 1 to 256. The default is 64, or 16 for each source.
+      Add: From 1 to 256. The default is 64.
       Default: ""
       AllowedPattern: "^(0*([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-6]))?$"
       Cdk: { Type: number }

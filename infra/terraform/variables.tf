@@ -610,7 +610,7 @@ variable "batch_size" {
 }
 
 variable "concurrency" {
-  description = "Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to 256. The default is 64, or 16 for each source."
+  description = "Maximum parallel requests of a process. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to 256. The default is 64."
   type        = number
   default     = null
 

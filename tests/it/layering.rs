@@ -6,7 +6,15 @@ use std::path::Path;
 use serde_json::Value;
 
 /// They promise no API.
-const INTERNAL: [&str; 4] = ["outbox-runtime", "outbox-ops", "outbox-sources", "outbox-cli"];
+const INTERNAL: [&str; 7] = [
+    "outbox-advice",
+    "outbox-function",
+    "outbox-service",
+    "outbox-runtime",
+    "outbox-ops",
+    "outbox-sources",
+    "outbox-cli",
+];
 
 /// A crate that only these packages may name. The tests and examples may name everything.
 const ONLY_IN: &[(&str, &[&str])] = &[
@@ -19,11 +27,11 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("aws-sdk-eventbridgev2", &["outbox-publish"]),
     ("aws-sdk-cloudwatch", &["outbox-cli"]),
     ("aws-sdk-scheduler", &["outbox-cli"]),
-    ("prometheus-client", &["outbox-cli"]),
+    ("prometheus-client", &["outbox-service"]),
     ("aws-sdk-sns", &["outbox-publish"]),
     ("aws-sdk-secretsmanager", &["outbox-runtime"]),
     ("aws-sigv4", &["outbox-runtime"]),
-    ("aws-sdk-lambda", &["relay", "outbox-cli"]),
+    ("aws-sdk-lambda", &["outbox-function", "outbox-cli"]),
     ("aws-sdk-s3", &["outbox-s3"]),
     ("outbox-s3", &["outbox-archive", "outbox-publish"]),
     ("lambda_runtime", &["relay", "purge", "admin"]),
@@ -32,10 +40,19 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("opentelemetry", &["outbox-runtime", "outbox-publish"]),
     ("opentelemetry_sdk", &["outbox-runtime"]),
     ("opentelemetry-otlp", &["outbox-runtime"]),
-    ("outbox-archive", &["outbox-ops", "outbox-sources", "outbox-cli", "purge"]),
+    ("outbox-archive", &["outbox-ops", "outbox-cli", "purge"]),
     (
         "outbox-publish",
-        &["outbox-engine", "relay", "outbox-ops", "outbox-sources", "outbox-cli", "outbox-admin"],
+        &[
+            "outbox-engine",
+            "outbox-function",
+            "outbox-service",
+            "relay",
+            "outbox-ops",
+            "outbox-sources",
+            "outbox-cli",
+            "outbox-admin",
+        ],
     ),
     // The facades only keep released APIs, so nothing of ours may build on them.
     ("outbox-admin", &[]),
@@ -44,10 +61,40 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     // A crate for users would promise whatever it exposes of an internal one. Only the facades do, and they are checked.
     (
         "outbox-runtime",
-        &["outbox-ops", "outbox-sources", "outbox-cli", "outbox-lambda", "relay", "purge", "admin"],
+        &[
+            "outbox-ops",
+            "outbox-sources",
+            "outbox-function",
+            "outbox-service",
+            "outbox-cli",
+            "outbox-lambda",
+            "relay",
+            "purge",
+            "admin",
+        ],
     ),
-    ("outbox-sources", &["outbox-cli", "relay", "purge", "admin"]),
-    ("outbox-ops", &["outbox-sources", "outbox-cli", "outbox-admin", "relay", "purge", "admin"]),
+    (
+        "outbox-advice",
+        &[
+            "outbox-runtime",
+            "outbox-sources",
+            "outbox-ops",
+            "outbox-function",
+            "outbox-service",
+            "outbox-cli",
+            "relay",
+            "purge",
+            "admin",
+        ],
+    ),
+    (
+        "outbox-sources",
+        &["outbox-ops", "outbox-function", "outbox-service", "outbox-cli", "purge", "admin"],
+    ),
+    ("outbox-function", &["relay"]),
+    ("outbox-service", &["outbox-cli"]),
+    // Scheduling doesn't depend on the operator's verbs.
+    ("outbox-ops", &["outbox-service", "outbox-cli", "outbox-admin", "relay", "purge", "admin"]),
     ("outbox-cli", &["outbox-admin"]),
 ];
 

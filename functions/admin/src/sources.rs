@@ -5,7 +5,7 @@ use std::sync::Arc;
 use outbox_ops::{Failure, Reply};
 use outbox_runtime::Settings;
 use outbox_runtime::settings::{self, Migration, Role};
-use outbox_sources::{Catalogue, Place};
+use outbox_sources::{Catalogue, Outbox};
 
 const NAME_A_SOURCE: &str =
     r#"In an event, add "source": "NAME"; {"command": "sources"} lists them"#;
@@ -19,18 +19,28 @@ pub(crate) struct Sources {
 impl Sources {
     /// `None` with a single outbox.
     pub(crate) fn from_env(settings: &Settings, migration: Option<&Migration>) -> Option<Self> {
-        let catalogue = Catalogue::from_env(settings, Role::Admin)?;
+        let catalogue = Catalogue::of_sources(
+            settings::Sources::from_env()?,
+            settings.database.clone(),
+            &settings.schema,
+            Role::Admin,
+        );
         let as_owner = migration.zip(settings::Sources::from_env()).map(|(migration, sources)| {
-            Catalogue::new(sources, migration.database.clone(), &settings.schema, Role::Owner)
+            Catalogue::of_sources(
+                sources,
+                migration.database.clone(),
+                &settings.schema,
+                Role::Owner,
+            )
         });
         Some(Self { catalogue, as_owner })
     }
 
     pub(crate) async fn list(&self, for_migrate: bool) -> Result<Reply, Failure> {
-        Ok(Reply::new(&self.read(for_migrate, Catalogue::names).await?))
+        Ok(Reply::new(&self.read(for_migrate, outbox_ops::catalogue::names).await?))
     }
 
-    pub(crate) async fn find(&self, name: &str, for_migrate: bool) -> Result<Arc<Place>, Failure> {
+    pub(crate) async fn find(&self, name: &str, for_migrate: bool) -> Result<Arc<Outbox>, Failure> {
         self.read(for_migrate, async |catalogue: &Catalogue| catalogue.find(name).await).await
     }
 
@@ -39,13 +49,10 @@ impl Sources {
         for_migrate: bool,
         read: impl AsyncFn(&Catalogue) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        // An operator who tries again expects a new attempt.
-        self.catalogue.servers.forget_outages();
         match (Box::pin(read(&self.catalogue)).await, &self.as_owner) {
             (Err(failure), Some(as_owner))
                 if for_migrate && failure.code != "usage" && !failure.is_transient =>
             {
-                as_owner.servers.forget_outages();
                 Box::pin(read(as_owner)).await
             }
             (answer, _) => answer,

@@ -10,12 +10,15 @@ pub(crate) struct Event {
     pub(crate) is_doctor: bool,
     /// The source that the doctor checks.
     pub(crate) source: Option<String>,
+    /// The admin function that the commands in its advice go through.
+    pub(crate) suggest_via: Option<String>,
 }
 
 impl<'de> Deserialize<'de> for Event {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
         let source = event["source"].as_str().map(str::to_owned);
-        Ok(Self { is_doctor: event["command"] == "doctor", source })
+        let suggest_via = event["suggest_via"].as_str().map(str::to_owned);
+        Ok(Self { is_doctor: event["command"] == "doctor", source, suggest_via })
     }
 }

@@ -1,97 +1,77 @@
 //! The purge function: a timer invokes it, and it deletes dispatched messages past their retention.
 //!
-//! Settings are read and the pool built once at cold start, without a connection to anything. The
-//! program has no publisher in it: it cannot send a message, not even by mistake.
+//! Its start connects to nothing. The program has no publisher in it, so it cannot send a message even by mistake.
 
 mod doctor;
 mod event;
-mod failure;
-mod sources;
 
-use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
-use outbox_archive::Archive;
-use outbox_ops::{Purge, PurgeReport, Reply};
-use outbox_runtime::{Invocation, Metrics, Program, Settings, aws_config, claimed_by, logs};
-use outbox_store::{Schema, Store, TimeLimits};
+use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
+use outbox_advice::{Failure, scope};
+use outbox_ops::purger::{self, Purger};
+use outbox_ops::{Reply, catalogue};
+use outbox_runtime::settings::{Role, Sources};
+use outbox_runtime::{
+    Invocation, Metrics, Program, Settings, aws_config, claimed_by, logs, new_stack,
+};
+use outbox_sources::Catalogue;
+use outbox_store::{Store, TimeLimits};
 
 use crate::event::Event;
-use crate::failure::failure;
-use crate::sources::Sources;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::from_env(Program::Purge)?;
     logs::init(&settings.logs, logs::Stream::Stdout);
     let metrics = Metrics::new(&settings, Program::Purge);
-    if let Some(sources) = Sources::from_env(&settings, &metrics).await {
-        let handler = service_fn(|event| Box::pin(sources.invoke(event)));
-        return lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed);
-    }
-    let pool = outbox_runtime::pool(&settings.database)?;
-    let store = Store::new(pool, Schema::new(&settings.schema)?);
-    let archive = match settings.purge.archive.clone() {
-        Some(location) => Some(Archive::new(&aws_config().await, location)),
-        None => None,
-    };
-    let run_by = claimed_by(Program::Purge);
-    let purge = Purge {
-        store: &store,
-        retention: settings.purge.retention,
-        batch_size: settings.purge.batch_size,
-        archive: archive.as_ref(),
-        run_by: &run_by,
-    };
+    let catalogue = Catalogue::new(Sources::from_env(), &settings, Role::Admin);
+    let catalogue = &catalogue.map_err(|it| anyhow::anyhow!(it.message))?;
+    let aws = if settings.purge.archive.is_some() { Some(aws_config().await) } else { None };
+    let run_by = &claimed_by(Program::Purge);
+    let purger = Purger { catalogue, settings: &settings.purge, aws: aws.as_ref(), run_by };
 
-    let handler = service_fn(|event| invoke(&purge, &settings, &metrics, event));
-    lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed)
-}
-
-async fn invoke(
-    purge: &Purge<'_>,
-    settings: &Settings,
-    metrics: &Metrics,
-    event: LambdaEvent<Event>,
-) -> Result<Reply, Diagnostic> {
-    let _invocation = Invocation::begin(&event.context.request_id);
-    if event.payload.is_doctor {
-        let diagnosis = doctor::examine(purge.store, purge.archive, &settings.database);
-        return Ok(Reply::new(&Box::pin(diagnosis).await));
-    }
-    Ok(Reply::new(&run(purge, settings, metrics, &event.context).await?))
-}
-
-async fn run(
-    purge: &Purge<'_>,
-    settings: &Settings,
-    metrics: &Metrics,
-    context: &Context,
-) -> Result<PurgeReport, Diagnostic> {
-    let run = metrics.start();
-    let deadline = outbox_runtime::deadline(context.deadline);
-    let limits = TimeLimits::before(deadline, settings.relay.policy.deadline_margin);
-    // Whoever deploys without the setting has no archive, and would not notice.
-    let archive = purge.archive.map_or("none".to_owned(), |archive| archive.location().to_string());
-    let report = match purge.run(limits, |_| ()).await {
-        Ok(report) => report,
-        Err(error) => {
-            let failure = failure(&settings.database, &archive, &error);
-            if error.report.purged == 0 && outbox_runtime::new_stack::excuses(&failure.error_type) {
-                run.discard();
-                return Ok(error.report);
-            }
-            return Err(failure);
+    let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<Event>| {
+        let _invocation = Invocation::begin(&context.request_id);
+        if event.is_doctor {
+            let examine = async |store: &Store, settings: &Settings| {
+                let archive = purger::archive(&settings.purge, aws.as_ref());
+                Box::pin(doctor::examine(store, archive.as_ref(), &settings.database)).await
+            };
+            let diagnosis =
+                catalogue::examine(catalogue, event.source.as_deref(), &settings, examine);
+            return Ok(Reply::new(&scope::through(event.suggest_via, diagnosis).await));
         }
+        let deadline = outbox_runtime::deadline(context.deadline);
+        let limits = TimeLimits::before(deadline, settings.relay.policy.deadline_margin);
+        let answer = purge(&purger, limits, &metrics).await;
+        answer.map_err(|it| Diagnostic { error_type: it.code, error_message: it.message })
     };
-    outbox_runtime::new_stack::has_worked();
-    tracing::info!(
-        archive,
-        purged = report.purged,
-        archived = report.archived,
-        objects = report.objects,
-        drained = report.drained,
-        duration_ms = report.duration_ms,
-        "purge finished"
-    );
-    run.purged(report.purged);
-    Ok(report)
+    lambda_runtime::run(service_fn(|event| Box::pin(invoke(event))))
+        .await
+        .map_err(anyhow::Error::from_boxed)
+}
+
+/// One source that fails makes the invocation fail, but only after all others have had their turn.
+async fn purge(
+    purger: &Purger<'_>,
+    limits: TimeLimits,
+    metrics: &Metrics,
+) -> Result<Reply, Failure> {
+    let run = metrics.start();
+    let (report, result) =
+        match purger.catalogue.read_for_sweep().await.inspect_err(purger::log_failure) {
+            Ok(()) => {
+                let ended = purger.run(limits, async |_: &Store| Ok(true), |_, _| ()).await;
+                (ended.sum(), purger.log(&ended).and_then(|()| ended.check_all_visited()))
+            }
+            Err(failure) => (outbox_ops::PurgeReport::default(), Err(failure)),
+        };
+    match result {
+        Ok(()) => {
+            new_stack::has_worked();
+            run.purged(report.purged);
+        }
+        Err(failure) if report.purged == 0 && new_stack::excuses(&failure.code) => run.discard(),
+        Err(failure) => return Err(failure),
+    }
+    Ok(Reply::new(&report))
 }

@@ -8,7 +8,6 @@ use outbox_ops::{Diagnosis, Doctor, Finding, VerbError};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{probe_queue, wake_queue};
 use outbox_runtime::{SdkConfig, Settings, describe};
-use outbox_sources::Catalogue;
 use outbox_store::{Login, PROBE_DESTINATION, Store};
 use outbox_wake::WakeQueue;
 
@@ -29,19 +28,6 @@ pub(crate) async fn examine(
         findings.push(Finding::problem("network", advice));
     }
     findings.into()
-}
-
-/// The same for one source among many. Without a name, it checks only that the relay can list them.
-pub(crate) async fn examine_source(
-    catalogue: &Catalogue,
-    name: Option<&str>,
-    settings: &Settings,
-    aws: &SdkConfig,
-    deadline: Instant,
-) -> Diagnosis {
-    let examine_one =
-        async |store: &Store, settings: &Settings| examine(store, settings, aws, deadline).await;
-    catalogue.examine(name, settings, examine_one).await
 }
 
 async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &mut Vec<Finding>) {

@@ -216,8 +216,8 @@ export interface OutboxRelayProps {
    */
   readonly batchSize?: number;
   /**
-   * Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles. From 1 to
-   * 256. The default is 64, or 16 for each source.
+   * Maximum parallel requests of a process. The relay goes back to 16 for large messages, and for a destination that
+   * throttles. From 1 to 256. The default is 64.
    */
   readonly concurrency?: number;
   /**

@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::aws::sign_in;
 pub(crate) use merge::{Merge, size};
+use outbox_runtime::aws_access::sign_in;
 
 /// A line of the archive. A field that later releases added is optional.
 #[derive(Deserialize)]

@@ -6,9 +6,9 @@ use std::io::{self, IsTerminal};
 use std::process;
 
 use outbox_ops::{Failure, VerbError};
-use outbox_runtime::settings::{LogFormat, Role, Source, run_interval};
+use outbox_runtime::settings::{LogFormat, Role, Source, Sources, run_interval};
 use outbox_runtime::{Program, Settings, logs};
-use outbox_sources::{Catalogue, Place};
+use outbox_sources::{Catalogue, Outbox};
 use outbox_store::{Schema, Store};
 use tracing::level_filters::LevelFilter;
 
@@ -62,19 +62,19 @@ impl Context {
             (None, Some(_)) => Err(Failure::no_sources()),
             (Some(_), None) => Err(Failure::source_needed()),
             (Some(catalogue), Some(name)) => {
-                let place = Box::pin(catalogue.find(name)).await?;
-                self.on_source(&place, login)
+                let outbox = Box::pin(catalogue.find(name)).await?;
+                self.on_source(&outbox, login)
             }
         }
     }
 
     /// The same for one source, with its database, schema, targets and archive.
-    pub(crate) fn on_source(&self, place: &Place, login: Role) -> Result<Self, Failure> {
+    pub(crate) fn on_source(&self, outbox: &Outbox, login: Role) -> Result<Self, Failure> {
         Ok(Self {
-            settings: place.source.settings(&self.settings, login).map_err(Failure::usage)?,
-            schema: place.schema.clone(),
+            settings: outbox.source.settings(&self.settings, login).map_err(Failure::usage)?,
+            schema: outbox.schema.clone(),
             role: self.role,
-            source: Some(place.source.clone()),
+            source: Some(outbox.source.clone()),
         })
     }
 
@@ -90,7 +90,13 @@ impl Context {
 
     /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.
     pub(crate) fn catalogue(&self, role: Role) -> Option<Catalogue> {
-        Catalogue::from_env(&self.settings, role).filter(|_| self.source.is_none())
+        let sources = Sources::from_env().filter(|_| self.source.is_none())?;
+        Some(Catalogue::of_sources(
+            sources,
+            self.settings.database.clone(),
+            &self.settings.schema,
+            role,
+        ))
     }
 
     /// What a failed command means to the user.
@@ -100,7 +106,7 @@ impl Context {
 
     /// What a failed statement means to the user.
     pub(crate) fn store_failure(&self, error: &outbox_store::Error) -> Failure {
-        Failure::of_store(&self.settings.database, error).with_grant_hint(error, self.role)
+        self.settings.database.failure(error, self.role)
     }
 }
 

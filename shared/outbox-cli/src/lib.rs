@@ -1,4 +1,4 @@
-//! The program `outbox`: the operator's verbs, the relay as a service, and the console.
+//! The program `outbox`: the operator's verbs and the console.
 //!
 //! **This crate is internal, and any release may change it.** The package `outbox-admin` installs the program.
 //!
@@ -7,18 +7,16 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod all_sources;
 mod archive;
 mod args;
-mod aws;
 mod backend;
 mod colour;
 mod console;
 mod context;
 mod exit;
-mod fleet;
 mod output;
 mod prompt;
-mod service;
 mod signals;
 mod source;
 mod verbs;
@@ -33,11 +31,9 @@ use outbox_ops::Failure;
 use crate::args::{Args, Verb};
 use crate::exit::Exit;
 use crate::output::Output;
-pub use crate::service::metrics::{ServiceMetric, service_metrics};
-use crate::service::{health, relay};
 use crate::verbs::{
-    bench, commit_order, doctor, enqueue, erase, list, manual, migrate, operation, pause, purge,
-    replay, settings, show, status, tail, verify,
+    bench, commit_order, doctor, enqueue, erase, health, list, manual, migrate, operation, pause,
+    purge, relay, replay, settings, show, status, tail, verify,
 };
 
 /// The verbs, their options and their help.

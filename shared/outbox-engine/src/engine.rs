@@ -100,8 +100,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         report.counts.duration_ms =
             u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
         report.log();
-        self.record(&report, error.as_ref(), times).await;
-        FinishedRun { report, error }
+        let is_recorded = self.record(&report, error.as_ref(), times).await;
+        FinishedRun { report, error, is_recorded }
     }
 
     async fn drain(
@@ -141,13 +141,13 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         }
     }
 
-    /// Writes the run's row for `outbox status`. This never fails the run or keeps it past its deadline.
-    async fn record(&self, report: &FullReport, error: Option<&Error>, times: Times) {
+    /// Writes the run's row for `outbox status`, and returns whether it did. This never fails the run or keeps it past its deadline.
+    async fn record(&self, report: &FullReport, error: Option<&Error>, times: Times) -> bool {
         let error = error.map(Error::store);
         let is_database_away = error.is_some_and(outbox_store::Error::leaves_nothing_to_write_to);
         // If the run has counts, it is worth one more try: the database may be back.
         if is_database_away && report.counts.claimed + report.expired == 0 {
-            return;
+            return false;
         }
         let own_fault = report.own_fault.as_ref().map(|fault| fault.code.as_str());
         let run = EndedRun {
@@ -157,8 +157,9 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             error_code: error.map(outbox_store::Error::code).or(own_fault),
             report,
         };
-        if let Err(error) = within(times.query_until, self.calls.store.record_run(&run)).await {
+        within(times.query_until, self.calls.store.record_run(&run)).await.unwrap_or_else(|error| {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
-        }
+            false
+        })
     }
 }

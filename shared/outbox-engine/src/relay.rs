@@ -82,7 +82,7 @@ impl<P: Publish> Relay<P> {
         deadline: Option<Instant>,
         stop: &CancellationToken,
     ) -> Result<FullReport, Error> {
-        let FinishedRun { report, error } = self.run_and_report(linger, deadline, stop).await;
+        let FinishedRun { report, error, .. } = self.run_and_report(linger, deadline, stop).await;
         error.map_or(Ok(report), Err)
     }
 
@@ -98,6 +98,12 @@ impl<P: Publish> Relay<P> {
         stop: &CancellationToken,
     ) -> FinishedRun {
         self.engine.run(linger, deadline.map(Into::into), stop).await
+    }
+
+    /// Replaces the policy for the next runs.
+    #[doc(hidden)]
+    pub fn set_policy(&mut self, policy: RunPolicy) {
+        self.engine.calls.policy = policy;
     }
 
     /// Like [`Relay::run_and_report`], for a relay that takes turns with others. It never lingers, and starts nothing after

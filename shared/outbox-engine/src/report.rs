@@ -55,6 +55,10 @@ pub struct FullReport {
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
+    /// Whether the table had no unfinished message at the end, not even a scheduled one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_idle: bool,
     /// Only for the run's row in `outbox.run`.
     #[serde(skip)]
     pub(crate) by_destination: BTreeMap<String, Figures>,
@@ -69,6 +73,9 @@ pub struct FinishedRun {
     pub report: FullReport,
     /// Set if the database failed.
     pub error: Option<Error>,
+    /// Whether the run's row was written, which shows that the database takes writes.
+    #[doc(hidden)]
+    pub is_recorded: bool,
 }
 
 impl FullReport {

@@ -344,8 +344,13 @@ pub const RUN_FAILURES: &[Row] = &[
     },
     Row {
         codes: "out_of_time",
-        meaning: "the admin function stopped before its deadline",
-        advice: "repeat the command, or use the command line",
+        meaning: "the admin function stopped before its deadline, or the purge had no time for some sources",
+        advice: "repeat the command, or use the command line. For the purge, divide the sources among several stacks",
+    },
+    Row {
+        codes: "empty_catalogue",
+        meaning: "OUTBOX_SOURCES lists no valid source",
+        advice: "run its query with the same login. Row security may hide the rows",
     },
     Row {
         codes: "wake_failed",

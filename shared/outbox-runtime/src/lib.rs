@@ -21,6 +21,7 @@
 //! Nothing here prints a password or a connection URL, at any log level: not in a message, not in an
 //! error's text or source, not in a `Debug` form.
 
+pub mod aws_access;
 mod connect;
 mod file;
 mod invocation;

@@ -11,9 +11,9 @@ use crate::settings::stack_created_at;
 
 const SET_UP_TIME: Duration = Duration::from_hours(2);
 
-/// How a run fails while the security group, the logins, the schema or the grants are missing.
-const SET_UP_CODES: [&str; 4] =
-    ["database_unreachable", "database_sign_in", "schema_version", "42501"];
+/// How a run fails while the security group, the logins, the schema, the grants or the first source are missing.
+const SET_UP_CODES: [&str; 5] =
+    ["database_unreachable", "database_sign_in", "schema_version", "42501", "empty_catalogue"];
 
 static HAS_WORKED: AtomicBool = AtomicBool::new(false);
 

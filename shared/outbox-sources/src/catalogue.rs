@@ -1,16 +1,23 @@
 //! Reads the list of sources: from the setting, from its file, or with its query.
 
-use std::sync::{Arc, Mutex};
+use std::cell::RefCell;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use outbox_ops::{Failure, SourceNames};
-use outbox_runtime::settings::{Role, SourceList, Sources};
-use outbox_runtime::{Database, Settings};
+use outbox_advice::Failure;
+use outbox_runtime::settings::{Role, Source, SourceList, Sources};
+use outbox_runtime::{Database, Settings, describe, logs};
+use outbox_store::{Schema, Store};
 use serde_json::Value;
 
-use crate::listing::{Listing, Place};
-use crate::lock;
-use crate::servers::Servers;
+use crate::connections::Connections;
+use crate::listing::{Listing, Outbox, UNNAMED};
+
+/// The code of a list without a valid source.
+pub const EMPTY_CATALOGUE: &str = "empty_catalogue";
+
+/// Wrong entries that are logged for one list. `outbox status` names them all.
+const MOST_LOGGED: usize = 20;
 
 /// How long wakes rely on a list that has their sources.
 const KEEP_FOR: Duration = Duration::from_mins(1);
@@ -35,13 +42,15 @@ const SYNTAX_ERROR: &str = "42601";
 
 /// The sources of a program, and its connections to them.
 pub struct Catalogue {
-    /// Lends out the connections.
-    pub servers: Servers,
-    sources: Sources,
+    /// The connections to the sources.
+    pub connections: Connections,
+    /// Which of a source's logins it uses.
+    pub role: Role,
+    /// `None` for a single outbox, whose list never changes.
+    pub sources: Option<Sources>,
     base: Database,
     schema: String,
-    pub(crate) role: Role,
-    known: Mutex<Option<Known>>,
+    known: RefCell<Option<Known>>,
 }
 
 /// The times are the wall clock's, because the monotonic one may stand still in a frozen function.
@@ -54,21 +63,62 @@ struct Known {
     waited_at: SystemTime,
 }
 
+impl Known {
+    fn new(listing: Arc<Listing>, read_at: SystemTime) -> Self {
+        Self { listing, read_at, failed_at: None, waited_at: read_at }
+    }
+}
+
 impl Catalogue {
-    /// `None` with a single outbox. It connects to nothing yet.
-    pub fn from_env(settings: &Settings, role: Role) -> Option<Self> {
-        Some(Self::new(Sources::from_env()?, settings.database.clone(), &settings.schema, role))
+    /// The sources of the settings, or their single outbox. It connects to nothing yet.
+    ///
+    /// # Errors
+    /// As [`Catalogue::single`].
+    pub fn new(sources: Option<Sources>, settings: &Settings, role: Role) -> Result<Self, Failure> {
+        match sources {
+            Some(sources) => {
+                Ok(Self::of_sources(sources, settings.database.clone(), &settings.schema, role))
+            }
+            None => Self::single(settings, role),
+        }
     }
 
     /// A query runs on `base`. The sources get `base` and `schema`, except for what they name themselves.
-    pub fn new(sources: Sources, base: Database, schema: &str, role: Role) -> Self {
-        let servers = Servers::new(sources.n_at_once);
-        Self { servers, sources, base, schema: schema.to_owned(), role, known: Mutex::default() }
+    pub fn of_sources(sources: Sources, base: Database, schema: &str, role: Role) -> Self {
+        let connections = Connections::new(sources.n_at_once);
+        let schema = schema.to_owned();
+        Self { connections, role, sources: Some(sources), base, schema, known: RefCell::default() }
     }
 
-    /// The settings that it was made from.
-    pub fn settings(&self) -> &Sources {
-        &self.sources
+    /// A list of one unnamed source.
+    ///
+    /// # Errors
+    /// If the schema's name is invalid, or the certificate authorities can't be read.
+    pub fn single(settings: &Settings, role: Role) -> Result<Self, Failure> {
+        let database = settings.database.clone();
+        let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
+        let kept = Some(Store::new(outbox_runtime::pool(&database)?, schema.clone()));
+        let outbox = Arc::new(Outbox { source: Source::default(), database, schema, kept });
+        let listing =
+            Listing { outboxes: [(UNNAMED.to_owned(), outbox)].into(), ..Listing::default() };
+        Ok(Self {
+            connections: Connections::new(1),
+            role,
+            sources: None,
+            base: settings.database.clone(),
+            schema: settings.schema.clone(),
+            known: RefCell::new(Some(Known::new(Arc::new(listing), SystemTime::now()))),
+        })
+    }
+
+    /// Whether it was made for a single outbox.
+    pub fn is_single(&self) -> bool {
+        self.sources.is_none()
+    }
+
+    /// A single outbox, on the connections that it keeps.
+    pub fn single_store(&self) -> Option<Store> {
+        self.last().outboxes.get(UNNAMED)?.kept.clone()
     }
 
     /// Reads the list now.
@@ -76,12 +126,11 @@ impl Catalogue {
     /// # Errors
     /// If the file or the query fails, or has too many sources.
     pub async fn read(&self) -> Result<Arc<Listing>, Failure> {
+        let Some(sources) = &self.sources else { return Ok(self.last()) };
         let read_at = SystemTime::now();
-        let listing = match self
-            .sources
-            .list()
-            .map_err(|it| Failure::usage(format!("cannot list the sources: {it}")))?
-        {
+        let list =
+            sources.list().map_err(|it| Failure::usage(format!("cannot list the sources: {it}")));
+        let listing = match list? {
             SourceList::Entries(entries) => self.check(entries.into_iter())?,
             SourceList::Query(query) => {
                 let rows = Box::pin(self.query(&query)).await?;
@@ -90,29 +139,32 @@ impl Catalogue {
                 )?
             }
         };
-        if listing.is_empty() && self.last().is_none_or(|last| !last.is_empty()) {
-            tracing::warn!("the list of sources is empty, so nothing is sent");
-        }
-        *lock(&self.known) = Some(Known {
-            listing: Arc::clone(&listing),
-            read_at,
-            failed_at: None,
-            waited_at: read_at,
-        });
+        self.known.replace(Some(Known::new(Arc::clone(&listing), read_at)));
         Ok(listing)
     }
 
-    /// Reads the list now, for a client that visits the sources one by one.
+    /// Reads the list for a relay's or a purge's sweep, and logs the entries that have become wrong.
     ///
     /// # Errors
-    /// As [`Catalogue::read`].
-    pub async fn names(&self) -> Result<SourceNames, Failure> {
-        Ok(self.read().await?.names(self.sources.n_at_once))
+    /// As [`Catalogue::read`], or if no source is left to visit.
+    pub async fn read_for_sweep(&self) -> Result<(), Failure> {
+        let before = self.last();
+        let listing = self.read().await?;
+        let new = listing.broken.iter().filter(|(name, _)| !before.broken.contains_key(*name));
+        for (name, error) in new.take(MOST_LOGGED) {
+            logs::about_source(name, || tracing::error!(error, "source is defined wrongly"));
+        }
+        if listing.outboxes.is_empty() {
+            let message = "OUTBOX_SOURCES lists no valid source; check its entries, and that row security \
+                           doesn't hide them from this login";
+            return Err(Failure::new(EMPTY_CATALOGUE, message.to_owned()));
+        }
+        Ok(())
     }
 
-    /// The list that was read last. Sweeps fall back on it while the catalogue is down.
-    pub fn last(&self) -> Option<Arc<Listing>> {
-        lock(&self.known).as_ref().map(|known| Arc::clone(&known.listing))
+    /// The list that was read last, or an empty one. Sweeps fall back on it while the catalogue is down.
+    pub fn last(&self) -> Arc<Listing> {
+        self.known.borrow().as_ref().map(|known| Arc::clone(&known.listing)).unwrap_or_default()
     }
 
     /// A list for serving these sources at once. It is read again if it is old or lacks one of them. If that fails or is slow,
@@ -124,7 +176,7 @@ impl Catalogue {
         &self,
         mut names: impl Iterator<Item = &'a str>,
     ) -> Result<Arc<Listing>, Failure> {
-        let known = lock(&self.known).clone();
+        let known = self.known.borrow().clone();
         let Some(Known { listing, read_at, failed_at, waited_at }) = known else {
             return self.read().await;
         };
@@ -142,7 +194,7 @@ impl Catalogue {
             Err(_) => "no answer within a second".to_owned(),
         };
         tracing::warn!(error, "could not list the sources, so the last list is used");
-        if let Some(known) = &mut *lock(&self.known) {
+        if let Some(known) = &mut *self.known.borrow_mut() {
             known.failed_at = Some(SystemTime::now());
             known.waited_at = if waits_in_full { SystemTime::now() } else { waited_at };
         }
@@ -153,11 +205,14 @@ impl Catalogue {
     ///
     /// # Errors
     /// As [`Catalogue::read`] and [`Listing::find`].
-    pub async fn find(&self, name: &str) -> Result<Arc<Place>, Failure> {
-        let known =
-            lock(&self.known).clone().filter(|known| is_within(known.read_at, KEEP_FOR_OPERATORS));
+    pub async fn find(&self, name: &str) -> Result<Arc<Outbox>, Failure> {
+        let known = self
+            .known
+            .borrow()
+            .clone()
+            .filter(|known| is_within(known.read_at, KEEP_FOR_OPERATORS));
         match known.and_then(|known| known.listing.find(name).ok()) {
-            Some(place) => Ok(place),
+            Some(outbox) => Ok(outbox),
             None => self.read().await?.find(name),
         }
     }
@@ -178,15 +233,16 @@ impl Catalogue {
     async fn query(&self, query: &str) -> Result<Vec<String>, Failure> {
         let limit = i64::try_from(Sources::MAX + 1).unwrap_or(i64::MAX);
         let rows = async {
-            let slot = self.servers.enter(&self.base).await?;
+            let (pool, _slot) = self.connections.connect(&self.base).await?;
             let rows =
-                tokio::time::timeout(ANSWER_WITHIN, slot.pool().read_catalogue(query, limit)).await;
-            slot.close().await;
+                tokio::time::timeout(ANSWER_WITHIN, pool.connections.read_catalogue(query, limit))
+                    .await;
+            pool.connections.close().await;
             let rows = rows.unwrap_or(Err(outbox_store::Error::Timeout(ANSWER_WITHIN)));
             rows.map_err(|error| match error.code() {
                 // The server quotes the query, which may hold a password.
                 SYNTAX_ERROR => Failure::usage("it has a syntax error; try it in psql, and leave out any comment after its end"),
-                _ => Failure::of_store(&self.base, &error),
+                _ => describe(&self.base, &error).into(),
             })
         };
         rows.await.map_err(|mut failure| {

@@ -1,48 +1,36 @@
-//! The layer that lets one program serve many outboxes, the *sources*. Everything below it serves one.
+//! Decides which outbox is visited when, and makes the visits. A single outbox is a list of one unnamed source.
 //!
 //! **This crate is internal, and any release may change it.**
 //!
 //! ```text
-//! catalogue.rs   reads the list of sources, and keeps it for a minute
-//!   listing.rs   checks the entries, and finds each one's database
-//!   names.rs     the list for a client that visits the sources one by one
-//! servers.rs     lends out connections: a few for each server, closed when nobody needs them
-//!   outages.rs   remembers what just failed to connect
-//! visitor.rs     gives one source a turn of the relay engine
-//!   totals.rs    adds the turns up
-//! purge.rs       purges all sources
-//! doctor.rs      a function's checks of one source
-//! wake.rs        the body of a wake that names its source
+//! scheduler.rs     makes every decision, without I/O or a clock
+//! driver.rs        carries the decisions out, for a relay, a purge or a command
+//! catalogue.rs     reads the list of sources
+//!   listing.rs     checks the entries, and finds each one's database
+//! connections.rs   opens and closes connections
+//! visitor.rs       the relay's visit
+//!   totals.rs      adds those visits up, and names the worst sources
+//! wake.rs          the body of a wake that names its source
 //! ```
 //!
 //! Its futures are not spawned. They run side by side in their caller's task.
 
 mod catalogue;
-mod doctor;
+mod connections;
+mod driver;
 mod listing;
-mod names;
-mod outages;
-#[cfg(feature = "purge")]
-mod purge;
-mod servers;
+pub mod scheduler;
 #[cfg(feature = "relay")]
 mod totals;
 #[cfg(feature = "relay")]
 mod visitor;
 pub mod wake;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-pub use catalogue::Catalogue;
-pub use listing::{Listing, Place};
-#[cfg(feature = "purge")]
-pub use purge::{PurgeAll, Purged};
-pub use servers::{Servers, Slot};
+pub use catalogue::{Catalogue, EMPTY_CATALOGUE};
+pub use connections::{Connections, Slot};
+pub use driver::{Driver, Host, about_source, of_source};
+pub use listing::{Listing, Outbox, UNNAMED};
 #[cfg(feature = "relay")]
-pub use totals::Totals;
+pub use totals::{Health, Totals, Trouble};
 #[cfg(feature = "relay")]
-pub use visitor::{OVERRUN, TURNS_AT_ONCE, Turn, Visitor};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+pub use visitor::{Terms, Turn, Visitor, run_failure};

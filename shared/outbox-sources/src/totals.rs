@@ -1,88 +1,174 @@
-//! Adds up the visits to many sources, so that the number of metrics and log lines doesn't grow with them.
+//! Adds up the relay's visits, so that the number of metrics and log lines doesn't grow with the sources.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::{Duration, Instant};
 
+use outbox_advice::Failure;
 use outbox_engine::FullReport;
-use outbox_ops::{Failure, naming_source};
-use outbox_runtime::logs;
 use outbox_store::DueDestination;
 
+use crate::listing::{Listing, UNNAMED};
+use crate::scheduler::{Name, Outcome};
 use crate::visitor::Turn;
 
 /// Failures that get a log line of their own, in one sweep. `outbox status` names them all.
 const MOST_LOGGED: usize = 20;
 
-/// The counts of all visits, and the state of each source after its latest visit.
+/// Sources that are named for each cause.
+const MOST_NAMED: usize = 10;
+
+/// How long a source is named after a message of its died.
+const DEAD_NAMED_FOR: Duration = Duration::from_mins(10);
+
+/// The counts of all visits, and the backlog of each source after its latest visit.
 #[derive(Default)]
 pub struct Totals {
     sum: FullReport,
-    due: HashMap<String, Vec<DueDestination>>,
+    due: HashMap<Name, Vec<DueDestination>>,
     /// The sources whose latest visit did not show that nothing is left.
-    undrained: HashSet<String>,
+    undrained: HashSet<Name>,
+    /// How many messages died, and when the last did.
+    dead: HashMap<Name, (u64, Instant)>,
     n_logged: usize,
-    /// The sources whose latest visit failed.
-    pub failed: BTreeMap<String, Failure>,
     /// Visits that succeeded.
     pub n_visits: u64,
 }
 
+/// The state of many sources, in a size that doesn't depend on their number.
+#[derive(Debug, Default)]
+pub struct Health {
+    /// All that are listed.
+    pub n_sources: usize,
+    /// Those that fail or are overdue.
+    pub n_unvisited: usize,
+    /// Those that are defined wrongly.
+    pub n_invalid: usize,
+    /// The worst sources for each cause.
+    pub worst: Vec<Trouble>,
+}
+
+/// Why a source needs attention.
+#[derive(Debug, PartialEq)]
+pub struct Trouble {
+    /// Its name.
+    pub source: String,
+    /// One of a few words.
+    pub cause: &'static str,
+    /// Seconds or a count.
+    pub value: f64,
+}
+
 impl Totals {
     /// Counts a visit.
-    pub fn add(&mut self, name: &str, turn: &Turn) {
-        let (sum, report) = (&mut self.sum, &turn.report);
-        sum.add_counts(report);
-        sum.own_fault = sum.own_fault.take().or(report.own_fault.clone());
+    pub fn add(&mut self, name: &Name, Turn { report, outcome, .. }: &Turn) {
+        let is_served = matches!(outcome, Outcome::Done { .. } | Outcome::More);
+        self.n_visits += u64::from(is_served);
+        if &**name == UNNAMED {
+            return self.sum.clone_from(report);
+        }
+        self.sum.add_counts(report);
+        self.sum.own_fault = self.sum.own_fault.take().or(report.own_fault.clone());
         if !report.counts.destinations.is_empty() {
-            self.due.insert(name.to_owned(), report.counts.destinations.clone());
+            self.due.insert(name.clone(), report.counts.destinations.clone());
         } else if report.counts.oldest_due_seconds.is_some() {
             self.due.remove(name);
         }
-        if report.counts.drained {
+        if is_served && report.counts.drained {
             self.undrained.remove(name);
         } else {
-            self.undrained.insert(name.to_owned());
+            self.undrained.insert(name.clone());
         }
-        if let Some(failure) = &turn.failure {
-            self.fail(name, failure);
-        } else {
-            self.failed.remove(name);
-            self.n_visits += 1;
+        if report.counts.dead > 0 {
+            let n_before = self.dead.get(name).map_or(0, |(n_dead, _)| *n_dead);
+            self.dead.insert(name.clone(), (n_before + report.counts.dead, Instant::now()));
         }
     }
 
-    /// Notes a source that could not be served, and logs it unless it has failed the same way before.
-    pub fn fail(&mut self, name: &str, failure: &Failure) {
-        let before = self.failed.insert(name.to_owned(), failure.clone());
-        if before.is_none_or(|before| before.code != failure.code) && self.n_logged < MOST_LOGGED {
-            self.n_logged += 1;
-            logs::about_source(name, || {
-                tracing::error!(
-                    error.r#type = failure.code,
-                    error = naming_source(&failure.message, Some(name)),
-                    "source failed"
-                );
-            });
+    /// Logs the failure of the source in scope, unless this sweep has logged too many.
+    pub fn log_failure(&mut self, failure: &Failure) {
+        self.n_logged += 1;
+        if self.n_logged <= MOST_LOGGED {
+            tracing::error!(error.r#type = failure.code, error = failure.message, "source failed");
         }
     }
 
-    /// Forgets the sources that have been removed, and allows new log lines.
-    pub fn start_sweep(&mut self, exists: impl Fn(&str) -> bool) {
+    /// Forgets the sources that are no longer served, and allows new log lines.
+    pub fn start_sweep(&mut self, listing: &Listing) {
         self.n_logged = 0;
-        self.due.retain(|name, _| exists(name));
-        self.undrained.retain(|name| exists(name));
-        self.failed.retain(|name, _| exists(name));
+        self.due.retain(|name, _| listing.outboxes.contains_key(&**name));
+        self.undrained.retain(|name| listing.outboxes.contains_key(&**name));
+        self.dead.retain(|_, (_, at)| at.elapsed() < DEAD_NAMED_FOR);
+    }
+
+    /// The report of a single outbox's latest visit.
+    pub fn of_single(&self) -> FullReport {
+        self.sum.clone()
     }
 
     /// The sum. Its age is the worst one, and it lists a destination once for each source that has due messages there.
-    pub fn report(&self) -> FullReport {
+    pub fn of_sources(&self) -> FullReport {
         let mut report = self.sum.clone();
         report.counts.destinations = self.due.values().flatten().cloned().collect();
         let ages = report.counts.destinations.iter().map(|due| due.oldest_due_seconds);
         report.counts.oldest_due_seconds = (self.n_visits > 0).then(|| ages.fold(0.0, f64::max));
         report.counts.drained =
-            self.due.is_empty() && self.failed.is_empty() && self.undrained.is_empty();
+            self.n_visits > 0 && self.due.is_empty() && self.undrained.is_empty();
         report
     }
+
+    /// `unvisited` comes from the scheduler. Its newest are named, so that old failures can't hide a new one.
+    #[expect(clippy::cast_precision_loss, reason = "counts for a gauge")]
+    pub fn health(&self, listing: &Listing, unvisited: &BTreeMap<Name, Duration>) -> Health {
+        let mut newest: Vec<_> = unvisited.iter().collect();
+        newest.sort_by_key(|(_, age)| **age);
+        let newest = newest.into_iter().map(|(name, age)| (&**name, age.as_secs_f64()));
+        let dead = self.dead.iter().map(|(name, (n_dead, _))| (&**name, *n_dead as f64));
+        let worst = [
+            first("unvisited", newest),
+            first("invalid", listing.broken.keys().map(|name| (&**name, 1.0))),
+            largest("dead_messages", dead),
+            self.worst("backlog_age", |due| long_wait(due).filter(|_| !due.paused)),
+            self.worst("paused", |due| long_wait(due).filter(|_| due.paused)),
+            self.worst("held_groups", |due| {
+                (due.held_groups > 0).then_some(due.held_groups as f64)
+            }),
+            self.worst("breaker_open", |due| (due.breaker.is_open() && !due.paused).then_some(1.0)),
+        ];
+        Health {
+            n_sources: listing.outboxes.len() + listing.broken.len(),
+            n_unvisited: unvisited.len(),
+            n_invalid: listing.broken.len(),
+            worst: worst.into_iter().flatten().collect(),
+        }
+    }
+
+    /// A source's value is that of its worst destination.
+    fn worst(
+        &self,
+        cause: &'static str,
+        value: fn(&DueDestination) -> Option<f64>,
+    ) -> Vec<Trouble> {
+        let values = self.due.iter().filter_map(|(name, due)| {
+            Some((&**name, due.iter().filter_map(value).reduce(f64::max)?))
+        });
+        largest(cause, values)
+    }
+}
+
+/// A shorter wait is normal, and would in time give every source a series.
+fn long_wait(due: &DueDestination) -> Option<f64> {
+    (due.oldest_due_seconds >= 60.0).then_some(due.oldest_due_seconds)
+}
+
+fn largest<'a>(cause: &'static str, values: impl Iterator<Item = (&'a str, f64)>) -> Vec<Trouble> {
+    let mut values: Vec<_> = values.collect();
+    values.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(b.0)));
+    first(cause, values.into_iter())
+}
+
+fn first<'a>(cause: &'static str, values: impl Iterator<Item = (&'a str, f64)>) -> Vec<Trouble> {
+    let named = values.take(MOST_NAMED);
+    named.map(|(source, value)| Trouble { source: source.to_owned(), cause, value }).collect()
 }
 
 #[cfg(test)]
@@ -95,10 +181,22 @@ mod tests {
         for (source, drained, are_all_drained) in
             [("a", false, false), ("b", true, false), ("a", true, true)]
         {
-            let mut turn = Turn::default();
+            let mut turn =
+                Turn { report: FullReport::default(), outcome: Outcome::DONE, is_recorded: true };
             turn.report.counts.drained = drained;
-            totals.add(source, &turn);
-            assert_eq!(totals.report().counts.drained, are_all_drained);
+            totals.add(&source.into(), &turn);
+            assert_eq!(totals.of_sources().counts.drained, are_all_drained);
         }
+    }
+
+    #[test]
+    fn of_a_thousand_unvisited_sources_the_ten_newest_are_named() {
+        let unvisited = (0..1_000).map(|n| (n.to_string().into(), Duration::from_secs(1_000 - n)));
+        let health = Totals::default().health(&Listing::default(), &unvisited.collect());
+        assert_eq!((health.n_unvisited, health.worst.len()), (1_000, 10));
+        assert_eq!(
+            health.worst[0],
+            Trouble { source: "999".to_owned(), cause: "unvisited", value: 1.0 }
+        );
     }
 }

@@ -1,72 +1,85 @@
-//! A visit to one source: one cheap query, and a turn of the relay engine unless the source is idle.
+//! The relay's visit to an outbox.
 //!
-//! A turn starts nothing after a second, so a source with a backlog keeps nobody waiting for long. Its caller queues it again.
+//! One of many sources gets a cheap query, and then a turn of a second unless it is idle. A single outbox has nobody to make way for, so
+//! it gets a whole run.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy};
-use outbox_engine::{FinishedRun, FullReport, Progress, Relay, RunReport};
-use outbox_ops::Failure;
+use outbox_advice::Failure;
+use outbox_engine::{Error, FinishedRun, FullReport, Progress, Relay, RunReport};
 use outbox_publish::Publish;
+use outbox_runtime::Database;
 use outbox_runtime::settings::run_interval;
-use outbox_store::{EndedRun, Function, Store};
-use tokio::sync::Semaphore;
+use outbox_store::{EndedRun, Function, NextWake, Store};
 use tokio_util::sync::CancellationToken;
 
-use crate::listing::Place;
-use crate::lock;
-use crate::servers::{Servers, Slot};
+use crate::connections::{Connections, Slot};
+use crate::driver::Driver;
+use crate::listing::Outbox;
+use crate::scheduler::{Outcome, Visit};
 
 const TURN: Duration = Duration::from_secs(1);
-
-/// A turn that lasts this long only waits for answers. That must not keep the sources of other servers waiting.
-pub const OVERRUN: Duration = Duration::from_millis(1_500);
 
 /// A visit gives up whatever is still under way after this long.
 const LONGEST_VISIT: Duration = Duration::from_secs(40);
 
-/// This interval keeps a turn from polling. It scans after each claim anyway, and a poll during a mark would open a second connection.
-const RARELY: Duration = LONGEST_VISIT;
-
-/// Turns at once, over all servers. They share the memory that one run would have.
-pub const TURNS_AT_ONCE: u8 = 8;
+/// A query leaves this much time before the deadline.
+const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 
 /// Engines that are kept between turns. Each remembers which groups are next, so that none starves in a backlog.
 const ENGINES_KEPT: usize = 256;
 
-type Observer = Arc<dyn Fn(Progress<'_>) + Send + Sync>;
+const ROLE: Option<&str> = Some("outbox_relay");
 
-/// Relays the messages of any source.
+/// Relays the messages of any outbox.
 pub struct Visitor<P> {
+    /// One more destination for every outbox: that of `outbox verify`.
+    pub probe: Option<Destination>,
+    /// The longest gap between two visits, which is recorded for `outbox status`.
+    pub run_interval: Option<Duration>,
+    /// It is called at each step of the engine.
+    pub observer: Arc<dyn Fn(Progress<'_>) + Send + Sync>,
     publisher: P,
     destinations: Destinations,
-    extra: Option<Destination>,
     policy: RunPolicy,
     claimed_by: String,
-    run_interval: Option<Duration>,
-    observer: Observer,
-    stop: CancellationToken,
-    turns: Semaphore,
     /// The one used last is at the end.
-    engines: Mutex<VecDeque<(Arc<Place>, Relay<P>)>>,
+    engines: RefCell<VecDeque<(Arc<Outbox>, Relay<P>)>>,
+}
+
+/// What the host says about one visit.
+pub struct Terms<'a> {
+    /// What the scheduler asked for.
+    pub visit: &'a Visit,
+    /// It grants the turn.
+    pub driver: &'a Driver,
+    /// They lead to the outbox.
+    pub connections: &'a Connections,
+    /// Gives a connection up early, because other wakes wait behind this one.
+    pub connect_within: Option<Duration>,
+    /// False if a timer has caused the visit.
+    pub is_woken: bool,
+    /// How long a single outbox is polled.
+    pub linger: Duration,
+    /// When everything must have ended.
+    pub deadline: Option<Instant>,
+    /// Ends the visit once its requests are answered and marked.
+    pub stop: &'a CancellationToken,
 }
 
 /// How a visit went.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Turn {
     /// What it did, and what is still due.
     pub report: FullReport,
-    /// Why it failed.
-    pub failure: Option<Failure>,
-    /// Whether nothing waits there, not even for later.
-    pub is_idle: bool,
-    /// Whether it was still sending when its time ended.
-    pub has_more: bool,
-    /// How long it kept its slot, without the wait for other sources' turns.
-    pub took: Duration,
-    queued: Duration,
+    /// What the scheduler must know.
+    pub outcome: Outcome,
+    /// Whether its row was written, which shows that the database takes writes.
+    pub is_recorded: bool,
 }
 
 impl<P: Publish + Clone> Visitor<P> {
@@ -74,190 +87,167 @@ impl<P: Publish + Clone> Visitor<P> {
     pub fn new(
         publisher: P,
         destinations: Destinations,
-        policy: &RunPolicy,
+        policy: RunPolicy,
         claimed_by: String,
-        stop: CancellationToken,
     ) -> Self {
-        let claim_bytes = (policy.claim_bytes / u64::from(TURNS_AT_ONCE)).max(1 << 20);
         Self {
-            publisher,
-            destinations,
-            extra: None,
-            policy: RunPolicy { claim_bytes, poll: RARELY, ..policy.clone() },
-            claimed_by,
+            probe: None,
             run_interval: run_interval(),
             observer: Arc::new(|_| ()),
-            stop,
-            turns: Semaphore::new(TURNS_AT_ONCE.into()),
-            engines: Mutex::default(),
+            publisher,
+            destinations,
+            policy,
+            claimed_by,
+            engines: RefCell::default(),
         }
     }
 
-    /// Gives every source one more destination, the one of `outbox verify`.
-    #[must_use]
-    pub fn with_destination(self, extra: Option<Destination>) -> Self {
-        Self { extra, ..self }
+    /// The names of the destinations that it serves.
+    pub fn destination_names(&self) -> Vec<String> {
+        let all = self.destinations.iter().map(AsRef::as_ref).chain(&self.probe);
+        all.map(|it| it.name.clone()).collect()
     }
 
-    /// Records this as the longest gap between two visits, unless the settings name one.
-    #[must_use]
-    pub fn visiting_every(self, gap: Duration) -> Self {
-        Self { run_interval: self.run_interval.or(Some(gap)), ..self }
-    }
-
-    /// Calls `observer` at each step of each turn.
-    #[must_use]
-    pub fn observed_by(self, observer: impl Fn(Progress<'_>) + Send + Sync + 'static) -> Self {
-        Self { observer: Arc::new(observer), ..self }
-    }
-
-    /// Visits a source. Unless that fails, `then` may use its outbox before the connections are given back.
+    /// Visits an outbox. Unless that fails, `plan` arranges the next visit while the outbox is still connected.
     pub async fn visit(
         &self,
-        servers: &Servers,
-        place: &Arc<Place>,
-        is_woken: bool,
-        deadline: Option<Instant>,
-        then: impl AsyncFnOnce(&Store, &Turn) -> Result<(), Failure>,
+        outbox: &Arc<Outbox>,
+        terms: Terms<'_>,
+        plan: impl AsyncFnOnce(&Store, &Turn) -> Result<Outcome, outbox_store::Error>,
     ) -> Turn {
-        self.visit_through(servers.enter(&place.database), place, is_woken, deadline, then).await
-    }
-
-    /// A woken visit that other wakes wait behind, as they do in a function. It gives up a slow connection early.
-    pub async fn visit_in_a_hurry(
-        &self,
-        servers: &Servers,
-        place: &Arc<Place>,
-        deadline: Option<Instant>,
-        then: impl AsyncFnOnce(&Store, &Turn) -> Result<(), Failure>,
-    ) -> Turn {
-        self.visit_through(servers.enter_in_a_hurry(&place.database), place, true, deadline, then)
-            .await
-    }
-
-    async fn visit_through(
-        &self,
-        entering: impl Future<Output = Result<Slot, Failure>>,
-        place: &Arc<Place>,
-        is_woken: bool,
-        deadline: Option<Instant>,
-        then: impl AsyncFnOnce(&Store, &Turn) -> Result<(), Failure>,
-    ) -> Turn {
-        let entering = self.stop.run_until_cancelled(before(deadline, entering));
-        let slot = match entering.await {
-            Some(Ok(slot)) => slot,
-            Some(Err(failure)) => return Turn::failed(failure),
-            None => return Turn::default(),
+        let slot = match terms.connect(outbox).await {
+            Ok(slot) => slot,
+            Err(outcome) => return Turn::without_work(outcome),
         };
-        let started = Instant::now();
-        // The engine sends nothing during the margin.
-        let latest = started + LONGEST_VISIT.max(2 * self.policy.deadline_margin);
-        let deadline = deadline.map_or(latest, |deadline| deadline.min(latest));
-        let store = slot.store(place).with_run_interval(self.run_interval);
-        store.record_runs_as_woken(is_woken);
-        let mut turn =
-            Box::pin(self.serve(place, &store, deadline)).await.unwrap_or_else(Turn::failed);
-        if turn.failure.is_none() {
-            turn.failure = before(Some(deadline), then(&store, &turn)).await.err();
+        terms.driver.with(|scheduler, now| scheduler.connected(&terms.visit.source, now));
+        let store = slot.store.clone().with_run_interval(self.run_interval);
+        store.record_runs_as_woken(terms.is_woken);
+        let served = Box::pin(self.serve(outbox, &store, &terms)).await;
+        let mut turn = served.unwrap_or_else(|it| Turn::without_work(Outcome::Failed(it)));
+        if turn.failure().is_none() {
+            let planned = self.query(outbox, &terms, Box::pin(plan(&store, &turn))).await;
+            turn.outcome = planned.unwrap_or_else(Outcome::Failed);
         }
-        turn.took = started.elapsed().saturating_sub(turn.queued);
-        // A source that is not migrated leaves its connection as good as new.
-        match &turn.failure {
-            Some(failure) if failure.code != "schema_version" => slot.close().await,
-            _ => slot.leave().await,
-        }
+        slot.leave(turn.failure()).await;
         turn
+    }
+
+    /// When the outbox needs its next visit after that turn. See [`Store::next_wake`].
+    ///
+    /// # Errors
+    /// The query's.
+    pub async fn next_wake(
+        &self,
+        store: &Store,
+        report: &FullReport,
+        arrived: Option<i64>,
+        n_futile: u8,
+    ) -> Result<Option<NextWake>, outbox_store::Error> {
+        // The database must forget a wake that has arrived, even if nothing waits.
+        if report.is_idle && arrived.is_none() {
+            return Ok(None);
+        }
+        store.next_wake(&self.destination_names(), arrived, n_futile).await
     }
 
     async fn serve(
         &self,
-        place: &Arc<Place>,
+        outbox: &Arc<Outbox>,
         store: &Store,
-        deadline: Instant,
+        terms: &Terms<'_>,
     ) -> Result<Turn, Failure> {
         let started = Instant::now();
-        let is_idle = async { store.is_idle_source().await.map_err(|it| failure_of(place, &it)) };
-        if before(Some(deadline), is_idle).await? {
+        if !outbox.is_single() && self.query(outbox, terms, store.is_idle_source()).await? {
             return Ok(self.record_idle(store, started).await);
         }
-        let queued_at = Instant::now();
-        let permit = self.turns.acquire().await;
-        let queued = queued_at.elapsed();
-        let mut engine = self.engine(place, store)?;
-        let mut turn = {
-            let mut turn = Box::pin(self.take_turn(&mut engine, place, store, deadline));
-            let in_time = tokio::time::timeout(OVERRUN, &mut turn).await;
-            drop(permit);
-            match in_time {
-                Ok(ended) => ended,
-                Err(_) => turn.await,
-            }
+        let mut engine = self.engine(outbox, store)?;
+        let turn = if outbox.is_single() {
+            Turn::of(outbox, engine.run_and_report(terms.linger, terms.deadline, terms.stop).await)
+        } else {
+            self.take_turn(&mut engine, outbox, store, terms).await
         };
-        self.keep(place, engine);
-        // This query costs less than planning a wake that is not needed.
-        if turn.failure.is_none() && turn.report.counts.destinations.is_empty() {
-            let is_idle = tokio::time::timeout_at(deadline.into(), store.is_idle()).await;
-            turn.is_idle = matches!(is_idle, Ok(Ok(true)));
-        }
-        Ok(Turn { queued, ..turn })
-    }
-
-    fn keep(&self, place: &Arc<Place>, engine: Relay<P>) {
-        let mut engines = lock(&self.engines);
-        engines.push_back((Arc::clone(place), engine));
+        let mut engines = self.engines.borrow_mut();
+        engines.push_back((Arc::clone(outbox), engine));
         if engines.len() > ENGINES_KEPT {
             engines.pop_front();
         }
+        Ok(turn)
     }
 
     async fn take_turn(
         &self,
         engine: &mut Relay<P>,
-        place: &Place,
+        outbox: &Outbox,
         store: &Store,
-        deadline: Instant,
+        terms: &Terms<'_>,
     ) -> Turn {
+        let budget = terms.driver.turn(terms.visit).await;
+        let claim_bytes = usize::try_from(self.policy.claim_bytes).unwrap_or(usize::MAX);
+        engine.set_policy(RunPolicy {
+            concurrency: budget.part_of(self.policy.concurrency),
+            claim_bytes: budget.part_of(claim_bytes) as u64,
+            // A turn scans after each claim anyway, and a poll during a mark would open a second connection.
+            poll: LONGEST_VISIT,
+            ..self.policy.clone()
+        });
+        let deadline = self.deadline(terms);
         let mut length = TURN;
         loop {
             let started = Instant::now();
-            let FinishedRun { report, error, .. } =
-                engine.take_turn(store.clone(), length, deadline, &self.stop).await;
-            let RunReport { dispatched, retried, dead, drained, .. } = report.counts;
-            let was_cut = !drained && started.elapsed() >= length;
-            let failure = failure_of_turn(place, &report, error.as_ref());
-            let has_sent = dispatched + retried + dead > 0;
-            // A database that is far away or slow needs a longer turn to send anything at all.
+            let mut turn = Turn::of(
+                outbox,
+                engine.take_turn(store.clone(), length, deadline, terms.stop).await,
+            );
+            let was_cut = !turn.report.counts.drained && started.elapsed() >= length;
             length *= 2;
-            if has_sent || !was_cut || failure.is_some() || Instant::now() + length >= deadline {
-                return Turn { report, failure, has_more: was_cut && has_sent, ..Turn::default() };
+            if turn.failure().is_some() {
+                return turn;
+            } else if turn.report.counts.oldest_due_seconds.is_none() {
+                // Among many sources, a missing age would look like none at all.
+                let failure = transient(
+                    "timeout",
+                    "the age of its oldest message could not be read".to_owned(),
+                );
+                turn.outcome = Outcome::Failed(failure);
+            } else if was_cut && turn.has_sent() {
+                turn.outcome = Outcome::More;
+            } else if was_cut && Instant::now() + length < deadline {
+                continue; // A database that is far away or slow needs a longer turn to send anything at all.
             }
+            return turn;
         }
     }
 
     /// The row is how `outbox status` knows that somebody visits the source. No message depends on it.
     async fn record_idle(&self, store: &Store, started: Instant) -> Turn {
         let mut report = FullReport::default();
+        report.is_idle = true;
         report.counts.drained = true;
         report.counts.oldest_due_seconds = Some(0.0);
         let (function, run_by, duration) = (Function::Relay, &self.claimed_by, started.elapsed());
         let run = EndedRun { function, run_by, duration, error_code: None, report: &report };
-        if let Err(error) = store.record_run(&run).await {
+        let is_recorded = store.record_run(&run).await.unwrap_or_else(|error| {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
-        }
-        Turn { report, is_idle: true, ..Turn::default() }
+            false
+        });
+        Turn { report, outcome: Outcome::DONE, is_recorded }
     }
 
-    /// The source's engine from its last turn, unless the source has changed since.
-    fn engine(&self, place: &Place, store: &Store) -> Result<Relay<P>, Failure> {
-        let mut engines = lock(&self.engines);
-        let index = engines.iter().position(|(kept, _)| kept.source == place.source);
+    /// The engine of the outbox's last turn, unless its source has changed since.
+    fn engine(&self, outbox: &Outbox, store: &Store) -> Result<Relay<P>, Failure> {
+        let mut engines = self.engines.borrow_mut();
+        let index = engines.iter().position(|(kept, _)| kept.source == outbox.source);
         if let Some((_, engine)) = index.and_then(|index| engines.remove(index)) {
             return Ok(engine);
         }
-        let destinations = self.destinations.for_source(place.name());
-        let mut destinations = destinations.map_err(|error| Failure::usage(error.to_string()))?;
-        if let Some(extra) = &self.extra {
-            destinations = destinations.clone().with(extra.clone()).unwrap_or(destinations);
+        let mut destinations = if outbox.is_single() {
+            self.destinations.clone()
+        } else {
+            let own = self.destinations.for_source(outbox.name());
+            own.map_err(|error| Failure::usage(error.to_string()))?
+        };
+        if let Some(probe) = &self.probe {
+            destinations = destinations.clone().with(probe.clone()).unwrap_or(destinations);
         }
         let observer = Arc::clone(&self.observer);
         let (publisher, policy) = (self.publisher.clone(), self.policy.clone());
@@ -265,46 +255,108 @@ impl<P: Publish + Clone> Visitor<P> {
             Relay::new(store.clone(), publisher, destinations, policy, self.claimed_by.clone());
         Ok(engine.observed_by(move |progress| observer(progress)))
     }
+
+    async fn query<T>(
+        &self,
+        outbox: &Outbox,
+        terms: &Terms<'_>,
+        query: impl Future<Output = Result<T, outbox_store::Error>>,
+    ) -> Result<T, Failure> {
+        let time = self.deadline(terms).saturating_duration_since(Instant::now() + TIME_TO_ANSWER);
+        let answer = tokio::time::timeout(time, query).await;
+        let answer = answer.unwrap_or(Err(outbox_store::Error::Timeout(time)));
+        answer.map_err(|error| outbox.database.failure(&error, ROLE))
+    }
+
+    /// For work that starts now. The engine sends nothing during its margin.
+    fn deadline(&self, terms: &Terms<'_>) -> Instant {
+        let latest = Instant::now() + LONGEST_VISIT.max(2 * self.policy.deadline_margin);
+        terms.deadline.map_or(latest, |deadline| deadline.min(latest))
+    }
+}
+
+impl<'a> Terms<'a> {
+    async fn connect(&self, outbox: &Outbox) -> Result<Slot<'a>, Outcome> {
+        let left = self.deadline.map(|it| it.saturating_duration_since(Instant::now()));
+        let time = self.connect_within.into_iter().chain(left).min().unwrap_or(Duration::MAX);
+        // A single outbox is entered at once, so even a run that is stopped gets recorded.
+        let entered = tokio::select! {
+            biased;
+            entered = tokio::time::timeout(time, self.connections.enter(outbox)) => entered,
+            () = self.stop.cancelled() => return Err(Outcome::Skipped),
+        };
+        let gave_up = |_| {
+            let why = if self.connect_within == Some(time) {
+                "a wake waits no longer. If the database is only slow, raise OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS"
+            } else {
+                "the invocation has no more time"
+            };
+            let message =
+                format!("no connection to {} within {time:?}, and {why}", outbox.database);
+            Outcome::GaveUpConnecting(transient("database_unreachable", message))
+        };
+        entered.map_err(gave_up)?.map_err(Outcome::NotConnected)
+    }
 }
 
 impl Turn {
-    fn failed(failure: Failure) -> Self {
-        Self { failure: Some(failure), ..Self::default() }
+    fn without_work(outcome: Outcome) -> Self {
+        Self { report: FullReport::default(), outcome, is_recorded: false }
+    }
+
+    fn of(outbox: &Outbox, FinishedRun { report, error, is_recorded, .. }: FinishedRun) -> Self {
+        let outcome = match (&error, &report.own_fault) {
+            (Some(error), _) => Outcome::Failed(run_failure(&outbox.database, error)),
+            (None, Some(fault)) => Outcome::Failed(Failure::new(&fault.code, fault.detail.clone())),
+            (None, None) => Outcome::DONE,
+        };
+        Self { report, outcome, is_recorded }
+    }
+
+    /// Whether it got any message further.
+    pub fn has_sent(&self) -> bool {
+        let RunReport { dispatched, retried, dead, .. } = self.report.counts;
+        dispatched + retried + dead > 0
+    }
+
+    fn failure(&self) -> Option<&Failure> {
+        match &self.outcome {
+            Outcome::Failed(failure) => Some(failure),
+            _ => None,
+        }
     }
 }
 
-fn failure_of_turn(
-    place: &Place,
-    report: &FullReport,
-    error: Option<&outbox_engine::Error>,
-) -> Option<Failure> {
-    if let Some(error) = error {
-        return Some(failure_of(place, error.store()));
+/// What a failed run means to the user.
+pub fn run_failure(database: &Database, error: &Error) -> Failure {
+    let failure = database.failure(error.store(), ROLE);
+    match error {
+        Error::Claim(_) => failure,
+        Error::Mark { n_messages, .. } => {
+            failure.and(&format!("{n_messages} messages are not marked and may be sent again"))
+        }
     }
-    if let Some(fault) = &report.own_fault {
-        return Some(Failure::new(&fault.code, fault.detail.clone()));
-    }
-    // Among many sources, a missing age would look like none at all.
-    let is_age_unknown = report.counts.oldest_due_seconds.is_none();
-    is_age_unknown.then(|| {
-        Failure::new("timeout", "the age of its oldest message could not be read".to_owned())
-    })
 }
 
-fn failure_of(place: &Place, error: &outbox_store::Error) -> Failure {
-    Failure::of_store(&place.database, error).with_grant_hint(error, Some("outbox_relay"))
+fn transient(code: &str, message: String) -> Failure {
+    Failure { is_transient: true, ..Failure::new(code, message) }
 }
 
-async fn before<T>(
-    deadline: Option<Instant>,
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let Some(deadline) = deadline else { return work.await };
-    let late = |_| {
-        Err(Failure::new(
-            "timeout",
-            "the database did not answer before the visit's time ended".to_owned(),
-        ))
-    };
-    tokio::time::timeout_at(deadline.into(), work).await.unwrap_or_else(late)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_turn_has_sent_if_any_message_was_dispatched_retried_or_given_up() {
+        for (counts, has_sent) in [
+            (RunReport { dispatched: 1, ..RunReport::default() }, true),
+            (RunReport { retried: 1, ..RunReport::default() }, true),
+            (RunReport { dead: 1, ..RunReport::default() }, true),
+            (RunReport { claimed: 1, released: 1, ..RunReport::default() }, false),
+        ] {
+            let mut turn = Turn::without_work(Outcome::DONE);
+            turn.report.counts = counts;
+            assert_eq!(turn.has_sent(), has_sent, "{turn:?}");
+        }
+    }
 }

@@ -75,7 +75,7 @@ queries! {
         unlocked(INT8_ARRAY) -> [id];
         claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
         unfinished(BOOL) -> [any_unfinished, is_in_use, dead_entries, extra_pages];
-        hurry() -> [lock_timeout, statement_timeout];
+        short_limits() -> [lock_timeout, statement_timeout];
         not_sent(TEXT_ARRAY, INT8, INT8) -> [
             destination, reason, error_code, n_messages, is_bounded, id, next_seconds, last_seconds
         ];

@@ -1,8 +1,9 @@
 //! Events of the functions and lines of `outbox enqueue`: any bytes are one, or refused in words; a runtime that would answer in
 //! its own words never gets to.
 
-#[path = "../../../functions/relay/src/event.rs"]
+#[path = "../../../shared/outbox-function/src/event.rs"]
 #[allow(dead_code, unreachable_pub, reason = "a file of the relay function")]
+#[expect(unreachable_pub, reason = "it is public in its own crate")]
 mod event;
 #[path = "../../../functions/purge/src/event.rs"]
 #[allow(dead_code, unreachable_pub, reason = "a file of the purge function")]

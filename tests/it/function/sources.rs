@@ -89,8 +89,8 @@ async fn wake(relay: &Function, bodies: &[Value]) -> Value {
 }
 
 /// Waits for the queue's next messages other than probes.
-async fn next_letters(queue: &Queue) -> Vec<Value> {
-    let letters = || async {
+async fn next_wakes(queue: &Queue) -> Vec<Value> {
+    let wakes = || async {
         let bodies = next_bodies(queue)
             .await
             .into_iter()
@@ -98,7 +98,7 @@ async fn next_letters(queue: &Queue) -> Vec<Value> {
         Some(bodies.filter(|body| body.get("probe").is_none()).collect::<Vec<_>>())
             .filter(|it| !it.is_empty())
     };
-    eventually("a letter", letters).await
+    eventually("a wake", wakes).await
 }
 
 fn source_of(received: &Received) -> &str {
@@ -163,13 +163,14 @@ async fn sources_that_are_down_locked_paused_unmigrated_or_wrong_stop_no_other()
     command.env("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "3");
     let relay = Function::start(command).await;
     let report = relay.invoke(&json!({}), MINUTE).await.unwrap();
-    assert_eq!(report["failed_sources"], json!(["#6", "down", "locked", "new"]));
+    assert_eq!(report["failed_sources"], json!(["down", "locked", "new", "#6"]));
     assert_eq!(endpoint.bodies(), ["\"good\""]);
     let lines = metric_lines(&relay).await;
     assert_eq!(
         lines.iter().filter_map(|line| line.get("outbox.sources.unvisited")).collect::<Vec<_>>(),
-        [4]
+        [3]
     );
+    assert!(lines.iter().any(|line| line["outbox.sources.invalid"] == 1), "{lines:?}");
     assert_eq!(lines.len(), 3, "one for the run, one for the destination, and none for a source");
     let output = relay.process.output();
     let is_named = |line: &str| {
@@ -219,7 +220,7 @@ async fn a_wake_visits_only_its_source_and_finds_a_new_one_without_a_restart() {
     enqueue(&db, "initech", 1).await;
     // If the list is less than a second old, the wake comes back later.
     if wake(&relay, &[json!({"source": "initech"})]).await["dispatched"] == 0 {
-        wake(&relay, &next_letters(&queue).await).await;
+        wake(&relay, &next_wakes(&queue).await).await;
     }
     assert_eq!((n_unsent(&db, "initech").await, n_unsent(&db, "globex").await), (0, 1));
     n_sessions_reach_zero(&db).await;
@@ -241,7 +242,7 @@ async fn a_scheduled_message_and_a_failed_visit_each_wake_their_own_source_again
     assert_eq!(report["failed_sources"], json!(["locked"]));
     locker.batch_execute("ROLLBACK").await.unwrap();
     while n_unsent(&db, "later").await + n_unsent(&db, "locked").await > 0 {
-        wake(&relay, &next_letters(&queue).await).await;
+        wake(&relay, &next_wakes(&queue).await).await;
     }
     assert_eq!(endpoint.accepted().len(), 2);
 }
@@ -261,7 +262,7 @@ async fn a_source_with_a_backlog_takes_turns_and_continues_by_its_own_wake() {
     assert_eq!(n_unsent(&db, "quiet").await, 0);
     assert!(n_unsent(&db, "busy").await > 0);
     while n_unsent(&db, "busy").await > 0 {
-        wake(&relay, &next_letters(&queue).await).await;
+        wake(&relay, &next_wakes(&queue).await).await;
     }
     assert_eq!(endpoint.accepted().len(), 201);
     assert_eq!(db.value::<i32>("SELECT max(attempts) FROM busy.message").await, 1);
@@ -279,7 +280,7 @@ async fn the_timer_hands_what_it_cannot_visit_to_other_invocations_until_the_swe
     let report = relay.invoke(&json!({}), Duration::from_secs(30)).await.unwrap();
     assert_eq!([&report["sources_visited"], &report["sources_handed_on"]], [0, 2]);
 
-    let slices = next_letters(&queue).await;
+    let slices = next_wakes(&queue).await;
     let mut too_old = slices.clone();
     too_old[0]["sweep"]["until_ms"] = json!(1);
     assert_eq!(wake(&relay, &too_old).await["sources_unvisited"], 2);

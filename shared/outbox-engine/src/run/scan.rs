@@ -56,7 +56,8 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         let may_be_done = self.sender.is_idle() && Instant::now() >= self.times.linger_until;
         let may_be_idle = self.bookmark.state == Bookmark::Unneeded
             && last.is_some_and(|last| last.due.is_empty() || may_be_done);
-        if may_be_idle && self.query(store.is_idle()).await? {
+        self.sender.report.is_idle = may_be_idle && self.query(store.is_idle()).await?;
+        if self.sender.report.is_idle {
             return Ok(Vec::new());
         }
         let started = Instant::now();

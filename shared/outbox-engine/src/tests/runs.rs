@@ -13,7 +13,7 @@ async fn a_run_sends_what_is_due_and_records_its_report() {
     rig.enqueue_many(1_200, GOOD);
     rig.enqueue("b", INVALID);
     rig.enqueue("misspelt", GOOD);
-    let FinishedRun { report, error } = rig.run().await;
+    let FinishedRun { report, error, .. } = rig.run().await;
     assert!(error.is_none(), "{error:?}");
     assert_eq!(report.counts.claimed, 1_201);
     assert_eq!(report.counts.dispatched, 1_200);
@@ -122,7 +122,7 @@ async fn a_run_that_loses_the_database_still_reports_and_records_its_dead_messag
     rig.enqueue("a", GOOD);
     rig.enqueue("a", INVALID);
     fail_after_first_mark(&rig, 6);
-    let FinishedRun { report, error } = rig.run().await;
+    let FinishedRun { report, error, .. } = rig.run().await;
     assert!(matches!(error, Some(Error::Claim(_))), "{error:?}");
     assert_eq!(report.counts.dispatched, 1);
     assert_eq!(report.counts.dead, 1);
@@ -171,7 +171,7 @@ async fn fail_and_check(fault: Fault, failing: std::ops::Range<usize>) {
     let rig = mixed_load();
     let mut places = 0..usize::MAX;
     rig.store.script(move |_| failing.contains(&places.next().unwrap()).then_some(fault));
-    let FinishedRun { report, error } = rig.run().await;
+    let FinishedRun { report, error, .. } = rig.run().await;
     let counts = report.counts;
     let n_unmarked = match error {
         Some(Error::Mark { n_messages, .. }) => n_messages as u64,

@@ -88,6 +88,12 @@ impl Database {
             == (&other.connection, &other.auth, &other.security)
     }
 
+    /// The address, the user and the password, only for hashing.
+    #[doc(hidden)]
+    pub fn login(&self) -> impl std::hash::Hash {
+        (self.to_string(), self.connection.get_password())
+    }
+
     /// Whether the settings leave both the host and the database's name to a secret.
     fn is_named_in_secret(&self) -> bool {
         self.connection.get_hosts().is_empty()

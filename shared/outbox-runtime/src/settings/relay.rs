@@ -10,9 +10,6 @@ use crate::file;
 use crate::settings::reader::Reader;
 use crate::settings::{Program, Sources, table};
 
-/// Up to eight sources send at once, and share the process's memory and file descriptors.
-const CONCURRENCY_OF_A_SOURCE: usize = 16;
-
 /// Settings of the relay.
 #[derive(Clone, Debug)]
 pub struct Relay {
@@ -133,7 +130,6 @@ fn policy(reader: &mut Reader) -> RunPolicy {
 fn concurrency(reader: &mut Reader) -> usize {
     match reader.whole_if_given(&table::CONCURRENCY) {
         Some(given) => given as usize,
-        None if Sources::are_set(reader) => CONCURRENCY_OF_A_SOURCE,
         None => RunPolicy::default().concurrency,
     }
 }

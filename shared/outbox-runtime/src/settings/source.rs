@@ -14,7 +14,7 @@ use crate::settings::{Auth, Database, Security, Settings};
 const FIELDS: &str = "name, host, port, database, schema, and relay_, admin_ or owner_ followed by user, password or secret_arn";
 
 /// An entry of `OUTBOX_SOURCES`, or a row of its query. Its `Debug` form shows only the name.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Source {
     name: String,
     host: Option<String>,
@@ -39,7 +39,7 @@ pub enum Role {
     Producer,
 }
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 struct OwnLogin {
     user: Option<String>,
     password: Option<String>,

@@ -109,9 +109,9 @@ pub(super) const BATCH_SIZE: Setting = Setting::whole("OUTBOX_BATCH_SIZE", 1..=1
     .default("500");
 
 pub(super) const CONCURRENCY: Setting = Setting::whole("OUTBOX_CONCURRENCY", 1..=256)
-    .about("Maximum parallel requests. The relay goes back to 16 for large messages, and for a destination that throttles.")
+    .about("Maximum parallel requests of a process. The relay goes back to 16 for large messages, and for a destination that throttles.")
     .unit("requests")
-    .default_is("64, or 16 for each source")
+    .default_is("64")
     .example("16");
 
 pub(super) const LEASE: Setting = Setting::whole("OUTBOX_LEASE_SECONDS", 10..=3_600)

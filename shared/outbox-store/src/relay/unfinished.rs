@@ -38,7 +38,7 @@ impl Store {
     #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.check_version().await?;
-        let short_limits = (include_str!("hurry.sql"), &[][..]);
+        let short_limits = (include_str!("short_limits.sql"), &[][..]);
         match self.guarded([short_limits, (UNFINISHED, ONLY_IF_QUICK)]).await {
             Ok([_, rows]) => Ok(is_idle(&rows)),
             Err(error) if error.is_cancelled() => Ok(false), // A run must start the bookmark.

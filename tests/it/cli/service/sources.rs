@@ -7,7 +7,7 @@ use super::Service;
 use crate::function::sources::{add_tenant, enqueue, for_sources, n_sessions_reach_zero, tenants};
 
 #[tokio::test]
-async fn the_sweeps_follow_the_catalogue_and_no_metric_names_a_source() {
+async fn the_sweeps_follow_the_catalogue_and_no_metric_names_a_healthy_source() {
     let (db, endpoint) = (tenants(&["acme"]).await, Endpoint::start());
     db.run("INSERT INTO public.tenant VALUES ('unmigrated', 'unmigrated')").await;
     enqueue(&db, "acme", 2).await;

@@ -9,7 +9,7 @@ use serde_json::json;
 use url::Url;
 
 use super::{
-    enqueue, for_sources, n_sessions_reach_zero, n_unsent, next_letters, relay, tenants, wake,
+    enqueue, for_sources, n_sessions_reach_zero, n_unsent, next_wakes, relay, tenants, wake,
 };
 use crate::function::MINUTE;
 
@@ -68,7 +68,7 @@ async fn after_a_slow_visit_the_sources_wakes_are_put_off_and_others_are_served(
     enqueue(&db, "quick", 1).await;
     wake(&relay, &[json!({"source": "slow"}), json!({"source": "quick"})]).await;
     assert_eq!((n_unsent(&db, "slow").await, n_unsent(&db, "quick").await), (1, 0));
-    assert_eq!(next_letters(&queue).await[0]["source"], "slow");
+    assert_eq!(next_wakes(&queue).await[0]["source"], "slow");
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 1);
 }
 

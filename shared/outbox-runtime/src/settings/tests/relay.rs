@@ -76,11 +76,11 @@ fn destinations_come_from_a_file_or_from_the_setting_and_not_from_both() {
 }
 
 #[test]
-fn a_source_gets_fewer_parallel_requests_unless_a_number_is_set() {
+fn a_process_has_as_many_parallel_requests_with_sources_as_without() {
     let concurrency = |vars: &[(&str, &str)]| read(vars).unwrap().relay.policy.concurrency;
     let sources = ("OUTBOX_SOURCES", "SELECT name FROM tenant");
     assert_eq!(concurrency(&[("OUTBOX_CONCURRENCY", "")]), 64);
     assert_eq!(concurrency(&[("OUTBOX_CONCURRENCY", "16")]), 16);
-    assert_eq!(concurrency(&[sources]), 16);
-    assert_eq!(concurrency(&[sources, ("OUTBOX_CONCURRENCY", "64")]), 64);
+    assert_eq!(concurrency(&[sources]), 64);
+    assert_eq!(concurrency(&[sources, ("OUTBOX_CONCURRENCY", "16")]), 16);
 }

@@ -1,0 +1,15 @@
+//! `outbox health`
+
+use outbox_advice::Failure;
+use serde_json::json;
+
+use crate::args;
+use crate::exit::Exit;
+use crate::output::Output;
+
+pub(crate) fn run(args: &args::Health, output: Output) -> Result<Exit, Failure> {
+    let state = outbox_service::health::probe(args.port)?;
+    let healthy = if args.ready { state.is_ready() } else { state.is_alive() };
+    output.show(&json!({ "healthy": healthy, "state": state.word() }), || state.sentence())?;
+    Ok(if healthy { Exit::Ok } else { Exit::Problem })
+}

@@ -1,0 +1,104 @@
+//! What is left in words: how much, where, why, and what to do about it.
+
+use outbox_advice::Command;
+use outbox_ops::age_in_words;
+use outbox_store::{NotSent, NotSentReason as Reason};
+
+use crate::output::messages;
+
+/// `2 messages for orders are behind the dead message 7 of their group (AccessDenied)`.
+pub(super) fn sentence(of: &NotSent) -> String {
+    let at_least = if of.is_bounded { "at least " } else { "" };
+    let n_messages = messages(of.messages.unsigned_abs());
+    let code = of.error_code.as_deref().unwrap_or("an unknown error");
+    let in_time = |seconds: Option<f64>| {
+        seconds.map_or("an infinite time".to_owned(), |it| age_in_words(it.max(0.1)))
+    };
+    let next = in_time(of.next_seconds);
+    let last = in_time(of.last_seconds);
+    let id = of.id;
+    let why = match of.reason {
+        Reason::NotInSettings => "this relay's settings don't have the destination".to_owned(),
+        Reason::Paused => "the destination is paused".to_owned(),
+        Reason::AllPaused => "all destinations are paused".to_owned(),
+        Reason::BreakerOpen => format!("requests fail with {code}, next try in {next}"),
+        Reason::BehindDead => format!("behind the dead message {id} of their group ({code})"),
+        Reason::BehindScheduled => {
+            format!("behind message {id} of their group, which is due in {next}")
+        }
+        Reason::Scheduled => format!("scheduled, the first is due in {next}"),
+        Reason::Newer => "enqueued since this relay started".to_owned(),
+        Reason::Claimed => format!("claimed by another relay, for up to {last}"),
+        Reason::Retrying => format!("message {id} failed with {code}, next attempt in {next}"),
+        Reason::Due => "due, but not claimed".to_owned(),
+        other => format!("{other:?}"),
+    };
+    format!("{at_least}{n_messages} for {}: {why}", of.destination)
+}
+
+/// What a person can do, as a command where there is one.
+pub(super) fn next_step(of: &NotSent) -> Option<String> {
+    let on_message = |verb| Command::new(verb).arg(of.id);
+    Some(match of.reason {
+        Reason::NotInSettings => format!(
+            "add it to OUTBOX_DESTINATIONS, or start the relay that serves it.\n\
+             If the name is a typo, move the messages:\n{}",
+            Command::new("redrive")
+                .flag("pending")
+                .option("destination", &of.destination)
+                .option("to", "DESTINATION")
+                .reason()
+        ),
+        Reason::Paused => Command::new("resume").arg(&of.destination).reason().to_string(),
+        Reason::AllPaused => Command::new("resume").reason().to_string(),
+        Reason::BreakerOpen => Command::new("doctor").to_string(),
+        Reason::BehindDead => {
+            format!("{}, or {}", on_message("redrive").reason(), on_message("discard").reason())
+        }
+        Reason::BehindScheduled | Reason::Retrying | Reason::Due => on_message("show").to_string(),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(crate) fn left(reason: Reason, next_seconds: Option<f64>) -> NotSent {
+        let left = serde_json::json!({
+            "destination": "customer orders", "reason": reason, "error_code": "AccessDenied", "messages": 2, "id": 7,
+            "next_seconds": next_seconds, "last_seconds": next_seconds,
+        });
+        serde_json::from_value(left).unwrap()
+    }
+
+    #[test]
+    fn what_is_left_is_told_with_its_number_its_destination_and_its_cause() {
+        let told = |reason| sentence(&left(reason, Some(90.0)));
+        for (reason, cause) in [
+            (Reason::BreakerOpen, "AccessDenied"),
+            (Reason::BehindDead, "message 7"),
+            (Reason::BehindScheduled, "1 min 30 s"),
+            (Reason::Claimed, "1 min 30 s"),
+            (Reason::Retrying, "AccessDenied"),
+        ] {
+            let told = told(reason);
+            assert!(told.starts_with("2 messages for customer orders: "), "{told}");
+            assert!(told.contains(cause), "{told}");
+        }
+        let mut many = left(Reason::Due, Some(0.0));
+        many.is_bounded = true;
+        assert!(sentence(&many).starts_with("at least 2 messages"));
+    }
+
+    #[test]
+    fn the_next_step_is_a_command_that_can_be_copied() {
+        let next = |reason| next_step(&left(reason, None));
+        assert_eq!(
+            next(Reason::Paused).unwrap(),
+            "outbox resume 'customer orders' --reason \"...\""
+        );
+        assert!(next(Reason::BehindDead).unwrap().starts_with("outbox redrive 7 --reason \"...\""));
+        assert_eq!(next(Reason::Scheduled), None);
+    }
+}

@@ -1,0 +1,135 @@
+//! Fan-out: a run with a large backlog invokes more copies of this function, its helpers.
+//!
+//! Helpers are invoked asynchronously, once, at the start of a run. Their number stays bounded: a helper invokes no others,
+//! a run invokes no more than the settings allow, and Lambda does not retry the event. A spare helper finds nothing to claim.
+
+use std::time::{Duration, Instant};
+
+use aws_sdk_lambda::Client;
+use aws_sdk_lambda::config::retry::RetryConfig;
+use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
+use aws_sdk_lambda::primitives::Blob;
+use aws_sdk_lambda::types::InvocationType;
+use outbox_runtime::{SdkConfig, settings};
+use outbox_store::Store;
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+/// The longest that counting the backlog, or invoking the helpers, may take.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
+
+/// Neither takes more than one part in this many of the run's time.
+const TIME_SHARE: u32 = 4;
+
+/// Invokes helpers.
+pub(crate) struct FanOut {
+    client: Client,
+    /// The name and version of this function.
+    function: String,
+    settings: settings::FanOut,
+    /// The destinations whose messages count.
+    destinations: Vec<String>,
+}
+
+impl FanOut {
+    /// `None` outside Lambda, where there is no function to invoke.
+    pub(crate) fn new(
+        aws: &SdkConfig,
+        settings: settings::FanOut,
+        destinations: Vec<String>,
+    ) -> Option<Self> {
+        let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME").ok()?;
+        let version = std::env::var("AWS_LAMBDA_FUNCTION_VERSION").unwrap_or_default();
+        let function = match &*version {
+            "" | "$LATEST" => function,
+            version => format!("{function}:{version}"),
+        };
+        // No retries: the next run tries again.
+        let config =
+            aws_sdk_lambda::config::Builder::from(aws).retry_config(RetryConfig::disabled());
+        let client = Client::from_conf(config.build());
+        Some(Self { client, function, settings, destinations })
+    }
+
+    /// How many helpers the backlog needs. Returns 0 if it can't be counted in time.
+    pub(crate) async fn wanted(&self, store: &Store, deadline: Instant) -> u32 {
+        let settings::FanOut { threshold, max_helpers } = self.settings;
+        let most = i64::from(threshold) * (i64::from(max_helpers) + 1);
+        let counted = store.claimable(&self.destinations, most, i64::from(threshold));
+        let code = match tokio::time::timeout(time_limit(deadline), counted).await {
+            Ok(Ok(n_due)) => return helpers_for(n_due, self.settings),
+            Ok(Err(error)) => error.code().to_owned(),
+            Err(_) => "timeout".to_owned(),
+        };
+        tracing::warn!(
+            error.r#type = code,
+            "could not count the due messages, so no helpers were invoked"
+        );
+        0
+    }
+
+    /// Invokes that many helpers, unless the run is stopped first. A failure is logged, and the run does the work alone.
+    pub(crate) async fn invoke_helpers(
+        &self,
+        helpers: u32,
+        deadline: Instant,
+        stop: &CancellationToken,
+    ) {
+        if helpers == 0 {
+            return;
+        }
+        let all = async {
+            for _ in 0..helpers {
+                self.invoke().await?;
+            }
+            Ok(())
+        };
+        let invoked =
+            stop.run_until_cancelled(tokio::time::timeout(time_limit(deadline), all)).await;
+        match invoked.map(|in_time| in_time.unwrap_or_else(|_| Err("timeout".to_owned()))) {
+            None => {}
+            Some(Ok(())) => tracing::info!(helpers, "helpers invoked"),
+            Some(Err(code)) => {
+                tracing::warn!(error.r#type = code, helpers, "could not invoke all helpers");
+            }
+        }
+    }
+
+    /// # Errors
+    /// Lambda's code, or `connection`.
+    async fn invoke(&self) -> Result<(), String> {
+        let event = json!({ "outbox": { "helper": true } });
+        let request = self.client.invoke().function_name(&self.function);
+        let request = request.invocation_type(InvocationType::Event);
+        let sent = request.payload(Blob::new(event.to_string())).send().await;
+        let code = |error: SdkError<_, _>| match &error {
+            SdkError::DispatchFailure(_) => "connection".to_owned(),
+            other => other.code().unwrap_or("unknown").to_owned(),
+        };
+        sent.map(drop).map_err(code)
+    }
+}
+
+/// The time for counting, or for invoking. A short run needs most of its time for messages.
+fn time_limit(deadline: Instant) -> Duration {
+    LONGEST_WAIT.min(deadline.saturating_duration_since(Instant::now()) / TIME_SHARE)
+}
+
+/// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it, gets a helper.
+fn helpers_for(n_due: u64, settings: settings::FanOut) -> u32 {
+    let further = n_due.saturating_sub(1) / u64::from(settings.threshold.max(1));
+    u32::try_from(further).unwrap_or(u32::MAX).min(settings.max_helpers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_helper_comes_for_each_further_threshold_and_never_more_than_allowed() {
+        let settings = settings::FanOut { threshold: 1_000, max_helpers: 3 };
+        let helpers = [0, 1_000, 1_001, 2_000, 2_001, 3_500, 9_000, u64::MAX]
+            .map(|n| helpers_for(n, settings));
+        assert_eq!(helpers, [0, 0, 1, 1, 2, 3, 3, 3]);
+    }
+}

@@ -1,0 +1,270 @@
+//! An invocation from start to end.
+//!
+//! It fails only for what concerns all sources. One source among many that fails is logged, counted as unvisited, and tried again.
+
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
+
+use outbox_advice::Failure;
+use outbox_engine::FullReport;
+use outbox_publish::AwsPublisher;
+use outbox_runtime::settings::{self, Role, Sources, wake_queue};
+use outbox_runtime::{Metrics, Program, SdkConfig, Settings, claimed_by, new_stack};
+use outbox_sources::scheduler::{Limits, Retries};
+use outbox_sources::{Catalogue, Driver, Trouble, Visitor, about_source};
+use outbox_wake::WakeQueue;
+use serde::Serialize;
+use tokio_util::sync::CancellationToken;
+
+use crate::bodies::Received;
+use crate::event::Event;
+use crate::fan_out::FanOut;
+use crate::metrics::measured;
+use crate::visits::{Instance, Visits};
+use crate::wake_ups::{WakeUps, now_ms};
+use crate::{probe, rules};
+
+/// A source is woken again as often as SQS would deliver a single outbox's wake. After that, the timer takes over.
+const RETRIES: Retries = Retries {
+    first: Duration::from_secs(3),
+    longest: Duration::from_mins(1),
+    most: 15,
+    clock_error: Duration::from_millis(rules::CLOCK_ERROR_MS),
+};
+
+/// Newer wakes may be queued behind old ones, so only this many invocations in a row go without a run.
+const MOST_SKIPPED: u64 = 3;
+
+/// Failed sources that a report names.
+const MOST_NAMED: usize = 20;
+
+/// The relay function, for as long as its instance lives.
+pub struct Function {
+    instance: Instance,
+    is_enabled: bool,
+    /// The names of the configured destinations.
+    destinations: Vec<String>,
+    metrics: Metrics,
+    /// Every message that a single outbox got before this time has been sent, or has a delayed wake.
+    served_until_ms: Cell<u64>,
+    n_skipped: Cell<u64>,
+}
+
+/// An invocation's answer.
+#[derive(Serialize)]
+pub struct Report {
+    #[serde(flatten)]
+    sum: FullReport,
+    #[serde(flatten)]
+    sources: Option<SourcesReport>,
+}
+
+#[derive(Serialize)]
+struct SourcesReport {
+    /// Visits that succeeded.
+    sources_visited: u64,
+    sources_handed_on: usize,
+    sources_unvisited: usize,
+    /// The first of those that failed or are defined wrongly.
+    failed_sources: Vec<String>,
+}
+
+impl Function {
+    /// It connects to nothing, so a database that is down fails invocations and never the start.
+    ///
+    /// # Errors
+    /// If a setting can't be used.
+    pub fn new(
+        settings: &Settings,
+        aws: &SdkConfig,
+        stop: CancellationToken,
+    ) -> Result<Self, Failure> {
+        let settings::Relay { destinations, policy, enabled, fan_out } = settings.relay.clone();
+        let metrics = Metrics::new(settings, Program::Relay);
+        let catalogue = Catalogue::new(Sources::from_env(), settings, Role::Relay)?;
+        let wake_ups =
+            wake_queue().map(|url| WakeUps::new(WakeQueue::new(aws, url), metrics.clone()));
+        // A single outbox fails its invocation instead, so SQS delivers its wakes again.
+        let sends_retries = wake_ups.is_some() && !catalogue.is_single();
+        let retries = if sends_retries { RETRIES } else { Retries::default() };
+        let limits = Limits::of_relay(catalogue.connections.n_slots, policy.concurrency, retries);
+        let publisher = AwsPublisher::new(aws);
+        let mut visitor = Visitor::new(
+            publisher,
+            destinations.clone(),
+            policy.clone(),
+            claimed_by(Program::Relay),
+        );
+        visitor.probe = probe::destination(&destinations)?;
+        Ok(Self {
+            instance: Instance {
+                catalogue,
+                driver: Driver::new(Limits { puts_off_slow: sends_retries, ..limits }),
+                listing: RefCell::default(),
+                fan_out: fan_out.and_then(|it| FanOut::new(aws, it, visitor.destination_names())),
+                visitor,
+                wake_ups,
+                policy,
+                stop,
+            },
+            is_enabled: enabled,
+            destinations: destinations.iter().map(|it| it.name.clone()).collect(),
+            metrics,
+            served_until_ms: Cell::default(),
+            n_skipped: Cell::default(),
+        })
+    }
+
+    /// The outboxes that it serves.
+    pub fn catalogue(&self) -> &Catalogue {
+        &self.instance.catalogue
+    }
+
+    /// Serves one invocation.
+    ///
+    /// # Errors
+    /// Why it failed, which is logged already.
+    pub async fn invoke(&self, event: &Event, deadline: Instant) -> Result<Report, Failure> {
+        let started_ms = now_ms();
+        let is_single = self.catalogue().is_single();
+        let is_woken = !event.wakes.is_empty() && (self.instance.wake_ups.is_some() || !is_single);
+        let is_timer = !is_woken && !event.is_helper;
+        let received = if is_woken { self.receive(event) } else { Received::default() };
+        let visits = Visits::new(&self.instance, &received, is_timer, deadline);
+        if is_woken && received.due().next().is_none() {
+            self.finish(&visits, event, Ok(())).await?;
+            return Ok(self.report(&visits, is_timer));
+        }
+
+        let metrics = self.metrics.start();
+        let listed = if !self.is_enabled {
+            tracing::info!("run skipped, because OUTBOX_ENABLED is false");
+            Ok(())
+        } else if is_woken {
+            Box::pin(visits.serve()).await
+        } else {
+            Box::pin(visits.sweep(event.source.as_deref())).await
+        };
+        let report = self.report(&visits, is_timer);
+        let has_served = visits.totals.borrow().n_visits > 0;
+        let was_in_vain = !has_served && (is_single || is_timer);
+        let result = listed.and_then(|()| self.judge(&report.sum, was_in_vain));
+        let result = self.finish(&visits, event, result).await;
+        if has_served {
+            new_stack::has_worked();
+        }
+        let has_no_work = event.is_of_timer() && report.sum.counts.claimed == 0;
+        if has_no_work && result.as_ref().is_err_and(|it| new_stack::excuses(&it.code)) {
+            metrics.discard();
+            return Ok(report);
+        }
+        self.log_sources(&visits, &report, is_timer);
+        let measured = measured(&report.sum, &self.destinations);
+        if let Err(failure) = result {
+            // A failed run writes its counts too. Otherwise messages could die without an alarm.
+            metrics.relay_failed(&measured);
+            return Err(failure);
+        }
+        metrics.relayed(&measured);
+        if self.is_enabled && self.instance.wake_ups.as_ref().is_some_and(WakeUps::works) {
+            self.served_until_ms.set(started_ms);
+            self.n_skipped.set(0);
+        }
+        Ok(report)
+    }
+
+    /// Decides what the wakes need. It does not use the database, which may be paused.
+    fn receive(&self, event: &Event) -> Received {
+        if !self.catalogue().is_single() {
+            return Received::for_sources(event, now_ms());
+        }
+        self.n_skipped.update(|n| n + 1);
+        let may_skip = self.n_skipped.get() <= MOST_SKIPPED;
+        Received::for_single(event, now_ms(), if may_skip { self.served_until_ms.get() } else { 0 })
+    }
+
+    /// Fails if the relay can't send at all, or if it has tried all its sources in vain.
+    fn judge(&self, sum: &FullReport, was_in_vain: bool) -> Result<(), Failure> {
+        let failure = self.instance.driver.with(|it, _| it.health().any_failure().cloned());
+        let own = sum.own_fault.as_ref().map(|it| Failure::new(&it.code, it.detail.clone()));
+        failure.filter(|_| was_in_vain).or(own).map_or(Ok(()), Err)
+    }
+
+    /// Early wakes are passed on last, because each redelivery after that adds a copy of them.
+    async fn finish(
+        &self,
+        visits: &Visits<'_>,
+        event: &Event,
+        result: Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut result = result.and_then(|()| self.check_wakes(event));
+        // Later runs rely on the early wakes, so they must not end in the failure queue.
+        if result.is_ok() || event.n_deliveries >= rules::NEAR_FAILURE_QUEUE {
+            let passed_on = Box::pin(visits.pass_on_early_wakes()).await;
+            result = result.and(passed_on).and_then(|()| self.check_wakes(event));
+        }
+        result.inspect_err(|it| {
+            tracing::error!(error.r#type = it.code, error = it.message, "run failed")
+        })
+    }
+
+    /// A failed send is no error if failing the invocation would not help. The timer takes over then.
+    fn check_wakes(&self, event: &Event) -> Result<(), Failure> {
+        let Some(wake_ups) = &self.instance.wake_ups else { return Ok(()) };
+        let n_deliveries = (!event.wakes.is_empty()).then_some(event.n_deliveries);
+        match &*wake_ups.error.borrow() {
+            Some(error) if rules::redelivery_helps(error.code(), n_deliveries) => {
+                Err(Failure::new("wake_failed", error.to_string()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn report(&self, visits: &Visits<'_>, is_timer: bool) -> Report {
+        let totals = visits.totals.borrow();
+        if self.catalogue().is_single() {
+            return Report { sum: totals.of_single(), sources: None };
+        }
+        let listing = self.catalogue().last();
+        let failed = self.instance.driver.with(|it, now| it.health().unvisited(None, now));
+        let invalid = listing.broken.keys().filter(|_| is_timer).cloned();
+        let sources = SourcesReport {
+            sources_visited: totals.n_visits,
+            sources_handed_on: visits.n_handed_on.get(),
+            sources_unvisited: failed.len() + visits.n_left_out.get(),
+            failed_sources: failed
+                .keys()
+                .map(ToString::to_string)
+                .chain(invalid)
+                .take(MOST_NAMED)
+                .collect(),
+        };
+        let mut sum = totals.of_sources();
+        sum.counts.drained &= sources.sources_handed_on + sources.sources_unvisited == 0
+            && sources.failed_sources.is_empty();
+        sum.counts.duration_ms =
+            u64::try_from(visits.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        Report { sum, sources: Some(sources) }
+    }
+
+    /// No metric names a source, so an alarm leads to these lines.
+    fn log_sources(&self, visits: &Visits<'_>, report: &Report, is_timer: bool) {
+        let Some(sources) = &report.sources else { return };
+        let failed = self.instance.driver.with(|it, now| it.health().unvisited(None, now));
+        let health = visits.totals.borrow().health(&self.catalogue().last(), &failed);
+        for Trouble { source, cause, value } in health.worst {
+            if is_timer || cause != "invalid" {
+                about_source(&source, || tracing::warn!(cause, value, "source needs attention"));
+            }
+        }
+        tracing::info!(
+            sources_visited = sources.sources_visited,
+            sources_handed_on = sources.sources_handed_on,
+            sources_unvisited = sources.sources_unvisited,
+            duration_ms = report.sum.counts.duration_ms,
+            "visits finished"
+        );
+        self.metrics
+            .sources(sources.sources_unvisited as u64, is_timer.then_some(health.n_invalid as u64));
+    }
+}

@@ -1,0 +1,315 @@
+//! The visits of one invocation: to the sources that were woken, and to those of a sweep.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use outbox::RunPolicy;
+use outbox_advice::Failure;
+use outbox_publish::AwsPublisher;
+use outbox_runtime::describe;
+use outbox_sources::scheduler::{Cause, Name, Outcome, Visit, Wake, Woken};
+use outbox_sources::{
+    Catalogue, Driver, Host, Listing, Terms, Totals, Turn, UNNAMED, Visitor, about_source,
+};
+use outbox_store::Store;
+use tokio_util::sync::CancellationToken;
+
+use crate::bodies::{Body, Received};
+use crate::event::{DelayedWake, OwnWake};
+use crate::fan_out::FanOut;
+use crate::rules;
+use crate::wake_ups::{SLICE, WakeUps, now_ms};
+
+/// Slices start one after the other, so that they leave instances for wakes and don't hit a server all at once.
+const SLICES_APART: Duration = Duration::from_secs(5);
+
+/// With a wake queue, an invocation hands on what it has not begun by then.
+const SWEEP_TIME: Duration = Duration::from_secs(20);
+
+/// A sweep starts no visit with less time than this, beyond the engine's own margin.
+const SHORTEST_VISIT: Duration = Duration::from_secs(2);
+
+/// Visits to sources end this long before the invocation does, which leaves time for the last sends to the wake queue.
+const TIME_TO_FINISH: Duration = Duration::from_secs(1);
+
+/// Time left to answer the invocation.
+const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
+
+/// A woken visit waits for a connection only for this part of the time limit. Otherwise a silent server would occupy every instance.
+const CONNECT_DIVISOR: u32 = 5;
+
+const MINUTE: Duration = Duration::from_mins(1);
+
+/// What the invocations of an instance share.
+pub(crate) struct Instance {
+    pub(crate) catalogue: Catalogue,
+    pub(crate) driver: Driver,
+    /// The list that the scheduler has.
+    pub(crate) listing: RefCell<Arc<Listing>>,
+    pub(crate) visitor: Visitor<AwsPublisher>,
+    pub(crate) wake_ups: Option<WakeUps>,
+    pub(crate) fan_out: Option<FanOut>,
+    pub(crate) policy: RunPolicy,
+    pub(crate) stop: CancellationToken,
+}
+
+pub(crate) struct Visits<'a> {
+    instance: &'a Instance,
+    received: &'a Received,
+    is_timer: bool,
+    deadline: Instant,
+    pub(crate) started: Instant,
+    pub(crate) totals: RefCell<Totals>,
+    /// Sources of a sweep that came too late for a visit.
+    late: RefCell<Vec<Name>>,
+    /// Sources of a sweep that nobody will visit before the next one.
+    pub(crate) n_left_out: Cell<usize>,
+    pub(crate) n_handed_on: Cell<usize>,
+}
+
+impl<'a> Visits<'a> {
+    pub(crate) fn new(
+        instance: &'a Instance,
+        received: &'a Received,
+        is_timer: bool,
+        deadline: Instant,
+    ) -> Self {
+        instance.driver.restart();
+        if let Some(wake_ups) = &instance.wake_ups {
+            wake_ups.error.take();
+        }
+        Self {
+            instance,
+            received,
+            is_timer,
+            deadline,
+            started: Instant::now(),
+            totals: RefCell::default(),
+            late: RefCell::default(),
+            n_left_out: Cell::default(),
+            n_handed_on: Cell::default(),
+        }
+    }
+
+    /// Visits all sources, or only the one named. If the list can't be read, it visits those of the last list and then fails.
+    pub(crate) async fn sweep(&self, only: Option<&str>) -> Result<(), Failure> {
+        let Instance { catalogue, driver, visitor, fan_out, stop, .. } = self.instance;
+        let read = catalogue.read_for_sweep().await;
+        self.use_latest_list();
+        let mut names = driver.with(|scheduler, now| scheduler.sweep_order(now));
+        names.retain(|name| catalogue.is_single() || only.is_none_or(|only| only == &**name));
+        let valid_for = visitor.run_interval.unwrap_or(MINUTE) + MINUTE;
+        let n_helpers = match (fan_out, catalogue.single_store()) {
+            (Some(fan_out), Some(store)) if self.is_timer => {
+                fan_out.wanted(&store, self.deadline).await
+            }
+            _ => 0,
+        };
+        let beside = Box::pin(async {
+            if let Some(fan_out) = fan_out {
+                fan_out.invoke_helpers(n_helpers, self.deadline, stop).await;
+            }
+            _ = tokio::time::timeout(self.time_left(), self.test_wake_queue()).await;
+        });
+        tokio::join!(self.run(names, now_ms() + valid_for.as_secs() * 1_000), beside);
+        read
+    }
+
+    /// Serves the wakes and the slices that the invocation has received.
+    pub(crate) async fn serve(&self) -> Result<(), Failure> {
+        let Instance { catalogue, driver, .. } = self.instance;
+        let listing = catalogue.recent(self.received.due()).await?;
+        self.use_latest_list();
+        for (name, wakes) in self.received.wakes.iter().filter(|(_, wakes)| wakes.needs_run) {
+            match driver
+                .with(|scheduler, now| scheduler.wake(&name.as_str().into(), wakes.n_failures, now))
+            {
+                Woken::Now => {}
+                Woken::Later => self.n_handed_on.update(|n| n + 1),
+                Woken::Unknown => about_source(name, || {
+                    let error = listing.broken.get(name);
+                    tracing::warn!(error, "a wake names a source that is not in the list");
+                }),
+            }
+        }
+        let mut names = Vec::new();
+        let mut until_ms = 0;
+        for slice in &self.received.slices {
+            let n_before = names.len();
+            if now_ms() < slice.until_ms {
+                let listed =
+                    slice.sources.iter().filter(|name| listing.outboxes.contains_key(*name));
+                names.extend(listed.map(|name| name.as_str().into()));
+                until_ms = until_ms.max(slice.until_ms);
+            }
+            self.n_left_out.update(|n| n + slice.sources.len() - (names.len() - n_before));
+        }
+        self.run(names, until_ms).await;
+        Ok(())
+    }
+
+    /// Sends the early wakes again for the rest of their wait. That needs no database unless a send fails.
+    pub(crate) async fn pass_on_early_wakes(&self) -> Result<(), Failure> {
+        let Some(wake_ups) = &self.instance.wake_ups else { return Ok(()) };
+        let pass_on = async {
+            let mut result = Ok(());
+            for (source, wakes) in &self.received.wakes {
+                for &wake in &wakes.early {
+                    if wake_ups.pass_on(source, wake).await.is_err() {
+                        // The database must forget this wake. Otherwise later runs would rely on it.
+                        let planned = self.plan_without_visit(wake_ups, source, Some(wake.key));
+                        result = result.and(Box::pin(planned).await);
+                    }
+                }
+            }
+            result
+        };
+        let too_late =
+            |_| Failure::new("timeout", "no time was left to send the delayed wakes".to_owned());
+        tokio::time::timeout(self.time_left(), pass_on).await.map_err(too_late)?
+    }
+
+    fn use_latest_list(&self) {
+        let Instance { catalogue, driver, listing, .. } = self.instance;
+        let latest = catalogue.last();
+        if !Arc::ptr_eq(&listing.replace(Arc::clone(&latest)), &latest) {
+            driver.with(|scheduler, now| scheduler.list(latest.addresses(), now));
+        }
+    }
+
+    /// Visits the woken sources and these, or hands these to other invocations until `until_ms`.
+    async fn run(&self, names: Vec<Name>, until_ms: u64) {
+        let Instance { catalogue, driver, .. } = self.instance;
+        let (own, others) = names.split_at(SLICE.min(names.len()));
+        for name in own.iter().chain(self.hand_on(others, until_ms, SLICES_APART).await) {
+            driver.with(|scheduler, _| scheduler.sweep(name));
+        }
+        driver.run(self, Some(&catalogue.connections)).await;
+        let n_unsent = self.hand_on(&self.late.take(), until_ms, Duration::ZERO).await.len();
+        self.n_left_out.update(|n| n + n_unsent);
+    }
+
+    /// Returns the sources that it could not hand on.
+    async fn hand_on<'n>(&self, names: &'n [Name], until_ms: u64, apart: Duration) -> &'n [Name] {
+        let Some(wake_ups) = &self.instance.wake_ups else { return names };
+        let n_handed_on = wake_ups.hand_on(names, until_ms, apart).await;
+        self.n_handed_on.update(|n| n + n_handed_on);
+        &names[n_handed_on..]
+    }
+
+    /// Runs beside the timer's visits. A single outbox also gets a wake in case its run dies, since no message would come back.
+    async fn test_wake_queue(&self) {
+        if let Some(wake_ups) = self.instance.wake_ups.as_ref().filter(|_| self.is_timer)
+            && wake_ups.send(&OwnWake::Probe {}, Duration::ZERO).await
+            && self.instance.catalogue.is_single()
+            && self.plan_without_visit(wake_ups, UNNAMED, None).await.is_err()
+        {
+            // The run reports the failing database. This wake tries again before the next timer.
+            wake_ups.send(&OwnWake::Delayed(DelayedWake::default()), MINUTE).await;
+        }
+    }
+
+    /// Sends an outbox's next wake. `lost` is the key of one that is no longer on its way.
+    async fn plan_without_visit(
+        &self,
+        wake_ups: &WakeUps,
+        source: &str,
+        lost: Option<i64>,
+    ) -> Result<(), Failure> {
+        let Instance { catalogue, visitor, .. } = self.instance;
+        let listing = catalogue.recent(std::iter::once(source)).await?;
+        let Ok(outbox) = listing.find(source) else { return Ok(()) };
+        let slot = catalogue.connections.enter(&outbox).await?;
+        let planned = async {
+            let next = slot.store.next_wake(&visitor.destination_names(), lost, 0).await?;
+            wake_ups.send_next(source, &slot.store, next, 0).await
+        }
+        .await;
+        slot.close().await;
+        planned.map_err(|error| describe(&outbox.database, &error).into())
+    }
+
+    /// Arranges the next wake after a turn. A source with more to send goes to the back of the wake queue at once.
+    async fn plan(
+        &self,
+        source: &str,
+        store: &Store,
+        turn: &Turn,
+    ) -> Result<Outcome, outbox_store::Error> {
+        let Some(wake_ups) = &self.instance.wake_ups else { return Ok(turn.outcome.clone()) };
+        let arrived = self.received.wakes.get(source).and_then(|wakes| wakes.arrived);
+        let n_futile = rules::n_futile(arrived, turn.has_sent());
+        let key = arrived.map(|wake| wake.key);
+        let mut next = self.instance.visitor.next_wake(store, &turn.report, key, n_futile).await?;
+        if let Some(next) = &mut next
+            && turn.outcome == Outcome::More
+            && next.delay <= Duration::from_secs(1)
+        {
+            next.delay = Duration::ZERO;
+        }
+        wake_ups.send_next(source, store, next, n_futile).await?;
+        Ok(if wake_ups.works() { Outcome::DONE } else { turn.outcome.clone() })
+    }
+
+    /// Without a wake queue that works, this invocation does all that it can.
+    fn is_too_late_to_sweep(&self) -> bool {
+        let Instance { wake_ups, policy, stop, .. } = self.instance;
+        let can_hand_on = wake_ups.as_ref().is_some_and(WakeUps::works);
+        stop.is_cancelled()
+            || self.time_left() < policy.deadline_margin + SHORTEST_VISIT + TIME_TO_FINISH
+            || (can_hand_on && self.started.elapsed() >= SWEEP_TIME)
+    }
+
+    fn time_left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now() + TIME_TO_ANSWER)
+    }
+}
+
+impl Host for Visits<'_> {
+    async fn visit(&self, visit: &Visit) -> Outcome {
+        let Instance { catalogue, driver, visitor, policy, stop, .. } = self.instance;
+        let Ok(outbox) = catalogue.last().find(&visit.source) else { return Outcome::Skipped };
+        if !outbox.is_single() && visit.cause != Cause::Wake && self.is_too_late_to_sweep() {
+            self.late
+                .borrow_mut()
+                .extend((visit.cause == Cause::Sweep).then(|| visit.source.clone()));
+            return Outcome::Skipped;
+        }
+        let reserve = if outbox.is_single() { Duration::ZERO } else { TIME_TO_FINISH };
+        let terms = Terms {
+            visit,
+            driver,
+            connections: &catalogue.connections,
+            connect_within: (visit.cause == Cause::Wake)
+                .then(|| outbox.database.connect_timeout() / CONNECT_DIVISOR),
+            is_woken: !self.is_timer,
+            linger: if self.is_timer { policy.linger } else { Duration::ZERO },
+            deadline: Some(self.deadline.checked_sub(reserve).unwrap_or(self.deadline)),
+            stop,
+        };
+        let plan = async |store: &Store, turn: &Turn| self.plan(&visit.source, store, turn).await;
+        let turn = visitor.visit(&outbox, terms, plan).await;
+        self.totals.borrow_mut().add(&visit.source, &turn);
+        turn.outcome
+    }
+
+    fn failed(&self, source: &str, failure: Failure, _: bool) {
+        if source != UNNAMED {
+            self.totals.borrow_mut().log_failure(&failure);
+        }
+    }
+
+    async fn wake_later(&self, Wake { source, after, n_failures }: &Wake) {
+        let Instance { wake_ups: Some(wake_ups), driver, .. } = self.instance else { return };
+        if driver.with(|scheduler, now| scheduler.is_put_off(source, now)) {
+            tracing::warn!("the visit was slow, so this source's next wakes are put off");
+        }
+        if !wake_ups
+            .send(&Body { n_failures: Some(*n_failures), ..Body::waking(source) }, *after)
+            .await
+        {
+            driver.with(|scheduler, _| scheduler.wake_failed(source));
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Drives the purge, for the function, the service and the command. Sources take turns, so that a large one can't use up the time.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use outbox_advice::Failure;
+use outbox_archive::Archive;
+use outbox_runtime::{SdkConfig, settings};
+use outbox_sources::scheduler::{Cause, Limits, Outcome, Visit};
+use outbox_sources::{Catalogue, Driver, Host, Outbox, about_source};
+use outbox_store::{Error, Store, TimeLimits};
+
+use crate::purge::{Purge, PurgeFailure, PurgeReport};
+
+/// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
+const TURN: Duration = Duration::from_secs(10);
+const MARGIN: Duration = Duration::from_secs(20);
+
+/// No turn starts with less time than this.
+const SHORTEST_TURN: Duration = Duration::from_secs(3);
+
+/// Each holds up to 32 MB of messages.
+const ARCHIVING_AT_ONCE: usize = 2;
+
+const MOST_LOGGED: usize = 20;
+
+const ROLE: Option<&str> = Some("outbox_admin");
+
+/// What to purge, and how.
+pub struct Purger<'a> {
+    /// The outboxes of its last list are purged.
+    pub catalogue: &'a Catalogue,
+    /// Each source gets a folder of its name in the archive.
+    pub settings: &'a settings::Purge,
+    /// Needed only for an archive.
+    pub aws: Option<&'a SdkConfig>,
+    /// What people see in `outbox.run`.
+    pub run_by: &'a str,
+}
+
+/// What a purge did.
+#[derive(Debug, Default)]
+pub struct Purged {
+    /// For each outbox whose purge has begun.
+    pub reports: BTreeMap<String, PurgeReport>,
+    /// For each outbox that failed.
+    pub failures: BTreeMap<String, Failure>,
+    /// Sources that got no turn in time.
+    pub n_unvisited: usize,
+    /// Sources that are defined wrongly. They have their own alarm, and fail no purge.
+    n_invalid: usize,
+    took: Duration,
+}
+
+struct Visits<'a, D, P> {
+    purger: &'a Purger<'a>,
+    driver: Driver,
+    limits: TimeLimits,
+    is_due: D,
+    progress: P,
+    ended: RefCell<Purged>,
+}
+
+/// The archive of those settings.
+///
+/// # Panics
+/// If there is one and `aws` is `None`, because the purge would then delete without a copy.
+pub fn archive(settings: &settings::Purge, aws: Option<&SdkConfig>) -> Option<Archive> {
+    settings.archive.clone().map(|it| Archive::new(aws.expect("an archive needs AWS"), it))
+}
+
+/// Logs why a purge could not begin.
+pub fn log_failure(failure: &Failure) {
+    tracing::error!(error.r#type = failure.code, error = failure.message, "purge failed");
+}
+
+impl Purger<'_> {
+    /// Purges each outbox that `is_due`. `progress` gets the numbers of messages purged and archived since its last call.
+    pub async fn run(
+        &self,
+        limits: TimeLimits,
+        is_due: impl AsyncFn(&Store) -> Result<bool, Error>,
+        progress: impl Fn(u64, u64),
+    ) -> Purged {
+        let started = Instant::now();
+        let connections = &self.catalogue.connections;
+        let budget = Limits::of_sweep(connections.n_slots);
+        let n_shares =
+            if self.settings.archive.is_some() { ARCHIVING_AT_ONCE } else { budget.n_visits };
+        let driver = Driver::new(Limits { n_shares, ..budget });
+        driver.with(|scheduler, now| {
+            scheduler.list(self.catalogue.last().addresses(), now);
+            scheduler.tick(now);
+        });
+        let visits =
+            Visits { purger: self, driver, limits, is_due, progress, ended: RefCell::default() };
+        visits.driver.run(&visits, Some(connections)).await;
+        let n_invalid = self.catalogue.last().broken.len();
+        Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() }
+    }
+
+    /// Logs the first failures and the sum. The lines name the archive, because a missing setting would go unnoticed.
+    ///
+    /// # Errors
+    /// If any outbox failed.
+    pub fn log(&self, ended: &Purged) -> Result<(), Failure> {
+        let archive = self.settings.archive.as_ref().map_or("none".to_owned(), ToString::to_string);
+        for (name, Failure { code, message, .. }) in ended.failures.iter().take(MOST_LOGGED) {
+            let PurgeReport { purged, archived, objects, duration_ms, .. } = ended.report(name);
+            about_source(name, || {
+                tracing::error!(
+                    error.r#type = code,
+                    error = message,
+                    archive,
+                    purged,
+                    archived,
+                    objects,
+                    duration_ms,
+                    "purge failed"
+                );
+            });
+        }
+        let has_sources = !self.catalogue.is_single();
+        let first = ended.failures.first_key_value();
+        if let (Some((_, failure)), false) = (first, has_sources) {
+            return Err(failure.clone().and(&ended.sum().before_failure()));
+        }
+        let PurgeReport { purged, archived, objects, drained, duration_ms } = ended.sum();
+        let n_failed = ended.failures.len();
+        tracing::info!(
+            archive,
+            purged,
+            archived,
+            objects,
+            drained,
+            sources_failed = has_sources.then_some(n_failed),
+            sources_unvisited = has_sources.then_some(ended.n_unvisited),
+            duration_ms,
+            "purge finished"
+        );
+        let Some((name, Failure { code, message, .. })) = first else { return Ok(()) };
+        let message = format!(
+            "the purge failed for {n_failed} of the sources. The first is {name}: {message}"
+        );
+        Err(Failure::new(code, message))
+    }
+}
+
+impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Visits<'_, D, P> {
+    async fn visit(&self, visit: &Visit) -> Outcome {
+        let catalogue = self.purger.catalogue;
+        let outbox = catalogue.last().find(&visit.source).expect("the list stays the same");
+        if self.turn_limits(&outbox).is_none() {
+            return self.skip(visit);
+        }
+        let slot = match catalogue.connections.enter(&outbox).await {
+            Ok(slot) => slot,
+            Err(failure) => return Outcome::NotConnected(failure),
+        };
+        let outcome = self.take_turn(visit, &outbox, &slot.store).await;
+        slot.leave(outcome.as_ref().err()).await;
+        outcome.unwrap_or_else(Outcome::Failed)
+    }
+
+    fn failed(&self, source: &str, failure: Failure, _: bool) {
+        self.ended.borrow_mut().failures.insert(source.to_owned(), failure);
+    }
+}
+
+impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Visits<'_, D, P> {
+    async fn take_turn(
+        &self,
+        visit: &Visit,
+        outbox: &Outbox,
+        store: &Store,
+    ) -> Result<Outcome, Failure> {
+        let Purger { settings, aws, run_by, .. } = *self.purger;
+        let explain = |error: Error| outbox.database.failure(&error, ROLE);
+        if visit.cause == Cause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
+            return Ok(Outcome::DONE);
+        }
+        let mut settings = settings.clone();
+        if let Some(location) = settings.archive.as_mut().filter(|_| !outbox.is_single()) {
+            *location = location.folder(outbox.name());
+            self.driver.turn(visit).await;
+        }
+        let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
+        let archive = archive(&settings, aws);
+        let settings::Purge { retention, batch_size, .. } = settings;
+        let purge = Purge { store, retention, batch_size, archive: archive.as_ref(), run_by };
+        let counted = Cell::new(PurgeReport::default());
+        let count = |report: &PurgeReport| {
+            let before = counted.replace(*report);
+            (self.progress)(report.purged - before.purged, report.archived - before.archived);
+        };
+        let result = Box::pin(purge.run(limits, count)).await;
+        let report = *result.as_ref().unwrap_or_else(|error| &error.report);
+        count(&report);
+        let mut ended = self.ended.borrow_mut();
+        let sum = add(ended.report(outbox.name()), report);
+        ended.reports.insert(outbox.name().to_owned(), sum);
+        result.map_err(|error| match error.failure {
+            PurgeFailure::Store(error) => explain(error),
+            PurgeFailure::Archive(error) => Failure::new(error.code(), error.to_string()),
+        })?;
+        let goes_on = has_more(report.drained, report.purged) && !outbox.is_single();
+        Ok(if goes_on { Outcome::More } else { Outcome::DONE })
+    }
+
+    /// `None` if it is too late for a turn. A single outbox gets all the time.
+    fn turn_limits(&self, outbox: &Outbox) -> Option<TimeLimits> {
+        if outbox.is_single() {
+            return Some(self.limits);
+        }
+        let time = self.limits.time_left().min(TURN + MARGIN);
+        let turn = TimeLimits::before(Instant::now() + time, MARGIN.min(time));
+        let end_by = self.limits.end_by.and(turn.end_by);
+        (time >= SHORTEST_TURN).then_some(TimeLimits { end_by, ..turn })
+    }
+
+    fn skip(&self, visit: &Visit) -> Outcome {
+        self.ended.borrow_mut().n_unvisited += usize::from(visit.cause == Cause::Sweep);
+        Outcome::Skipped
+    }
+}
+
+impl Purged {
+    /// What it did in that outbox.
+    pub fn report(&self, name: &str) -> PurgeReport {
+        self.reports.get(name).copied().unwrap_or_default()
+    }
+
+    /// The sum. It is drained only if every outbox is.
+    pub fn sum(&self) -> PurgeReport {
+        let has_reached_all = self.n_unvisited + self.n_invalid == 0 && self.failures.is_empty();
+        PurgeReport {
+            drained: has_reached_all && self.reports.values().all(|it| it.drained),
+            duration_ms: u64::try_from(self.took.as_millis()).unwrap_or(u64::MAX),
+            ..self.reports.values().copied().fold(PurgeReport::default(), add)
+        }
+    }
+
+    /// For a purge that nobody continues.
+    ///
+    /// # Errors
+    /// If a source got no turn.
+    pub fn check_all_visited(&self) -> Result<(), Failure> {
+        let n = self.n_unvisited;
+        let message = format!(
+            "the purge had no time for {n} of the sources; divide them among several stacks"
+        );
+        if n == 0 { Ok(()) } else { Err(Failure::new("out_of_time", message)) }
+    }
+}
+
+/// Whether another purge would get further. One that deleted nothing has only locked rows left.
+pub fn has_more(is_drained: bool, n_purged: u64) -> bool {
+    !is_drained && n_purged > 0
+}
+
+fn add(earlier: PurgeReport, later: PurgeReport) -> PurgeReport {
+    PurgeReport {
+        purged: earlier.purged + later.purged,
+        archived: earlier.archived + later.archived,
+        objects: earlier.objects + later.objects,
+        drained: later.drained,
+        duration_ms: earlier.duration_ms + later.duration_ms,
+    }
+}

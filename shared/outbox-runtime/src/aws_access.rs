@@ -1,0 +1,60 @@
+//! Whether this program can sign requests to AWS at all. It ends here if not: a relay that tried would find each destination
+//! at fault in turn.
+
+use aws_config::SdkConfig;
+use outbox::{Destinations, Failure as SendFailure};
+use outbox_advice::Failure;
+
+use crate::connect::aws::{self, aws_config};
+
+/// Region, endpoints and credentials, which were there when it was asked. `in_need` is what needs a region, if anything does.
+///
+/// # Errors
+/// If the region or the credentials are missing.
+pub async fn sign_in(in_need: Option<&str>) -> Result<SdkConfig, Failure> {
+    let aws = aws_config().await;
+    check_region(&aws, in_need)?;
+    aws::sign_in(&aws).await.map_err(Failure::usage)?;
+    Ok(aws)
+}
+
+/// Checks the region.
+///
+/// # Errors
+/// If `in_need` names something that needs a region, and none is set.
+pub fn check_region(aws: &SdkConfig, in_need: Option<&str>) -> Result<(), Failure> {
+    if let (Some(in_need), None) = (in_need, aws.region()) {
+        let profile = std::env::var("AWS_PROFILE").unwrap_or_default();
+        let hint = match &*profile {
+            "" => String::new(),
+            profile => format!(" (the profile {profile:?} has none, or does not exist)"),
+        };
+        let problem =
+            format!("no AWS region is set, and {in_need} needs one; set AWS_REGION{hint}");
+        return Err(Failure::usage(problem));
+    }
+    Ok(())
+}
+
+/// The same for all that these destinations need.
+///
+/// # Errors
+/// As [`sign_in`].
+pub async fn sign_in_for(destinations: &Destinations) -> Result<SdkConfig, Failure> {
+    sign_in(needing_region(destinations).as_deref()).await
+}
+
+/// Names the first destination that needs `AWS_REGION`.
+pub fn needing_region(destinations: &Destinations) -> Option<String> {
+    let in_need =
+        destinations.iter().find(|it| it.target.region().is_none() || it.claim_check.is_some());
+    in_need.map(|destination| format!("destination {}", destination.name))
+}
+
+/// Why a run could send nothing, in the words of the profile if that has no credentials any more.
+pub async fn own_fault(refusal: &SendFailure) -> Failure {
+    let refused = || Failure::usage(format!("{} ({})", refusal.detail, refusal.code));
+    let is_transient =
+        ["credentials_failed", "credentials_timeout"].contains(&refusal.code.as_str());
+    Failure { is_transient, ..sign_in(None).await.err().unwrap_or_else(refused) }
+}

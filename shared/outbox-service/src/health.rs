@@ -1,0 +1,194 @@
+//! Whether the relay is alive and ready. Also `outbox health`, and the listener in `outbox relay` that answers it with one word.
+//!
+//! A failed probe restarts the relay, so it fails only if a restart can help. It uses a port and not a
+//! file, because containers often have no writable folder.
+
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use outbox_advice::Failure;
+use outbox_store::Store;
+
+/// For connecting, and again for the answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Covers a run of one minute, the pause after a failure and the database's timeouts. The lease is
+/// added, because a failed mark is retried until the lease ends.
+const STUCK_AFTER: Duration = Duration::from_mins(5);
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// What the relay answers to a probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// It has not reached a writable database yet.
+    Starting,
+    /// It has.
+    Running,
+    /// It is meant to send nothing.
+    Disabled,
+    /// A visit doesn't end.
+    Stuck,
+}
+
+impl State {
+    const ALL: [Self; 4] = [Self::Starting, Self::Running, Self::Disabled, Self::Stuck];
+
+    /// What the relay sends to a probe.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Disabled => "disabled",
+            Self::Stuck => "stuck",
+        }
+    }
+
+    /// The word, and what it means.
+    pub fn sentence(self) -> String {
+        let meaning = match self {
+            Self::Starting => "the relay has not reached a writable database yet",
+            Self::Running => "for the backlog and the database, see outbox status",
+            Self::Disabled => "OUTBOX_ENABLED is false",
+            Self::Stuck => "no run has ended for too long; restart the relay",
+        };
+        format!("{}: {meaning}", self.word())
+    }
+
+    /// False if a restart can help.
+    pub fn is_alive(self) -> bool {
+        self != Self::Stuck
+    }
+
+    /// Whether a rollout may go on.
+    pub fn is_ready(self) -> bool {
+        matches!(self, Self::Running | Self::Disabled)
+    }
+}
+
+/// Asks the relay on this machine.
+///
+/// # Errors
+/// If none answers.
+pub fn probe(port: u16) -> Result<State, Failure> {
+    let no_relay = |why: &str| {
+        Failure::problem(format!("no relay answers on port {port} ({why})"))
+            .and(&format!("check that it runs with --health-port {port}"))
+    };
+    let word = request_state(port).map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => no_relay("timed out"),
+        kind => no_relay(&kind.to_string()),
+    })?;
+    let state = State::ALL.into_iter().find(|state| state.word() == word);
+    state.ok_or_else(|| no_relay("unexpected answer"))
+}
+
+fn request_state(port: u16) -> io::Result<String> {
+    let stream = TcpStream::connect_timeout(&loopback(port), TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    io::read_to_string(stream.take(16))
+}
+
+/// Answers probes until the process ends. It has its own thread, so that a busy relay answers in time.
+pub(crate) fn listen(port: u16, heartbeat: Heartbeat) -> Result<(), Failure> {
+    let cannot = |error| Failure::usage(format!("cannot listen on --health-port {port}: {error}"));
+    let listener = TcpListener::bind(loopback(port)).map_err(cannot)?;
+    let port = listener.local_addr().map_err(cannot)?.port();
+    tracing::info!(port, "listening for health probes");
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            let state = heartbeat.state(Instant::now());
+            match stream {
+                Ok(mut stream) => _ = stream.write_all(state.word().as_bytes()),
+                Err(_) => thread::sleep(RETRY_PAUSE),
+            }
+        }
+    });
+    Ok(())
+}
+
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// The relay's progress, shared with the listeners.
+#[derive(Clone)]
+pub(crate) struct Heartbeat {
+    is_enabled: bool,
+    stuck_after: Duration,
+    progress: Arc<Mutex<Progress>>,
+}
+
+struct Progress {
+    last_beat: Instant,
+    reached_database: bool,
+}
+
+impl Heartbeat {
+    pub(crate) fn new(is_enabled: bool, lease: Duration) -> Self {
+        let progress = Progress { last_beat: Instant::now(), reached_database: false };
+        Self {
+            is_enabled,
+            stuck_after: STUCK_AFTER + lease,
+            progress: Arc::new(Mutex::new(progress)),
+        }
+    }
+
+    /// Records that every visit from before that time has ended, whether or not it failed.
+    pub(crate) fn beat(&self, now: Instant) {
+        self.progress().last_beat = now;
+    }
+
+    /// Makes the relay ready without waiting a minute for its first run. The runs log the errors.
+    pub(crate) async fn wait_for_database(self, store: Store) {
+        while store.check_version().await.is_err() || store.check_takes_writes().await.is_err() {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        self.becomes_ready();
+    }
+
+    /// Records that the relay has reached a writable database. With sources, any of them will do.
+    pub(crate) fn becomes_ready(&self) {
+        self.progress().reached_database = true;
+    }
+
+    pub(crate) fn state(&self, now: Instant) -> State {
+        let progress = self.progress();
+        if !self.is_enabled {
+            State::Disabled
+        } else if now > progress.last_beat + self.stuck_after {
+            State::Stuck
+        } else if progress.reached_database {
+            State::Running
+        } else {
+            State::Starting
+        }
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relay_is_stuck_after_its_lease_and_five_minutes_without_a_new_run() {
+        let start = Instant::now();
+        let minute = |n| start + Duration::from_mins(n);
+        let heartbeat = Heartbeat::new(true, Duration::from_hours(1));
+        heartbeat.beat(start);
+        assert_eq!(heartbeat.state(minute(65)), State::Starting);
+        assert_eq!(heartbeat.state(minute(66)), State::Stuck);
+
+        heartbeat.progress().reached_database = true;
+        assert_eq!(heartbeat.state(minute(66)), State::Stuck);
+        heartbeat.beat(minute(66));
+        assert_eq!(heartbeat.state(minute(67)), State::Running);
+    }
+}

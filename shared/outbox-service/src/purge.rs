@@ -1,0 +1,195 @@
+//! The service's own purge, with a login of its own. A failed purge never stops the relay.
+//!
+//! Purges may overlap without harm, but could then archive a message twice. So replicas look up the last purge in
+//! `outbox.run`: its replica also runs the next one, and the others take over only if that is late. There is no lock,
+//! because a session's lock doesn't work through a pooler, and no transaction may stay open during a call to S3.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use outbox_advice::Failure;
+use outbox_ops::purger::{Purger, has_more, log_failure};
+use outbox_runtime::Settings;
+use outbox_runtime::aws_access::sign_in;
+use outbox_runtime::settings::{self, Role, Sources};
+use outbox_sources::{Catalogue, UNNAMED};
+use outbox_store::{LastRun, Store, TimeLimits};
+
+use crate::metrics::Metrics;
+use crate::own_thread;
+
+const EVERY: Duration = Duration::from_hours(1);
+
+/// A longer purge stops and records its run, so that other replicas see it. It continues after [`BREATHER`].
+const LONGEST: Duration = Duration::from_mins(5);
+const MARGIN: Duration = Duration::from_secs(30);
+const BREATHER: Duration = Duration::from_secs(10);
+
+/// Another replica takes over when the purge is late by one to three times this. It must exceed [`LONGEST`].
+const GRACE: Duration = Duration::from_mins(10);
+
+const RETRY_AFTER: Duration = Duration::from_mins(5);
+
+/// Purges until the process ends. That may interrupt a purge, which deletes nothing that isn't archived.
+pub(crate) fn start(
+    settings: Settings,
+    mut sources: Option<Sources>,
+    name: String,
+    metrics: Arc<Metrics>,
+) -> Result<(), Failure> {
+    if let Some(sources) = &mut sources {
+        sources.n_at_once = 1; // The relay's connections come first.
+    }
+    let schedule = Schedule {
+        catalogue: Catalogue::new(sources, &settings, Role::Admin)?,
+        settings: settings.purge,
+        turns: Turns { name, grace: GRACE.mul_f64(1.0 + 2.0 * fastrand::f64()) },
+        metrics,
+    };
+    own_thread::spawn(async move || {
+        let mut is_start = true;
+        loop {
+            let pause =
+                Box::pin(schedule.purge_what_is_due(is_start)).await.unwrap_or_else(|failure| {
+                    log_failure(&failure);
+                    schedule.metrics.purge_ended(true);
+                    RETRY_AFTER
+                });
+            is_start = false;
+            tokio::time::sleep(pause).await;
+        }
+    })
+}
+
+struct Schedule {
+    catalogue: Catalogue,
+    settings: settings::Purge,
+    turns: Turns,
+    metrics: Arc<Metrics>,
+}
+
+impl Schedule {
+    /// Returns how long to wait before the next check. It fails only if no purge could begin.
+    async fn purge_what_is_due(&self, is_start: bool) -> Result<Duration, Failure> {
+        let Self { catalogue, settings, turns, metrics } = self;
+        catalogue.read_for_sweep().await?;
+        let aws = match settings.archive {
+            Some(_) => Some(sign_in(Some("OUTBOX_ARCHIVE")).await?),
+            None => None,
+        };
+        let not_due = RefCell::new(Vec::new());
+        let is_due = async |store: &Store| {
+            let Some(last) = store.last_runs().await?.purge else { return Ok(true) };
+            let wait = turns.wait_after(&last, is_start);
+            not_due.borrow_mut().extend((!wait.is_zero()).then_some((wait, last)));
+            Ok(wait.is_zero())
+        };
+        let purger = Purger { catalogue, settings, aws: aws.as_ref(), run_by: &turns.name };
+        // Each turn of a source records its own run.
+        let longest = if catalogue.is_single() { LONGEST } else { EVERY };
+        let limits = TimeLimits::before(Instant::now() + longest, MARGIN);
+        let count = |n_purged, n_archived| metrics.purged(n_purged, n_archived);
+        let ended = purger.run(limits, is_due, count).await;
+
+        let mut pause = if ended.failures.is_empty() { EVERY } else { RETRY_AFTER };
+        // No purge may be due, and the relay's own alert reports a database that is away.
+        if let Some(failure) =
+            ended.failures.get(UNNAMED).filter(|it| it.is_transient && ended.reports.is_empty())
+        {
+            tracing::warn!(error = failure.message, "could not look up the last purge, retrying");
+            return Ok(pause);
+        }
+        if let Some((wait, last)) = not_due.take().into_iter().min_by_key(|(wait, _)| *wait) {
+            metrics.last_purge_was(age(&last));
+            tracing::info!(
+                last_by = last.run_by,
+                wait_seconds = wait.as_secs(),
+                "purge is not due yet"
+            );
+            // Sources become due one after the other, and each check visits them all.
+            pause = pause.min(if catalogue.is_single() { wait } else { wait.max(GRACE) });
+        } else if !ended.reports.is_empty() {
+            metrics.last_purge_was(Duration::ZERO);
+        }
+        if !ended.reports.is_empty() || !ended.failures.is_empty() {
+            metrics.purge_ended(purger.log(&ended).is_err());
+        }
+        let mut succeeded =
+            ended.reports.iter().filter(|(name, _)| !ended.failures.contains_key(*name));
+        let goes_on =
+            ended.n_unvisited > 0 || succeeded.any(|(_, it)| has_more(it.drained, it.purged));
+        Ok(if goes_on { BREATHER } else { pause })
+    }
+}
+
+/// Decides when it is this replica's turn.
+struct Turns {
+    name: String,
+    /// Random, so that the replicas don't take over together.
+    grace: Duration,
+}
+
+impl Turns {
+    fn wait_after(&self, last: &LastRun, is_start: bool) -> Duration {
+        let has_failed = last.error_code.is_some();
+        let purged = last.report["purged"].as_u64().unwrap_or_default();
+        let gap = if has_failed && is_start {
+            Duration::ZERO // The restart may have brought the fix.
+        } else if last.run_by != self.name {
+            EVERY + self.grace
+        } else if !has_failed && has_more(last.report["drained"] == true, purged) {
+            Duration::ZERO
+        } else {
+            EVERY
+        };
+        gap.saturating_sub(age(last))
+    }
+}
+
+fn age(run: &LastRun) -> Duration {
+    Duration::try_from_secs_f64(run.ended_seconds_ago).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn last(run_by: &str, minutes_ago: u32, drained: bool, purged: u64) -> LastRun {
+        LastRun {
+            run_by: run_by.to_owned(),
+            ended_at: String::new(),
+            ended_seconds_ago: f64::from(minutes_ago * 60),
+            duration_seconds: 1.0,
+            error_code: None,
+            report: json!({ "drained": drained, "purged": purged }),
+        }
+    }
+
+    fn minutes_after(last: &LastRun, is_start: bool) -> u64 {
+        Turns { name: "me".to_owned(), grace: GRACE }.wait_after(last, is_start).as_secs() / 60
+    }
+
+    #[test]
+    fn the_replica_that_purged_last_purges_next_and_the_others_take_over_later() {
+        assert_eq!(minutes_after(&last("me", 20, true, 5), false), 40);
+        assert_eq!(minutes_after(&last("me", 60, true, 5), false), 0);
+        assert_eq!(minutes_after(&last("other", 60, true, 5), true), 10);
+        assert_eq!(minutes_after(&last("other", 70, true, 5), false), 0);
+    }
+
+    #[test]
+    fn only_its_own_replica_continues_an_unfinished_purge_and_only_while_it_gets_further() {
+        assert_eq!(minutes_after(&last("me", 0, false, 5), false), 0);
+        assert_eq!(minutes_after(&last("me", 0, false, 0), false), 60);
+        assert_eq!(minutes_after(&last("other", 0, false, 5), false), 70);
+    }
+
+    #[test]
+    fn a_failed_purge_is_repeated_after_an_hour_or_at_a_start() {
+        let failed = LastRun { error_code: Some("NoSuchBucket".into()), ..last("me", 5, false, 5) };
+        assert_eq!((minutes_after(&failed, false), minutes_after(&failed, true)), (55, 0));
+    }
+}

@@ -1,0 +1,369 @@
+//! The service's sweeps, wakes and visits.
+//!
+//! Sources are swept every few seconds, and each sweep counts as a run. A single outbox is polled instead: its visit is a run of a
+//! minute, and the next follows at once.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use outbox::{Destination, Destinations, RunPolicy};
+use outbox_advice::Failure;
+use outbox_engine::Progress;
+use outbox_ops::address;
+use outbox_runtime::SdkConfig;
+use outbox_runtime::aws_access::own_fault;
+use outbox_runtime::settings::wake_queue;
+use outbox_sources::scheduler::{Cause, Limits, Name, Outcome, Retries, Visit, Wake, Woken};
+use outbox_sources::{
+    Catalogue, Driver, EMPTY_CATALOGUE, Host, Outbox, Terms, Totals, Turn, UNNAMED, Visitor, wake,
+};
+use outbox_store::Store;
+use outbox_wake::WakeQueue;
+use tokio::signal::unix::Signal;
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::health::Heartbeat;
+use crate::metrics::Metrics;
+use crate::publisher::Counted;
+use crate::reload::Watched;
+
+/// A single outbox's run is stopped after this, so that there is a report a minute.
+const RUN: Duration = Duration::from_mins(1);
+
+const RETRIES: Retries = Retries {
+    first: Duration::from_secs(1),
+    longest: Duration::from_secs(30),
+    most: usize::MAX,
+    clock_error: Duration::ZERO,
+};
+
+const PAUSE_AFTER_FAILED_RECEIVE: Duration = Duration::from_secs(5);
+
+/// A source counts as unvisited if its visit is this late.
+const OVERDUE_AFTER: Duration = Duration::from_mins(2);
+
+/// How often the heartbeat and the gauges are renewed.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+
+/// Destinations that a log line names.
+const MOST_NAMED: usize = 20;
+
+pub(crate) struct Parts {
+    pub(crate) catalogue: Catalogue,
+    pub(crate) aws: SdkConfig,
+    pub(crate) publisher: Counted,
+    pub(crate) policy: RunPolicy,
+    pub(crate) name: String,
+    pub(crate) file: Watched,
+    pub(crate) heartbeat: Heartbeat,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+struct Relay {
+    parts: Parts,
+    driver: Driver,
+    destinations: RefCell<watch::Receiver<Destinations>>,
+    /// Replaced when the destinations change. A visit under way finishes with the old one.
+    visitor: RefCell<Rc<Visitor<Counted>>>,
+    totals: RefCell<Totals>,
+    sweep_now: Notify,
+    /// Whether a wake for an unknown source was logged since the last sweep.
+    has_warned_of_wake: Cell<bool>,
+    /// Why the service must end.
+    fatal: Cell<Option<Failure>>,
+    stop: CancellationToken,
+}
+
+impl Parts {
+    pub(crate) async fn serve(
+        self,
+        hangups: Signal,
+        stop: &CancellationToken,
+    ) -> Result<(), Failure> {
+        let limits =
+            Limits::of_relay(self.catalogue.connections.n_slots, self.policy.concurrency, RETRIES);
+        let mut destinations = self.file.destinations.clone();
+        let visitor = self.visitor(&destinations.borrow_and_update());
+        let relay = Relay {
+            parts: self,
+            driver: Driver::new(limits),
+            destinations: RefCell::new(destinations),
+            visitor: RefCell::new(visitor),
+            totals: RefCell::default(),
+            sweep_now: Notify::new(),
+            has_warned_of_wake: Cell::default(),
+            fatal: Cell::default(),
+            stop: stop.child_token(),
+        };
+        let inputs = Box::pin(async {
+            tokio::join!(
+                relay.sweep(),
+                relay.read_wakes(),
+                relay.follow_hangups(hangups),
+                relay.report()
+            )
+        });
+        let visits = async {
+            while relay.stop.run_until_cancelled(relay.driver.may_have_work()).await.is_some() {
+                relay.driver.run(&relay, Some(&relay.parts.catalogue.connections)).await;
+            }
+        };
+        tokio::join!(relay.stop.run_until_cancelled(inputs), visits);
+        relay.fatal.take().map_or(Ok(()), Err)
+    }
+
+    /// `None` for a single outbox.
+    fn sweep_every(&self) -> Option<Duration> {
+        self.catalogue.sources.as_ref().map(|sources| sources.sweep_every)
+    }
+
+    fn visitor(&self, destinations: &Destinations) -> Rc<Visitor<Counted>> {
+        self.metrics.configured(destinations);
+        let (publisher, policy) = (self.publisher.clone(), self.policy.clone());
+        let mut visitor = Visitor::new(publisher, destinations.clone(), policy, self.name.clone());
+        visitor.run_interval = visitor.run_interval.or(self.sweep_every());
+        let (metrics, is_single) = (Arc::clone(&self.metrics), self.catalogue.is_single());
+        visitor.observer = Arc::new(move |progress| {
+            // A scan sees only one outbox, so the gauges of many come from the totals.
+            if is_single || !matches!(progress, Progress::Scanned(_)) {
+                metrics.progress(progress);
+            }
+        });
+        Rc::new(visitor)
+    }
+}
+
+/// What the scheduler is told.
+impl Relay {
+    async fn sweep(&self) {
+        let Parts { catalogue, metrics, .. } = &self.parts;
+        let Some(every) = self.parts.sweep_every() else {
+            self.driver.with(|scheduler, now| scheduler.list(catalogue.last().addresses(), now));
+            return self.wake(&UNNAMED.into(), 0);
+        };
+        let mut has_had_list = false;
+        loop {
+            let next_at = tokio::time::Instant::now() + every;
+            let unread = catalogue.read_for_sweep().await.err();
+            has_had_list |= unread.as_ref().is_none_or(|it| it.code == EMPTY_CATALOGUE);
+            let listing = catalogue.last();
+            self.totals.borrow_mut().start_sweep(&listing);
+            self.has_warned_of_wake.set(false);
+            self.driver.with(|scheduler, now| {
+                scheduler.list(listing.addresses(), now);
+                scheduler.tick(now);
+            });
+            let failure = unread.or_else(|| self.total_failure());
+            metrics.run_ended(failure.is_some());
+            match failure {
+                Some(failure) if !has_had_list && !failure.is_transient => self.give_up(failure),
+                Some(failure) => log_retry(&failure, every),
+                None => {}
+            }
+            _ = tokio::time::timeout_at(next_at, self.sweep_now.notified()).await;
+        }
+    }
+
+    async fn read_wakes(&self) {
+        let Some(url) = wake_queue().filter(|_| !self.parts.catalogue.is_single()) else { return };
+        let queue = WakeQueue::new(&self.parts.aws, url);
+        loop {
+            match queue.take().await {
+                Ok(bodies) => {
+                    for name in bodies.iter().filter_map(|body| wake::source_in(body)) {
+                        self.wake(&name.into(), 0);
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(error.r#type = error.code(), "could not read the wake queue");
+                    sleep(PAUSE_AFTER_FAILED_RECEIVE).await;
+                }
+            }
+        }
+    }
+
+    fn wake(&self, source: &Name, n_failures: u8) {
+        let woken = self.driver.with(|scheduler, now| scheduler.wake(source, n_failures, now));
+        if woken == Woken::Unknown && !self.has_warned_of_wake.replace(true) {
+            tracing::warn!("a wake names a source that is not in the list");
+        }
+    }
+
+    async fn follow_hangups(&self, mut hangups: Signal) {
+        while hangups.recv().await.is_some() {
+            tracing::info!("reloading after SIGHUP");
+            self.parts.file.read_now();
+            self.sweep_now.notify_one();
+        }
+    }
+
+    async fn report(&self) {
+        let Parts { catalogue, heartbeat, metrics, .. } = &self.parts;
+        loop {
+            let longest = self.driver.with(|scheduler, now| scheduler.longest_visit(now));
+            heartbeat.beat(Instant::now().checked_sub(longest).unwrap_or_else(Instant::now));
+            if let Some(every) = self.parts.sweep_every() {
+                self.follow_destinations();
+                let (listing, totals) = (catalogue.last(), self.totals.borrow());
+                let limit = Some(every + OVERDUE_AFTER);
+                let unvisited = self.driver.with(|it, now| it.health().unvisited(limit, now));
+                metrics.sources(&totals.health(&listing, &unvisited));
+                // While no source is served, gauges of 0 would look healthy.
+                if totals.n_visits > 0 && unvisited.len() < listing.outboxes.len() {
+                    metrics.progress(Progress::Scanned(&totals.of_sources().counts.destinations));
+                }
+            }
+            sleep(REPORT_EVERY).await;
+        }
+    }
+
+    fn follow_destinations(&self) {
+        let mut destinations = self.destinations.borrow_mut();
+        if destinations.has_changed().unwrap_or(false) {
+            let destinations = destinations.borrow_and_update().clone();
+            self.visitor.replace(self.parts.visitor(&destinations));
+            self.parts.metrics.reloaded();
+            tracing::info!(destinations = listed(&destinations), "destinations reloaded");
+        }
+    }
+
+    fn total_failure(&self) -> Option<Failure> {
+        self.driver.with(|scheduler, _| scheduler.health().total_failure().cloned())
+    }
+
+    fn give_up(&self, failure: Failure) {
+        self.fatal.set(Some(failure));
+        self.stop.cancel();
+    }
+}
+
+/// The visits.
+impl Relay {
+    /// The run is stopped and not given a deadline. That would cut off a claim, whose messages would then wait for their lease.
+    async fn run_for_a_minute(&self, outbox: &Arc<Outbox>, visit: &Visit) -> Turn {
+        let stop = self.stop.child_token();
+        if self.totals.borrow().n_visits == 0 {
+            // The first run ends before it claims anything. Its row shows the relay to `outbox status` at once.
+            stop.cancel();
+        }
+        // The copy sees a change here, and the original still sees it before the next run.
+        let mut destinations = self.destinations.borrow().clone();
+        let mut run = Box::pin(self.visit_until(outbox, visit, &stop));
+        tokio::select! {
+            turn = &mut run => return turn,
+            () = sleep(RUN) => {}
+            Ok(()) = destinations.changed() => {
+                tracing::info!("destinations changed, switching after the requests in flight finish");
+            }
+        }
+        stop.cancel();
+        run.await
+    }
+
+    async fn visit_until(
+        &self,
+        outbox: &Arc<Outbox>,
+        visit: &Visit,
+        stop: &CancellationToken,
+    ) -> Turn {
+        let visitor = Rc::clone(&self.visitor.borrow());
+        let terms = Terms {
+            visit,
+            driver: &self.driver,
+            connections: &self.parts.catalogue.connections,
+            connect_within: None,
+            is_woken: !outbox.is_single() && visit.cause != Cause::Sweep,
+            linger: RUN,
+            deadline: None,
+            stop,
+        };
+        let plan = async |store: &Store, turn: &Turn| {
+            let Some(every) = self.parts.sweep_every().filter(|_| turn.outcome != Outcome::More)
+            else {
+                return Ok(Outcome::More);
+            };
+            // The sweeps see to due messages that this visit could not send, and to whatever is due after the next sweep.
+            let n_futile = if turn.has_sent() { 0 } else { u8::MAX };
+            let next = visitor.next_wake(store, &turn.report, None, n_futile).await?;
+            Ok(Outcome::Done {
+                due_in: next.map(|it| it.delay).filter(|delay| *delay <= 2 * every),
+            })
+        };
+        visitor.visit(outbox, terms, plan).await
+    }
+}
+
+impl Host for Relay {
+    async fn visit(&self, visit: &Visit) -> Outcome {
+        let Parts { catalogue, heartbeat, metrics, .. } = &self.parts;
+        let outbox = catalogue.last().find(&visit.source).ok();
+        let Some(outbox) = outbox.filter(|_| !self.stop.is_cancelled()) else {
+            return Outcome::Skipped;
+        };
+        self.follow_destinations();
+        let mut turn = if outbox.is_single() {
+            let turn = self.run_for_a_minute(&outbox, visit).await;
+            metrics.run_ended(turn.outcome != Outcome::More);
+            turn
+        } else {
+            self.visit_until(&outbox, visit, &self.stop).await
+        };
+        if let Some(fault) = &turn.report.own_fault {
+            let failure = Box::pin(own_fault(fault)).await;
+            if !failure.is_transient {
+                self.give_up(failure.clone());
+            }
+            turn.outcome = Outcome::Failed(failure);
+        }
+        if turn.is_recorded && !matches!(turn.outcome, Outcome::Failed(_)) {
+            heartbeat.becomes_ready();
+        }
+        self.totals.borrow_mut().add(&visit.source, &turn);
+        turn.outcome
+    }
+
+    fn failed(&self, source: &str, failure: Failure, is_new: bool) {
+        if is_new && source != UNNAMED {
+            self.totals.borrow_mut().log_failure(&failure);
+        }
+        if let Some(failure) = self.total_failure().filter(|it| !it.is_transient) {
+            self.give_up(failure);
+        }
+    }
+
+    async fn wake_later(&self, wake: &Wake) {
+        if let Some(failure) =
+            self.total_failure().filter(|it| it.is_transient && &*wake.source == UNNAMED)
+        {
+            log_retry(&failure, wake.after);
+        }
+        if self.stop.run_until_cancelled(sleep(wake.after)).await.is_some() {
+            self.wake(&wake.source, wake.n_failures);
+        }
+    }
+}
+
+fn log_retry(failure: &Failure, pause: Duration) {
+    tracing::warn!(
+        error = failure.message,
+        pause_seconds = pause.as_secs(),
+        "run failed, retrying"
+    );
+}
+
+/// The first destinations with their targets, for the log.
+pub(crate) fn listed(destinations: &Destinations) -> String {
+    let named = |it: &Arc<Destination>| match destinations.get(&it.name) {
+        Some(it) => format!("{} -> {}", it.name, address(&it.target)),
+        None => it.name.clone(), // Each source has its own target.
+    };
+    let mut to: Vec<String> = destinations.iter().map(named).collect();
+    let n_more = to.len().saturating_sub(MOST_NAMED);
+    to.truncate(MOST_NAMED);
+    to.extend((n_more > 0).then(|| format!("{n_more} more")));
+    to.join(", ")
+}

@@ -1,0 +1,136 @@
+//! Opens and closes the connections to the sources' servers.
+//!
+//! Each server has a few *slots*, and a slot has one pool of at most two connections. So the cap on connections also holds for work
+//! outside the scheduler, such as the catalogue's query. A pool is kept for the next source of the same database.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use futures_util::future;
+use outbox_advice::Failure;
+use outbox_runtime::{ClosablePool, Connectors, Database, describe};
+use outbox_store::Store;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::listing::Outbox;
+
+/// A session caches the plans of every schema that it has served. So a pool is replaced after this many sources.
+const USES_OF_A_POOL: u32 = 32;
+
+/// Over all servers. That bounds the sockets.
+const MOST_IDLE_POOLS: usize = 64;
+
+const TOO_MANY_CONNECTIONS: &str = "53300";
+
+/// The connections of a process.
+pub struct Connections {
+    /// How many sources of one server can be connected at once.
+    pub n_slots: usize,
+    slots: RefCell<HashMap<String, Arc<Semaphore>>>,
+    idle: RefCell<Vec<Pool>>,
+    connectors: RefCell<Connectors>,
+}
+
+pub(crate) struct Pool {
+    pub(crate) connections: ClosablePool,
+    database: Database,
+    server: String,
+    n_uses: u32,
+}
+
+/// An outbox that is connected. Call [`Slot::leave`] or [`Slot::close`], because dropping it cuts its connections.
+pub struct Slot<'a> {
+    /// Don't use it after leaving the slot.
+    pub store: Store,
+    /// `None` for a single outbox, which keeps its own connections.
+    lent: Option<(Pool, OwnedSemaphorePermit)>,
+    lender: &'a Connections,
+}
+
+impl Connections {
+    pub(crate) fn new(n_slots: usize) -> Self {
+        Self {
+            n_slots,
+            slots: RefCell::default(),
+            idle: RefCell::default(),
+            connectors: RefCell::default(),
+        }
+    }
+
+    /// Waits for a slot on the outbox's server, and connects.
+    ///
+    /// # Errors
+    /// If it can't connect.
+    pub async fn enter(&self, outbox: &Outbox) -> Result<Slot<'_>, Failure> {
+        if let Some(store) = &outbox.kept {
+            return Ok(Slot { store: store.clone(), lent: None, lender: self });
+        }
+        let (pool, permit) = Box::pin(self.connect(&outbox.database)).await?;
+        let store = pool.connections.store(outbox.schema.clone());
+        Ok(Slot { store, lent: Some((pool, permit)), lender: self })
+    }
+
+    pub(crate) async fn connect(
+        &self,
+        database: &Database,
+    ) -> Result<(Pool, OwnedSemaphorePermit), Failure> {
+        let server = database.server();
+        let new = || Arc::new(Semaphore::new(self.n_slots));
+        let slots = Arc::clone(self.slots.borrow_mut().entry(server.clone()).or_insert_with(new));
+        let permit = slots.acquire_owned().await.expect("it is never closed");
+        let mut pool = self.pool_for(database, server).await?;
+        pool.n_uses += 1;
+        let Err(error) = pool.connections.open().await else { return Ok((pool, permit)) };
+        pool.connections.close().await;
+        let failure = Failure::from(describe(database, &error));
+        Err(match error.code() {
+            TOO_MANY_CONNECTIONS => {
+                failure.and("or lower OUTBOX_SOURCE_CONNECTIONS to the login's CONNECTION LIMIT")
+            }
+            _ => failure,
+        })
+    }
+
+    /// An idle pool of that database, or else a new one. A new one replaces any idle pool of its server.
+    async fn pool_for(&self, database: &Database, server: String) -> Result<Pool, Failure> {
+        if let Some(pool) =
+            self.take_idle(|it| it.n_uses < USES_OF_A_POOL && it.database.is_same(database))
+        {
+            return Ok(pool);
+        }
+        if let Some(other) = self.take_idle(|it| it.server == server) {
+            other.connections.close().await;
+        }
+        let connections = self.connectors.borrow_mut().pool(database)?;
+        Ok(Pool { connections, database: database.clone(), server, n_uses: 0 })
+    }
+
+    fn take_idle(&self, fits: impl Fn(&Pool) -> bool) -> Option<Pool> {
+        self.idle.borrow_mut().extract_if(.., |pool| fits(pool)).next()
+    }
+
+    pub(crate) async fn close_idle(&self, server: &str) {
+        let idle = std::iter::from_fn(|| self.take_idle(|it| it.server == server));
+        future::join_all(idle.map(|pool| pool.connections.close())).await;
+    }
+}
+
+impl Slot<'_> {
+    /// Ends a scheduled visit. If it has not failed, its connections stay open until the scheduler has no visit left on the server.
+    pub async fn leave(self, failure: Option<&Failure>) {
+        // After most failures, a statement may still be running.
+        let is_usable = failure.is_none_or(|failure| failure.code == "schema_version");
+        if !is_usable || self.lender.idle.borrow().len() >= MOST_IDLE_POOLS {
+            return self.close().await;
+        }
+        self.lender.idle.borrow_mut().extend(self.lent.map(|(pool, _permit)| pool));
+    }
+
+    /// Frees the slot and closes its connections.
+    pub async fn close(self) {
+        if let Some((pool, _permit)) = self.lent {
+            pool.connections.close().await;
+        }
+    }
+}

@@ -1,0 +1,382 @@
+//! Decides which source is visited next. It has no I/O and no clock: its host tells it what happened, and asks for the next [`Action`].
+//!
+//! A *visit* connects to a source. If there is work, it asks for a *turn*, which comes with a part of the requests and the memory.
+//!
+//! ```text
+//! queue.rs     the order of visits, and the budget for connections
+//! turns.rs     the budget for requests and memory
+//! outages.rs   what is not tried again for a moment
+//! health.rs    which sources fail or are overdue
+//! ```
+
+mod health;
+mod outages;
+mod queue;
+#[cfg(test)]
+mod simulation;
+#[cfg(test)]
+mod tests;
+mod turns;
+mod types;
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::time::Duration;
+
+use outbox_advice::Failure;
+
+pub use health::SourceHealth;
+use outages::Outages;
+use queue::{Lane, Queue, Ticket};
+use turns::Turns;
+pub use types::{
+    Action, Address, Budget, Cause, Limits, Name, Outcome, Retries, Time, Visit, Wake, Woken,
+};
+
+/// A slow source's wakes are put off for this many times the length of its visit.
+const PUT_OFF_FACTOR: u32 = 4;
+
+/// The state of all sources.
+pub struct Scheduler {
+    limits: Limits,
+    sources: HashMap<Name, SourceState>,
+    visits: HashMap<Name, RunningVisit>,
+    queue: Queue,
+    turns: Turns,
+    outages: Outages,
+    health: SourceHealth,
+    actions: VecDeque<Action>,
+}
+
+/// A source that needs a visit and has none running always has a ticket in its [`SourceState::lane`].
+#[derive(Default)]
+struct SourceState {
+    address: Address,
+    needs_visit: Option<Cause>,
+    tickets: HashSet<Lane>,
+    has_backlog: bool,
+    /// Set if its last visit was slow.
+    put_off_until: Option<Time>,
+    /// Visits that have failed since its newest wake.
+    n_failures: u8,
+    /// When the wake that was last asked for is due.
+    wake_at: Time,
+    /// Whether its last visit is being repeated with fewer connections.
+    is_repeated: bool,
+}
+
+struct RunningVisit {
+    ticket: Ticket,
+    address: Address,
+    cause: Cause,
+    started_at: Time,
+    /// Whether another visit had the same login meanwhile, so that the two could have shared connections.
+    had_company: bool,
+}
+
+impl SourceState {
+    fn lane(&self) -> Option<Lane> {
+        Some(match self.needs_visit? {
+            _ if self.put_off_until.is_some() => Lane::Slow,
+            _ if self.has_backlog => Lane::Backlog,
+            Cause::Wake => Lane::Wake,
+            Cause::Sweep | Cause::Backlog => Lane::Sweep,
+        })
+    }
+}
+
+/// What the host reports.
+impl Scheduler {
+    /// A scheduler without sources.
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            sources: HashMap::new(),
+            visits: HashMap::new(),
+            queue: Queue::new(limits),
+            turns: Turns::new(limits.n_shares),
+            outages: Outages::default(),
+            health: SourceHealth::default(),
+            actions: VecDeque::new(),
+        }
+    }
+
+    /// Replaces the list. Visits that are running go on.
+    pub fn list(&mut self, listed: impl Iterator<Item = (Name, Address)>, now: Time) {
+        let mut before = std::mem::take(&mut self.sources);
+        for (name, address) in listed {
+            let state = before.remove(&name).unwrap_or_default();
+            self.sources.insert(name, SourceState { address, ..state });
+        }
+        self.health.list(self.sources.keys(), now);
+    }
+
+    /// Asks for a visit of every source.
+    pub fn tick(&mut self, now: Time) {
+        for name in self.sweep_order(now) {
+            self.sweep(&name);
+        }
+    }
+
+    /// Asks for a visit of one source as part of a sweep. A visit that is running counts.
+    pub fn sweep(&mut self, name: &Name) {
+        if !self.visits.contains_key(name) {
+            self.request(name, Cause::Sweep);
+        }
+    }
+
+    /// A wake has arrived. A visit that starts after this call will follow, here or after an [`Action::Wake`].
+    pub fn wake(&mut self, name: &Name, n_failures: u8, now: Time) -> Woken {
+        let Some(source) = self.sources.get_mut(name) else {
+            if n_failures > 0 {
+                return Woken::Unknown;
+            }
+            // The list may be a moment older than the source.
+            let after = self.limits.retries.first;
+            self.actions.push_back(Action::Wake(Wake {
+                source: name.clone(),
+                after,
+                n_failures: 1,
+            }));
+            return Woken::Later;
+        };
+        let is_woken = source.needs_visit == Some(Cause::Wake);
+        source.n_failures = if is_woken { source.n_failures.min(n_failures) } else { n_failures };
+        if self.is_put_off(name, now) && self.retry(name, now) {
+            return Woken::Later;
+        }
+        self.request(name, Cause::Wake);
+        Woken::Now
+    }
+
+    /// An [`Action::Wake`] could not be carried out. A source that was only put off is visited after all.
+    pub fn wake_failed(&mut self, name: &Name) {
+        let Some(source) = self.sources.get_mut(name) else { return };
+        source.wake_at = Time::ZERO;
+        if source.put_off_until.is_some() && self.health.failure(name).is_none() {
+            self.sweep(name);
+        }
+    }
+
+    /// A visit has its connection. The wait for that doesn't make a source slow, because a paused database takes long only once.
+    pub fn connected(&mut self, name: &Name, now: Time) {
+        if let Some(visit) = self.visits.get_mut(name) {
+            visit.started_at = now;
+        }
+    }
+
+    /// A visit has found work. An [`Action::Turn`] will follow.
+    pub fn ask_for_turn(&mut self, name: &Name, now: Time) {
+        if let Some(visit) = self.visits.get(name) {
+            self.turns.ask(name.clone(), visit.ticket.lane, now);
+        }
+    }
+
+    /// A visit has ended.
+    pub fn ended(&mut self, name: &Name, outcome: Outcome, now: Time) {
+        let Some(visit) = self.visits.remove(name) else { return };
+        let took = now.saturating_sub(visit.started_at + self.turns.end(name));
+        if self.sources.contains_key(name) {
+            self.follow_up(&visit, outcome, took, now);
+        }
+        self.release(&visit.ticket, now);
+    }
+
+    /// Forgets all visits and failures, but not what is slow or down. A function calls it first, as a panic may have left visits behind.
+    pub fn restart(&mut self) {
+        if !self.queue.is_empty() || !self.actions.is_empty() {
+            for source in self.sources.values_mut() {
+                source.needs_visit = None;
+                source.tickets.clear();
+                source.wake_at = Time::ZERO;
+            }
+        }
+        self.visits.clear();
+        self.actions.clear();
+        self.queue = Queue::new(self.limits);
+        self.turns = Turns::new(self.limits.n_shares);
+        self.health.forget_failures();
+    }
+}
+
+/// What the host asks.
+impl Scheduler {
+    /// What to do now. Call it until it returns `None`.
+    pub fn next_action(&mut self, now: Time) -> Option<Action> {
+        if let Some((source, budget)) = self.turns.grant(now) {
+            return Some(Action::Turn(source, budget));
+        }
+        while self.actions.is_empty() {
+            let ticket = self.queue.next_admitted()?;
+            self.start(ticket, now);
+        }
+        self.actions.pop_front()
+    }
+
+    /// One source of each database comes first, so that the first timeouts show what is down. The others follow by database, so that
+    /// they share connections. The start depends on the time, so that the same sources are not always last.
+    pub fn sweep_order(&self, now: Time) -> Vec<Name> {
+        let mut all: Vec<_> = self.sources.iter().map(|(name, it)| (&it.address, name)).collect();
+        all.sort_unstable();
+        let start = now.subsec_micros() as usize % all.len().max(1);
+        all.rotate_left(start);
+        let mut seen = HashSet::new();
+        let (first, others): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|(address, _)| seen.insert(address.database));
+        first.into_iter().chain(others).map(|(_, name)| name.clone()).collect()
+    }
+
+    /// Whether that source's wakes are sent again for later, because it is slow.
+    pub fn is_put_off(&self, name: &Name, now: Time) -> bool {
+        let until = self.sources.get(name).and_then(|source| source.put_off_until);
+        self.limits.puts_off_slow && until.is_some_and(|until| now < until)
+    }
+
+    /// Which sources fail or are overdue.
+    pub fn health(&self) -> &SourceHealth {
+        &self.health
+    }
+
+    /// How long the oldest visit has been running, apart from any wait for a turn. Only a stuck process makes this grow without limit.
+    pub fn longest_visit(&self, now: Time) -> Duration {
+        let length = |(name, visit): (&Name, &RunningVisit)| {
+            now.saturating_sub(visit.started_at + self.turns.waited(name, now))
+        };
+        self.visits.iter().map(length).max().unwrap_or_default()
+    }
+}
+
+impl Scheduler {
+    fn request(&mut self, name: &Name, cause: Cause) {
+        if let Some(source) = self.sources.get_mut(name) {
+            source.needs_visit = source.needs_visit.max(Some(cause));
+        }
+        self.enqueue(name);
+    }
+
+    fn enqueue(&mut self, name: &Name) {
+        if !self.visits.contains_key(name)
+            && let Some(source) = self.sources.get_mut(name)
+            && let Some(lane) = source.lane()
+            && source.tickets.insert(lane)
+        {
+            self.queue.push(name.clone(), &source.address.server, lane);
+        }
+    }
+
+    fn start(&mut self, ticket: Ticket, now: Time) {
+        let name = ticket.source.clone();
+        let Some((address, cause)) = self.redeem(&ticket) else {
+            return self.release(&ticket, now);
+        };
+        if let Some(failure) = self.outages.check(&address, cause, now) {
+            self.fail(&name, cause, failure, now);
+            return self.release(&ticket, now);
+        }
+        let mut had_company = false;
+        for other in self.visits.values_mut().filter(|other| other.address == address) {
+            other.had_company = true;
+            had_company = true;
+        }
+        let visit = RunningVisit { ticket, address, cause, started_at: now, had_company };
+        self.visits.insert(name.clone(), visit);
+        self.actions.push_back(Action::Visit(Visit { source: name, cause }));
+    }
+
+    /// `None` if the ticket is out of date: its source was removed or moved, or has changed lanes.
+    fn redeem(&mut self, ticket: &Ticket) -> Option<(Address, Cause)> {
+        let source = self.sources.get_mut(&ticket.source)?;
+        source.tickets.remove(&ticket.lane);
+        let is_valid = source.lane() == Some(ticket.lane)
+            && source.address.server == ticket.server
+            && !self.visits.contains_key(&ticket.source);
+        Some((source.address.clone(), source.needs_visit.take_if(|_| is_valid)?))
+    }
+
+    fn release(&mut self, ticket: &Ticket, now: Time) {
+        self.enqueue(&ticket.source);
+        self.queue.release(ticket, now);
+        if self.queue.n_visits(&ticket.server) == 0 {
+            self.outages.disconnected(&ticket.server);
+            self.actions.push_back(Action::Disconnect(ticket.server.clone()));
+        }
+    }
+
+    fn follow_up(&mut self, visit: &RunningVisit, outcome: Outcome, took: Duration, now: Time) {
+        let name = &visit.ticket.source;
+        let source = self.sources.get_mut(name).expect("it is listed");
+        let was_repeated = std::mem::take(&mut source.is_repeated);
+        source.has_backlog = matches!(outcome, Outcome::More);
+        if matches!(outcome, Outcome::Done { .. } | Outcome::More | Outcome::Failed(_)) {
+            source.put_off_until =
+                (took >= self.limits.slow_after).then(|| now + took * PUT_OFF_FACTOR);
+            self.outages.connected(&visit.address);
+        }
+        if matches!(outcome, Outcome::Done { .. } | Outcome::More) {
+            source.n_failures = 0;
+            self.health.served(name, now);
+        }
+        match outcome {
+            Outcome::Done { due_in: Some(after) } => self.ask_for_wake(name, after, after, 0, now),
+            Outcome::More => self.request(name, Cause::Backlog),
+            Outcome::Skipped if visit.cause == Cause::Wake => _ = self.retry(name, now),
+            Outcome::Done { due_in: None } | Outcome::Skipped => {}
+            Outcome::Failed(failure) => self.fail(name, visit.cause, failure, now),
+            // A database that refuses a further connection may still serve those that it has.
+            Outcome::NotConnected(_)
+                if visit.had_company && !was_repeated && !outages::is_slow(took) =>
+            {
+                source.is_repeated = true;
+                self.queue.give_up_slot(&visit.ticket.server, now);
+                self.request(name, visit.cause);
+            }
+            Outcome::NotConnected(failure) => {
+                self.outages.failed(&visit.address, Cause::Sweep, &failure, took, now);
+                self.queue.restore_slots(&visit.ticket.server);
+                self.fail(name, visit.cause, failure, now);
+            }
+            Outcome::GaveUpConnecting(failure) => {
+                self.outages.failed(&visit.address, Cause::Wake, &failure, took, now);
+                self.fail(name, visit.cause, failure, now);
+            }
+        }
+    }
+
+    fn fail(&mut self, name: &Name, cause: Cause, failure: Failure, now: Time) {
+        let is_new = self.health.failed(name, &failure);
+        self.actions.push_back(Action::Failed { source: name.clone(), failure, is_new });
+        if cause != Cause::Sweep {
+            self.retry(name, now);
+        }
+    }
+
+    /// Returns false if the source has had all its retries, and is left to the sweeps.
+    fn retry(&mut self, name: &Name, now: Time) -> bool {
+        let n_failures = self.sources[name].n_failures;
+        let Some(after) = self.limits.retries.pause_after(n_failures) else { return false };
+        self.ask_for_wake(
+            name,
+            after,
+            self.limits.retries.longest,
+            n_failures.saturating_add(1),
+            now,
+        );
+        true
+    }
+
+    /// Does nothing if a wake is on its way that comes within `latest`. So wakes don't multiply, however many the producers send.
+    fn ask_for_wake(
+        &mut self,
+        name: &Name,
+        after: Duration,
+        latest: Duration,
+        n_failures: u8,
+        now: Time,
+    ) {
+        let source = self.sources.get_mut(name).expect("it is listed");
+        let is_on_its_way = source.wake_at > now + self.limits.retries.clock_error;
+        if !is_on_its_way || source.wake_at > now + latest {
+            source.wake_at = now + after;
+            self.actions.push_back(Action::Wake(Wake { source: name.clone(), after, n_failures }));
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Remembers for a moment which databases failed to connect. A thousand sources then cost one timeout, not a thousand.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use outbox_advice::Failure;
+
+use super::types::{Address, Cause, Name, Time};
+
+const REMEMBER_FOR: Duration = Duration::from_secs(10);
+
+/// A server counts as down when this many of its databases in a row can't be reached. One alone may hang behind a pooler.
+const DATABASES_TO_BE_DOWN: usize = 3;
+
+/// A quicker failure is a refusal, and doesn't count against the server. It costs little, and a pooler may refuse only some databases.
+pub(super) fn is_slow(took: Duration) -> bool {
+    took >= Duration::from_millis(500)
+}
+
+/// What is noted for [`Cause::Sweep`] holds for every visit, and what is noted for [`Cause::Wake`] only for woken ones.
+#[derive(Default)]
+pub(super) struct Outages(HashMap<(Name, Cause), OfServer>);
+
+#[derive(Default)]
+struct OfServer {
+    by_login: HashMap<u64, Outage>,
+    /// The databases that could not be reached since the server last answered.
+    unreachable: HashSet<u64>,
+    down: Option<Outage>,
+}
+
+struct Outage {
+    failure: Failure,
+    until: Time,
+}
+
+impl Outages {
+    /// Why a connection would fail now, if that is known.
+    pub(super) fn check(&self, address: &Address, cause: Cause, now: Time) -> Option<Failure> {
+        let noted = [Cause::Sweep, cause].map(|cause| self.0.get(&(address.server.clone(), cause)));
+        let outages = noted.into_iter().flatten();
+        let outages = outages.flat_map(|it| [it.by_login.get(&address.login), it.down.as_ref()]);
+        outages.flatten().find(|it| now < it.until).map(|it| it.failure.clone())
+    }
+
+    pub(super) fn failed(
+        &mut self,
+        address: &Address,
+        cause: Cause,
+        failure: &Failure,
+        took: Duration,
+        now: Time,
+    ) {
+        let server = self.0.entry((address.server.clone(), cause)).or_default();
+        let outage = || Outage { failure: failure.clone(), until: now + REMEMBER_FOR };
+        server.by_login.insert(address.login, outage());
+        // Where secrets name the hosts, these databases may be on different servers.
+        if failure.code == "database_unreachable" && is_slow(took) && !address.server.is_empty() {
+            server.unreachable.insert(address.database);
+            server.down = (server.unreachable.len() >= DATABASES_TO_BE_DOWN).then(outage);
+        }
+    }
+
+    pub(super) fn connected(&mut self, address: &Address) {
+        for cause in [Cause::Sweep, Cause::Wake] {
+            if let Some(server) = self.0.get_mut(&(address.server.clone(), cause)) {
+                server.by_login.remove(&address.login);
+                server.unreachable.clear();
+                server.down = None;
+            }
+        }
+    }
+
+    /// This process closes its connections, so a server that was full may have room again.
+    pub(super) fn disconnected(&mut self, server: &Name) {
+        if let Some(server) = self.0.get_mut(&(server.clone(), Cause::Sweep)) {
+            server.by_login.retain(|_, outage| outage.failure.code != "database_busy");
+        }
+    }
+}
