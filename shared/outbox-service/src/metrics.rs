@@ -34,7 +34,7 @@ pub(crate) struct Metrics {
 #[derive(Default)]
 struct Backlog {
     configured: BTreeSet<String>,
-    /// `None` before the first scan and after a failed run, because an old result could look healthy.
+    /// `None` before the first scan and while no outbox is served, because an old result could look healthy.
     due: Option<Vec<DueDestination>>,
 }
 
@@ -95,10 +95,11 @@ impl Metrics {
     pub(crate) fn run_ended(&self, has_failed: bool) {
         self.table.runs.inc();
         self.table.last_run.get_or_create(NO_LABELS).set(unix_time());
-        if has_failed {
-            self.table.failed_runs.inc();
-            self.backlog().due = None;
-        }
+        self.table.failed_runs.inc_by(has_failed.into());
+    }
+
+    pub(crate) fn forget_backlog(&self) {
+        self.backlog().due = None;
     }
 
     pub(crate) fn sources(&self, health: &Health) {

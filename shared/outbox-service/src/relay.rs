@@ -158,6 +158,8 @@ impl Relay {
                 scheduler.tick(now);
             });
             let failure = unread.or_else(|| self.total_failure());
+            self.follow_destinations();
+            self.report_sources(every);
             metrics.run_ended(failure.is_some());
             match failure {
                 Some(failure) if !has_had_list && !failure.is_transient => self.give_up(failure),
@@ -202,22 +204,29 @@ impl Relay {
     }
 
     async fn report(&self) {
-        let Parts { catalogue, heartbeat, metrics, .. } = &self.parts;
         loop {
             let longest = self.driver.with(|scheduler, now| scheduler.longest_visit(now));
-            heartbeat.beat(Instant::now().checked_sub(longest).unwrap_or_else(Instant::now));
+            self.parts
+                .heartbeat
+                .beat(Instant::now().checked_sub(longest).unwrap_or_else(Instant::now));
             if let Some(every) = self.parts.sweep_every() {
                 self.follow_destinations();
-                let (listing, totals) = (catalogue.last(), self.totals.borrow());
-                let limit = Some(every + OVERDUE_AFTER);
-                let unvisited = self.driver.with(|it, now| it.health().unvisited(limit, now));
-                metrics.sources(&totals.health(&listing, &unvisited));
-                // While no source is served, gauges of 0 would look healthy.
-                if totals.n_visits > 0 && unvisited.len() < listing.outboxes.len() {
-                    metrics.progress(Progress::Scanned(&totals.of_sources().counts.destinations));
-                }
+                self.report_sources(every);
             }
             sleep(REPORT_EVERY).await;
+        }
+    }
+
+    fn report_sources(&self, sweep_every: Duration) {
+        let Parts { catalogue, metrics, .. } = &self.parts;
+        let (listing, totals) = (catalogue.last(), self.totals.borrow());
+        let limit = Some(sweep_every + OVERDUE_AFTER);
+        let unvisited = self.driver.with(|it, now| it.health().unvisited(limit, now));
+        metrics.sources(&totals.health(&listing, &unvisited));
+        if totals.n_visits > 0 && unvisited.len() < listing.outboxes.len() {
+            metrics.progress(Progress::Scanned(&totals.of_sources().counts.destinations));
+        } else {
+            metrics.forget_backlog();
         }
     }
 
@@ -304,10 +313,14 @@ impl Host for Relay {
         let Some(outbox) = outbox.filter(|_| !self.stop.is_cancelled()) else {
             return Outcome::Skipped;
         };
-        self.follow_destinations();
         let mut turn = if outbox.is_single() {
+            self.follow_destinations();
             let turn = self.run_for_a_minute(&outbox, visit).await;
-            metrics.run_ended(turn.outcome != Outcome::More);
+            let has_failed = turn.outcome != Outcome::More;
+            if has_failed {
+                metrics.forget_backlog();
+            }
+            metrics.run_ended(has_failed);
             turn
         } else {
             self.visit_until(&outbox, visit, &self.stop).await
@@ -347,12 +360,9 @@ impl Host for Relay {
     }
 }
 
-fn log_retry(failure: &Failure, pause: Duration) {
-    tracing::warn!(
-        error = failure.message,
-        pause_seconds = pause.as_secs(),
-        "run failed, retrying"
-    );
+fn log_retry(Failure { code, message, .. }: &Failure, pause: Duration) {
+    let pause_seconds = pause.as_secs();
+    tracing::warn!(error.r#type = code, error = message, pause_seconds, "run failed, retrying");
 }
 
 /// The first destinations with their targets, for the log.

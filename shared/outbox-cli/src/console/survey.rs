@@ -37,6 +37,8 @@ struct Row {
     is_paused: bool,
     /// Of its worst trouble.
     rank: Option<Rank>,
+    text: Option<String>,
+    n_problems: usize,
     due: i64,
     dead: i64,
     oldest_due_seconds: f64,
@@ -93,16 +95,20 @@ impl Survey {
         let (rows, search) = (self.rows.borrow(), search.to_lowercase());
         let mut found: Vec<&Row> =
             rows.values().filter(|row| row.name.to_lowercase().contains(&search)).collect();
-        found.sort_by_key(|row| (row.rank, Reverse(row.weight), &row.name));
+        found.sort_by_key(|row| (row.rank.is_none(), row.rank, Reverse(row.weight), &row.name));
         let causes = by_cause(found.iter().copied(), |row| &row.troubles);
-        found.retain(|row| row.troubles.is_empty());
-        found.sort_by_key(|row| !row.is_paused);
+        let mut others: Vec<&Row> =
+            found.iter().copied().filter(|row| row.troubles.is_empty()).collect();
+        others.sort_by_key(|row| !row.is_paused);
         let troubled = causes.iter().map(|cause| group(Some(cause.first), &cause.sources));
-        let groups = troubled.chain(found.iter().map(|row| group(None, &[row])));
+        let groups = troubled.chain(others.iter().map(|row| group(None, &[row])));
         let count = |test: fn(&Row) -> bool| rows.values().filter(|row| test(row)).count();
         json!({
             "groups": groups.take(MOST_ROWS).collect::<Vec<_>>(),
-            "n_groups": causes.len() + found.len(),
+            "n_groups": causes.len() + others.len(),
+            // The page no longer reads these two, but they are released.
+            "sources": found[..found.len().min(MOST_ROWS)],
+            "n_found": found.len(),
             "n_sources": rows.len(),
             "n_ok": count(|row| row.is_checked && row.rank.is_none()),
             "n_with_problems": count(|row| row.rank.is_some_and(|rank| rank != Rank::Failed)),
@@ -140,6 +146,7 @@ impl Row {
             Ok(status) => Self {
                 troubles: status.troubles(name),
                 is_paused: status.is_paused(),
+                n_problems: status.problems.len(),
                 due: status.due,
                 dead: status.dead,
                 oldest_due_seconds: status.oldest_due_seconds,
@@ -147,7 +154,8 @@ impl Row {
                 ..row
             },
         };
-        Self { rank: row.troubles.iter().map(|it| it.rank).min(), ..row }
+        let worst = row.troubles.iter().min_by_key(|it| it.rank);
+        Self { rank: worst.map(|it| it.rank), text: worst.map(|it| it.text.clone()), ..row }
     }
 }
 

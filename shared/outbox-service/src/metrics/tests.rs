@@ -46,7 +46,7 @@ fn a_paused_source_does_not_hide_another_source_of_the_same_destination() {
     assert_eq!(values(), [900.0, 900.0, 0.0, 1.0, 0.0].map(Some));
     metrics.progress(Progress::Scanned(&[failing(900.0, true), failing(400.0, false)]));
     assert_eq!(values(), [900.0, 900.0, 400.0, 2.0, 1.0].map(Some));
-    metrics.run_ended(true);
+    metrics.forget_backlog();
     assert_eq!(values(), [None; 5]);
 }
 

@@ -58,10 +58,11 @@ pub(super) async fn run(
     let verb = if operation.dry_run { "dry run: would redrive" } else { "would redrive" };
     let plan = previews.line_where(&format!("{verb} {matched}"), |it| it.matched > 0);
     let plan = plan.map(|line| format!("{}\n{line}{note}", selected(&previews)));
-    if operation.dry_run {
+    // Without a match nobody is asked, so a message that dies now must not be redriven.
+    if operation.dry_run || (plan.is_none() && !terms.yes) {
         return previews.expecting_any(|it| it.matched > 0, NO_MATCH).show(output, plan);
     }
-    if !terms.yes && plan.is_some() && !ask(&format!("{}\nRedrive them?", previews.text(plan)))? {
+    if !terms.yes && !ask(&format!("{}\nRedrive them?", previews.text(plan)))? {
         return Err(Failure::problem("nothing was redriven"));
     }
 
