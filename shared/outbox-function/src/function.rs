@@ -204,7 +204,7 @@ impl Function {
             result = result.and(passed_on).and_then(|()| self.check_wakes(event));
         }
         result.inspect_err(|it| {
-            tracing::error!(error.r#type = it.code, error = it.message, "run failed")
+            tracing::error!(error.r#type = it.code, error = it.message, "run failed");
         })
     }
 

@@ -62,14 +62,14 @@ impl ClaimCheck {
     ///
     /// # Errors
     /// [`ClaimCheckError`] says what is wrong with it and what is allowed, and shows the value if it is an address.
-    pub fn parse(pointer: &str, above: usize) -> Result<Self, ClaimCheckError> {
+    pub fn parse(place: &str, above: usize) -> Result<Self, ClaimCheckError> {
         // Before S3Location, which would allow more of them.
-        let prefix = pointer.strip_prefix("s3://").and_then(|address| address.split_once('/'));
+        let prefix = place.strip_prefix("s3://").and_then(|address| address.split_once('/'));
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
         if prefix.is_some_and(|(_, prefix)| !prefix.bytes().all(is_plain)) {
             return Err(ClaimCheckError::Prefix);
         }
-        Ok(Self { location: S3Location::parse(pointer)?, above })
+        Ok(Self { location: S3Location::parse(place)?, above })
     }
 
     /// The key of a message's body: the same on every attempt. The row's own id tells copies of one message for several

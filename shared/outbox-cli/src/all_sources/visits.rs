@@ -28,7 +28,10 @@ pub(super) async fn visit_all<T>(
     for source in &names.sources {
         match &source.problem {
             Some(problem) => {
-                done(&source.name, Err(Failure::usage(format!("it is defined wrongly: {problem}"))))
+                done(
+                    &source.name,
+                    Err(Failure::usage(format!("it is defined wrongly: {problem}"))),
+                );
             }
             None => listed.push((Name::from(&*source.name), address(source, catalogue))),
         }
@@ -148,7 +151,7 @@ mod tests {
                 Ok(())
             };
             visit_all(&names, None, work, |_, ended| {
-                n_failed.update(|n| n + i32::from(ended.is_err()))
+                n_failed.update(|n| n + i32::from(ended.is_err()));
             })
             .await;
             assert_eq!((n_failed.get(), most_open.get()), (500, 4));

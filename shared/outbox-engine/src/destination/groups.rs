@@ -27,6 +27,7 @@ const BACKLOG_DEPTH: usize = 3;
 const ENOUGH_GROUPS: usize = 160;
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Groups {
     /// Where the next page starts. It is empty between rounds.
     pub(crate) position: String,

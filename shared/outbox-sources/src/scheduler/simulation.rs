@@ -179,7 +179,7 @@ impl World {
             Action::Turn(name, budget) => self.take_turn(number(&name), budget),
             Action::Wake(wake) => self.after(wake.after, Event::Wake(wake)),
             Action::Failed { source, .. } => {
-                assert_eq!(self.sources[number(&source)].kind, Kind::Dead)
+                assert_eq!(self.sources[number(&source)].kind, Kind::Dead);
             }
             Action::Disconnect(server) => _ = self.connected.remove(&number(&server)),
         }
@@ -210,7 +210,7 @@ impl World {
                 return self.after_about(20, Event::Ended(index, Outcome::DONE));
             }
             Some(at) if source.kind == Kind::Healthy && at > SETTLED_AT => {
-                _ = self.asked_at.insert(index, at)
+                _ = self.asked_at.insert(index, at);
             }
             _ => {}
         }
