@@ -1,15 +1,16 @@
 //! The timer's sweep over sources that have nothing to send.
 
+use std::ops::Range;
 use std::time::Instant;
 
 use super::connections::Counter;
 use super::functions::Functions;
 use super::tell;
 use super::tenants::Tenants;
-use crate::figures::{Results, count, median, median_ratio};
+use crate::figures::{Results, count, median};
 use crate::parts::Bench;
 
-pub(super) const ROUNDS: usize = 3;
+pub(super) const ROUNDS: usize = 5;
 
 #[derive(Default)]
 struct Sweep {
@@ -19,28 +20,34 @@ struct Sweep {
     peak_mib: f64,
 }
 
-/// Sweeps all sources, and a quarter of them, in turn.
+/// Sweeps all sources, and then each quarter of them. So both sides visit the same sources, equally long after their last visit.
 pub(super) async fn measure(
     bench: &Bench,
     tenants: &Tenants<'_>,
     results: &mut Results,
 ) -> anyhow::Result<()> {
     let (mut whole, mut quarter) = (Vec::new(), Vec::new());
+    let size = tenants.n / 4;
+    // A source's first idle visit adds a row, which later ones only update.
+    sweep(bench, tenants, 0..tenants.n).await?;
     for _ in 0..ROUNDS {
-        whole.push(sweep(bench, tenants, tenants.n).await?);
-        quarter.push(sweep(bench, tenants, tenants.n / 4).await?);
+        whole.push(sweep(bench, tenants, 0..tenants.n).await?);
+        for part in 0..4 {
+            quarter.push(sweep(bench, tenants, part * size..(part + 1) * size).await?);
+        }
     }
     let most =
         |figure: fn(&Sweep) -> f64| whole.iter().chain(&quarter).map(figure).fold(0.0, f64::max);
     let seconds = median(whole.iter().map(|it| it.seconds));
-    let growth = median_ratio(&whole, &quarter, |it| it.seconds);
+    let means = quarter.chunks(4).map(|round| round.iter().map(|it| it.seconds / 4.0).sum::<f64>());
+    let growth = median(whole.iter().zip(means).map(|(all, mean)| all.seconds / mean));
     let (connections, left_open) = (most(|it| it.most_connections), most(|it| it.n_left_open));
     let mib = most(|it| it.peak_mib);
 
     let kind = tenants.kind;
     let servers = if tenants.servers.len() > 1 { " on two servers" } else { "" };
     let title = format!("**Idle sweep of {} {kind}{servers}**", count(tenants.n as f64));
-    let against = format!("Time against that of {} {kind}", tenants.n / 4);
+    let against = format!("Time against that of {size} {kind}");
     for (key, value, row) in [
         ("seconds", seconds, [title.as_str(), &format!("{seconds:.1} s"), "30 s"]),
         ("growth", growth, [against.as_str(), &format!("{growth:.1} times"), "4 times"]),
@@ -54,8 +61,9 @@ pub(super) async fn measure(
 }
 
 /// There is no wake queue, so one invocation must visit them all. Its time includes the start of the process.
-async fn sweep(bench: &Bench, tenants: &Tenants<'_>, n: u64) -> anyhow::Result<Sweep> {
-    let functions = Functions::new(tenants.programs(n, &bench.endpoint));
+async fn sweep(bench: &Bench, tenants: &Tenants<'_>, rows: Range<u64>) -> anyhow::Result<Sweep> {
+    let n = rows.end - rows.start;
+    let functions = Functions::new(tenants.programs_for(rows, &bench.endpoint));
     let counters = tenants.servers.iter().map(|server| Counter::start(server));
     let counters = counters.collect::<anyhow::Result<Vec<_>>>()?;
     let began = Instant::now();

@@ -1,5 +1,7 @@
 //! Makes the sources, and the catalogue that lists them.
 
+use std::ops::Range;
+
 use futures_util::future::try_join_all;
 use outbox_store::{Schema, install_sql};
 use tokio_postgres::Client;
@@ -116,8 +118,14 @@ impl<'a> Tenants<'a> {
 
     /// Set up for the catalogue's first `n` sources.
     pub(super) fn programs(&self, n: u64, endpoint: &Endpoint) -> Programs {
+        self.programs_for(0..n, endpoint)
+    }
+
+    pub(super) fn programs_for(&self, rows: Range<u64>, endpoint: &Endpoint) -> Programs {
+        let (offset, n) = (rows.start, rows.end - rows.start);
+        let query = format!("SELECT * FROM public.tenant ORDER BY name OFFSET {offset} LIMIT {n}");
         Programs::new(&self.url(), endpoint, &(endpoint.queue_url() + "-{source}"))
-            .with("OUTBOX_SOURCES", &format!("SELECT * FROM public.tenant ORDER BY name LIMIT {n}"))
+            .with("OUTBOX_SOURCES", &query)
     }
 }
 
