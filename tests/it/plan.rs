@@ -129,6 +129,8 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ("isolate", vec![format!("{TOKEN}, 1")]),
         ("claimable", vec!["ARRAY['orders'], 100, 50".to_owned()]),
         ("unfinished", vec!["true".to_owned()]),
+        ("unfinished_destinations", vec![String::new()]),
+        ("slow_claim", vec!["120000".to_owned()]),
         ("not_sent", vec!["ARRAY['orders'], 10000, 1000".to_owned()]),
         ("next_wake", vec!["ARRAY['orders'], 0, 0".to_owned()]),
         ("due", vec![String::new()]),

@@ -39,6 +39,9 @@ const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 /// A woken visit waits for a connection only for this part of the time limit. Otherwise a silent server would occupy every instance.
 const CONNECT_DIVISOR: u32 = 5;
 
+/// A wake that has been put off this often gets its visit, even while its source keeps another instance waiting.
+const MOST_PUT_OFF: u8 = 2;
+
 const MINUTE: Duration = Duration::from_mins(1);
 
 /// What the invocations of an instance share.
@@ -252,6 +255,13 @@ impl<'a> Visits<'a> {
         Ok(if wake_ups.works() { Outcome::DONE } else { turn.outcome.clone() })
     }
 
+    /// Only a wake that will come again, and that has not been put off too often.
+    fn may_put_off(&self, source: &str) -> bool {
+        source != UNNAMED
+            && self.instance.wake_ups.as_ref().is_some_and(WakeUps::works)
+            && self.received.wakes.get(source).is_some_and(|it| it.n_failures < MOST_PUT_OFF)
+    }
+
     /// Without a wake queue that works, this invocation does all that it can.
     fn is_too_late_to_sweep(&self) -> bool {
         let Instance { wake_ups, policy, stop, .. } = self.instance;
@@ -283,6 +293,7 @@ impl Host for Visits<'_> {
             connections: &catalogue.connections,
             connect_within: (visit.cause == Cause::Wake)
                 .then(|| outbox.database.connect_timeout() / CONNECT_DIVISOR),
+            skips_slow: visit.cause == Cause::Wake && self.may_put_off(&visit.source),
             is_woken: !self.is_timer,
             linger: if self.is_timer { policy.linger } else { Duration::ZERO },
             deadline: Some(self.deadline.checked_sub(reserve).unwrap_or(self.deadline)),

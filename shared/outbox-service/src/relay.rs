@@ -285,6 +285,7 @@ impl Relay {
             driver: &self.driver,
             connections: &self.parts.catalogue.connections,
             connect_within: None,
+            skips_slow: false,
             is_woken: !outbox.is_single() && visit.cause != Cause::Sweep,
             linger: RUN,
             deadline: None,

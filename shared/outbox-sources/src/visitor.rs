@@ -61,6 +61,8 @@ pub struct Terms<'a> {
     pub connections: &'a Connections,
     /// Gives a connection up early, because other wakes wait behind this one.
     pub connect_within: Option<Duration>,
+    /// Skips a source whose slow target is keeping another relay waiting, because other wakes wait behind this one.
+    pub skips_slow: bool,
     /// False if a timer has caused the visit.
     pub is_woken: bool,
     /// How long a single outbox is polled.
@@ -124,7 +126,7 @@ impl<P: Publish + Clone> Visitor<P> {
         store.record_runs_as_woken(terms.is_woken);
         let served = Box::pin(self.serve(outbox, &store, &terms)).await;
         let mut turn = served.unwrap_or_else(|it| Turn::without_work(Outcome::Failed(it)));
-        if turn.failure().is_none() {
+        if matches!(turn.outcome, Outcome::Done { .. } | Outcome::More) {
             let planned = self.query(outbox, &terms, Box::pin(plan(&store, &turn))).await;
             turn.outcome = planned.unwrap_or_else(Outcome::Failed);
         }
@@ -159,6 +161,11 @@ impl<P: Publish + Clone> Visitor<P> {
         let started = Instant::now();
         if !outbox.is_single() && self.query(outbox, terms, store.is_idle_source()).await? {
             return Ok(self.record_idle(store, started).await);
+        }
+        if terms.skips_slow
+            && self.query(outbox, terms, store.has_slow_claim(self.policy.lease)).await?
+        {
+            return Ok(Turn::without_work(Outcome::Skipped));
         }
         let mut engine = self.engine(outbox, store)?;
         let turn = if outbox.is_single() {

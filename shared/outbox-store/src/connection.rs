@@ -2,8 +2,10 @@
 
 mod direct;
 mod kept;
+mod whole_bounds;
 
 use std::ops::Deref;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use deadpool_postgres::{Object, Pool};
@@ -77,7 +79,12 @@ impl Store {
     }
 
     fn render(&self, statements: &[(&str, &[Param<'_>])]) -> Vec<String> {
-        statements.iter().map(|(file, _)| self.schema.statement(file)).collect()
+        let has_no_bookmark = self.has_no_bookmark.load(Ordering::Relaxed);
+        let render = |file: &str| {
+            let inlined = if has_no_bookmark { whole_bounds::inlined(file) } else { None };
+            self.schema.statement(inlined.as_deref().unwrap_or(file))
+        };
+        statements.iter().map(|(file, _)| render(file)).collect()
     }
 }
 

@@ -19,6 +19,8 @@ pub struct Store {
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: std::sync::Arc<std::sync::atomic::AtomicBool>,
+    /// Set by a visit that finds no bookmark, until it moves or checks one.
+    pub(crate) has_no_bookmark: std::sync::Arc<std::sync::atomic::AtomicBool>,
     /// Set once a connection has turned out to lead through a pooler.
     pub(crate) has_met_pooler: std::sync::Arc<std::sync::atomic::AtomicBool>,
 }
@@ -31,6 +33,7 @@ impl Store {
             schema,
             run_interval: None,
             is_woken: std::sync::Arc::default(),
+            has_no_bookmark: std::sync::Arc::default(),
             has_met_pooler: std::sync::Arc::default(),
         }
     }

@@ -108,3 +108,22 @@ async fn a_new_connection_notices_that_its_first_poll_is_slow() {
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;
     assert!(!db.store().is_idle_source().await.unwrap());
 }
+
+#[tokio::test]
+async fn a_visit_that_finds_no_bookmark_sends_every_kind_of_message_without_the_function_bounds() {
+    let db = Database::fresh().await;
+    db.insert(6, "'orders'", "CASE WHEN i > 3 THEN 'g' || i % 2 END").await;
+    db.run("UPDATE outbox.message SET available_at = now() WHERE id = 1").await;
+    db.run("DROP FUNCTION outbox.bounds CASCADE").await;
+    let store = db.store();
+    assert!(!store.is_idle_source().await.unwrap());
+    assert!(store.next_wake(&["orders".to_owned()], None, 0).await.unwrap().is_some());
+
+    let endpoint = Endpoint::start();
+    let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
+    let publisher = outbox_publish::AwsPublisher::new(&endpoint.sdk_config());
+    let relay =
+        outbox_relay::Relay::new(store, publisher, to, RunPolicy::default(), "test".to_owned());
+    let report = relay.run(None, &CancellationToken::new()).await.unwrap();
+    assert!(report.dispatched == 6 && report.drained, "{report:?}");
+}

@@ -173,7 +173,7 @@ pub enum Outcome {
     },
     /// The source needs another visit at once.
     More,
-    /// The host is stopping or out of time, and did nothing.
+    /// The host did nothing: it is stopping or out of time, or another relay is waiting for this source.
     Skipped,
     /// The work failed.
     Failed(Failure),

@@ -1,5 +1,7 @@
 //! The bookmark, which keeps queries fast during a long transaction. `sql/schema/bookmark.sql` explains it.
 
+use std::sync::atomic::Ordering;
+
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -66,6 +68,7 @@ impl Store {
     /// # Errors
     /// See [`Error`]. The bookmark stays valid after any of them.
     pub async fn move_bookmark(&self, is_stale: bool) -> Result<bool, Error> {
+        self.has_no_bookmark.store(false, Ordering::Relaxed);
         let params = [(&is_stale as _, Type::BOOL)];
         let [prepared] = self.guarded([(include_str!("prepare_bookmark.sql"), &params)]).await?;
         if !prepared[0].get::<_, bool>("is_needed") {
@@ -105,6 +108,7 @@ impl Store {
     }
 
     async fn check_from(&self, first_id: Option<i64>) -> Result<TableCheck, Error> {
+        self.has_no_bookmark.store(false, Ordering::Relaxed); // It must check the real bounds.
         let params = [(&first_id as _, Type::INT8), (&PART as _, Type::INT8)];
         let [before, missed, after] = self
             .guarded([(STATE, &[]), (include_str!("missed.sql"), &params), (STATE, &[])])

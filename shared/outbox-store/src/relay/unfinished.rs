@@ -1,10 +1,13 @@
 //! Whether any message is unfinished: the cheap query of an idle relay.
 
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::bookmark::Bookmark;
-use crate::connection::Param;
+use crate::connection::{Param, milliseconds};
 use crate::error::Error;
 use crate::store::Store;
 
@@ -40,10 +43,29 @@ impl Store {
         self.check_version().await?;
         let short_limits = (include_str!("short_limits.sql"), &[][..]);
         match self.guarded([short_limits, (UNFINISHED, ONLY_IF_QUICK)]).await {
-            Ok([_, rows]) => Ok(is_idle(&rows)),
+            Ok([_, rows]) => {
+                let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
+                self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
+                Ok(is_idle(&rows))
+            }
             Err(error) if error.is_cancelled() => Ok(false), // A run must start the bookmark.
             Err(error) => Err(error),
         }
+    }
+
+    /// After [`Store::is_idle_source`], returns whether another relay with that lease is waiting for a slow target. It returns false
+    /// while the bookmark is needed, because the query would be slow.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn has_slow_claim(&self, lease: Duration) -> Result<bool, Error> {
+        if !self.has_no_bookmark.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let params = [(&milliseconds(lease) as _, Type::INT8)];
+        let [rows] = self.guarded([(include_str!("slow_claim.sql"), &params)]).await?;
+        Ok(rows[0].get("has_slow_claim"))
     }
 }
 

@@ -73,6 +73,24 @@ async fn after_a_slow_visit_the_sources_wakes_are_put_off_and_others_are_served(
 }
 
 #[tokio::test]
+async fn a_wake_is_put_off_twice_at_most_while_its_source_keeps_another_instance_waiting() {
+    let (db, queue, endpoint) =
+        (tenants(&["slow"]).await, Queue::standard().await, Endpoint::start());
+    let relay = relay(&db, &endpoint, Some(&queue)).await;
+    enqueue(&db, "slow", 1).await;
+    let n_sent_by = async |body, claim_age: &str| {
+        enqueue(&db, "slow", 1).await;
+        let lease_end = format!("now() + interval '2 minutes' - interval '{claim_age}'");
+        db.run(&format!("UPDATE slow.message SET locked_until = {lease_end} WHERE id = 1")).await;
+        wake(&relay, &[body]).await["dispatched"].clone()
+    };
+    assert_eq!(n_sent_by(json!({"source": "slow"}), "1 s").await, 0);
+    assert_eq!(next_wakes(&queue).await, [json!({"source": "slow", "n_failures": 1})]);
+    assert_eq!(n_sent_by(json!({"source": "slow", "n_failures": 2}), "1 s").await, 2);
+    assert_eq!(n_sent_by(json!({"source": "slow"}), "11 s").await, 1, "that relay may have died");
+}
+
+#[tokio::test]
 async fn a_backlog_gets_further_turns_while_a_visit_to_another_server_hangs() {
     let (db, endpoint) = (tenants(&["busy", "far"]).await, Endpoint::start());
     let proxy = proxy_of(&db).await;
