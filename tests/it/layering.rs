@@ -140,7 +140,10 @@ fn each_crate_names_only_what_its_layer_may_know() {
 /// The vocabulary has no I/O, no async, no clock and no randomness, so nothing that would bring them.
 #[test]
 fn the_vocabulary_is_pure() {
-    assert_eq!(manifests()["outbox"], ["humantime", "serde", "serde_json", "thiserror", "uuid"]);
+    assert_eq!(
+        manifests()["outbox"],
+        ["humantime", "serde", "serde_json", "sha2", "thiserror", "uuid"]
+    );
 }
 
 /// All packages that a program is made of, as it is shipped: built by itself.

@@ -42,6 +42,12 @@ impl Error {
         self.code == TIMEOUT
     }
 
+    /// Whether the request got no clear answer, so that S3 may still store the object.
+    #[doc(hidden)]
+    pub fn may_be_stored(&self) -> bool {
+        matches!(&*self.code, TIMEOUT | "request_failed" | "unreadable_answer")
+    }
+
     /// S3's own code, such as `AccessDenied`, or a word of ours: `timeout`, `request_failed`, `unreadable_answer`.
     pub fn code(&self) -> &str {
         &self.code

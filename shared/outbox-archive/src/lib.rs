@@ -10,11 +10,12 @@ mod archive;
 mod error;
 mod object;
 mod stored;
+mod versions;
 
 pub use archive::Archive;
 pub use error::Error;
 pub use object::{Object, ObjectBuilder};
 #[doc(hidden)]
-pub use outbox_s3::Former;
+pub use outbox_s3::{History, Listing, Version};
 #[doc(hidden)]
 pub use stored::{Contents, StoredObject};

@@ -7,6 +7,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use uuid::Uuid;
 
 /// A complete object. The same messages in the same order make the same name and the same bytes, so that a purge
 /// that is repeated after a crash writes over what the first one wrote.
@@ -21,6 +22,7 @@ pub struct Object {
 /// An object that still grows. Only the compressed bytes are held, and one line.
 pub struct ObjectBuilder {
     day: String,
+    outbox: Option<Uuid>,
     ids: Option<(i64, i64)>,
     line: Vec<u8>,
     hash: Sha256,
@@ -36,11 +38,18 @@ impl ObjectBuilder {
     pub fn new(day: &str) -> Self {
         Self {
             day: day.replace('-', "/"),
+            outbox: None,
             ids: None,
             line: Vec::new(),
             hash: Sha256::new(),
             gzip: GzEncoder::new(Vec::new(), Compression::default()),
         }
+    }
+
+    /// Puts the outbox's id into the name, after the hash. Replays and erasures of other outboxes then leave the object alone.
+    #[must_use]
+    pub fn of_outbox(self, id: Uuid) -> Self {
+        Self { outbox: Some(id), ..self }
     }
 
     /// Adds a message as one line.
@@ -68,7 +77,9 @@ impl ObjectBuilder {
             _ = write!(hex, "{byte:02x}");
             hex
         });
-        let name = format!("dispatched/{}/{first}-{last}-{hash}.ndjson.gz", self.day);
+        // Earlier releases take everything after the last dash for the hash, so the id has no dashes.
+        let outbox = self.outbox.map(|id| format!(".{}", id.simple())).unwrap_or_default();
+        let name = format!("dispatched/{}/{first}-{last}-{hash}{outbox}.ndjson.gz", self.day);
         Ok(Some(Object { name, body: self.gzip.finish()? }))
     }
 }

@@ -5,7 +5,8 @@ use std::io::{Read, Write};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
-use outbox_s3::Former;
+use outbox_s3::Version;
+use uuid::Uuid;
 
 use crate::archive::{Archive, CONTENT_TYPE};
 
@@ -25,6 +26,8 @@ pub struct StoredObject {
     pub first_id: i64,
     /// Nor a higher one than this.
     pub last_id: i64,
+    /// The id of the outbox that wrote it. Releases before 0.4 wrote none.
+    pub outbox: Option<Uuid>,
 }
 
 /// An object's lines.
@@ -40,40 +43,70 @@ pub struct Contents {
 impl Archive {
     /// Its objects. The location may also be one year, month or day of an archive.
     pub async fn list(&self) -> Result<Vec<StoredObject>, String> {
+        let keys = self.objects.list(self.location.bucket(), &self.prefix()).await;
+        let keys = keys.map_err(|cause| format!("cannot list {}: {cause}", self.location))?;
+        Ok(keys.into_iter().filter_map(|key| self.object(key)).collect())
+    }
+
+    /// How the keys of its objects begin.
+    pub(crate) fn prefix(&self) -> String {
         let own = self.location.key("");
         let is_part = own.split('/').rev().take(5).any(|part| part == FOLDER);
-        let prefix = if is_part { own.clone() } else { format!("{own}{FOLDER}/") };
-        let keys = self.objects.list(self.location.bucket(), &prefix).await;
-        let keys = keys.map_err(|cause| format!("cannot list {}: {cause}", self.location))?;
-        let objects = keys.into_iter().filter_map(StoredObject::named);
-        Ok(objects.filter(|object| object.belongs_to(&own)).collect())
+        if is_part { own } else { format!("{own}{FOLDER}/") }
+    }
+
+    /// The object with this key, if it is one of this archive.
+    pub fn object(&self, key: String) -> Option<StoredObject> {
+        StoredObject::named(key).filter(|object| object.belongs_to(&self.location.key("")))
     }
 
     /// Downloads and unpacks an object.
     pub async fn read(&self, object: &StoredObject) -> Result<Contents, String> {
-        let failed = |cause: &str| format!("cannot read {}: {cause}", self.address(object));
-        let fetched = self.objects.get(self.location.bucket(), &object.key, MOST_BYTES).await;
-        let fetched = fetched.map_err(|cause| failed(&cause))?;
+        let contents = self.download(object, None).await?;
+        contents.ok_or_else(|| format!("cannot read {}: NoSuchKey", self.address(object)))
+    }
+
+    /// The same for one version. Returns `None` if it was deleted or replaced since it was listed.
+    pub async fn read_version(
+        &self,
+        object: &StoredObject,
+        version: &Version,
+    ) -> Result<Option<Contents>, String> {
+        // Naming a version takes another permission, which a bucket without versioning should not need.
+        let id = version.id.clone().filter(|_| !version.is_current);
+        Ok(self.download(object, id).await?.filter(|contents| contents.e_tag == version.e_tag))
+    }
+
+    async fn download(
+        &self,
+        object: &StoredObject,
+        version_id: Option<String>,
+    ) -> Result<Option<Contents>, String> {
+        let address = self.address_of(&object.key, version_id.as_deref());
+        let failed = |cause: &str| format!("cannot read {address}: {cause}");
+        let fetched =
+            self.objects.get(self.location.bucket(), &object.key, version_id, MOST_BYTES).await;
+        let Some(fetched) = fetched.map_err(|cause| failed(&cause))? else { return Ok(None) };
         let mut text = String::new();
         let mut unpacked = MultiGzDecoder::new(&*fetched.body).take(MOST_BYTES.into());
         unpacked.read_to_string(&mut text).map_err(|_| failed("it is not whole gzipped text"))?;
         if unpacked.limit() == 0 {
             return Err(failed("it unpacks to more than 256 MiB"));
         }
-        Ok(Contents { text, e_tag: fetched.e_tag })
+        Ok(Some(Contents { text, e_tag: fetched.e_tag }))
     }
 
-    /// Replaces an object by some of its lines, or deletes it if there are none. Returns `None` and replaces nothing if it has
+    /// Replaces an object by some of its lines, or deletes it if there are none. Returns `false` and replaces nothing if it has
     /// changed since it was read.
     pub async fn keep_only(
         &self,
         object: &StoredObject,
         read: &Contents,
         lines: &[&str],
-    ) -> Result<Option<Former>, String> {
+    ) -> Result<bool, String> {
         let (bucket, key) = (self.location.bucket(), object.key.as_str());
         let changed = if lines.is_empty() {
-            self.objects.delete(bucket, key).await.map(Some)
+            self.objects.delete(bucket, key, None).await.map(|()| true)
         } else {
             let body = packed(lines).expect("it is packed in memory").into();
             let object = outbox_s3::Object { bucket, key, content_type: CONTENT_TYPE, body };
@@ -82,23 +115,15 @@ impl Archive {
         changed.map_err(|cause| format!("cannot rewrite {}: {cause}", self.address(object)))
     }
 
-    /// Deletes the objects at this location whose names begin so, and returns their addresses. An erasure uses it for large bodies.
-    pub async fn delete_named(&self, start: &str) -> Result<Vec<(String, Former)>, String> {
-        let (bucket, prefix) = (self.location.bucket(), self.location.key(start));
-        let keys = self.objects.list(bucket, &prefix).await;
-        let mut deleted = Vec::new();
-        for key in keys.map_err(|cause| format!("cannot list s3://{bucket}/{prefix}*: {cause}"))? {
-            let address = format!("s3://{bucket}/{key}");
-            let former = self.objects.delete(bucket, &key).await;
-            let former = former.map_err(|cause| format!("cannot delete {address}: {cause}"))?;
-            deleted.push((address, former));
-        }
-        Ok(deleted)
-    }
-
     /// As `s3://BUCKET/KEY`.
     pub fn address(&self, object: &StoredObject) -> String {
-        format!("s3://{}/{}", self.location.bucket(), object.key)
+        self.address_of(&object.key, None)
+    }
+
+    /// As `s3://BUCKET/KEY (version ID)`.
+    pub fn address_of(&self, key: &str, version_id: Option<&str>) -> String {
+        let version = version_id.map(|id| format!(" (version {id})")).unwrap_or_default();
+        format!("s3://{}/{key}{version}", self.location.bucket())
     }
 }
 
@@ -115,11 +140,12 @@ impl StoredObject {
     fn named(key: String) -> Option<Self> {
         let parts: Vec<_> = key.strip_suffix(".ndjson.gz")?.split('/').collect();
         let [.., FOLDER, year, month, day, name] = parts[..] else { return None };
-        let (ids, _hash) = name.rsplit_once('-')?;
+        let (ids, hash) = name.rsplit_once('-')?;
+        let outbox = hash.split_once('.').and_then(|(_, id)| id.parse().ok());
         // An id can be negative, so the dash between the two is the first one after the start.
         let dash = ids.get(1..)?.find('-')? + 1;
         let (first_id, last_id) = (ids[..dash].parse().ok()?, ids[dash + 1..].parse().ok()?);
-        Some(Self { day: format!("{year}-{month}-{day}"), first_id, last_id, key })
+        Some(Self { day: format!("{year}-{month}-{day}"), first_id, last_id, outbox, key })
     }
 
     /// Whether its archive starts at this prefix, or above it. One that starts further down is another outbox's.
@@ -136,13 +162,18 @@ mod tests {
 
     #[test]
     fn a_key_gives_back_the_day_and_the_ids_that_named_it() {
-        for (first_id, last_id) in [(4_711, 5_822), (-9, -7), (-1, 3)] {
+        for (first_id, last_id, outbox) in
+            [(4_711, 5_822, None), (-9, -7, None), (-1, 3, Some(Uuid::max()))]
+        {
             let mut builder = ObjectBuilder::new("2026-11-30");
+            if let Some(id) = outbox {
+                builder = builder.of_outbox(id);
+            }
             builder.push(first_id, &"a").unwrap();
             builder.push(last_id, &"b").unwrap();
             let key = format!("old/{}", builder.finish().unwrap().unwrap().name);
             let day = "2026-11-30".to_owned();
-            let expected = StoredObject { key: key.clone(), day, first_id, last_id };
+            let expected = StoredObject { key: key.clone(), day, first_id, last_id, outbox };
             assert_eq!(StoredObject::named(key), Some(expected));
         }
         for foreign in ["dispatched/notes.txt", "dispatched/2026/11/30/all.ndjson.gz"] {

@@ -2,15 +2,17 @@
 
 mod merge;
 
+use std::time::UNIX_EPOCH;
+
 use outbox::S3Location;
 use outbox_archive::{Archive, Contents, StoredObject};
-use outbox_ops::Failure;
+use outbox_ops::{Failure, read_time};
+use outbox_store::Identity;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-pub(crate) use merge::{Merge, size};
-use outbox_runtime::aws_access::sign_in;
+pub(crate) use merge::{Merge, named_folder, size};
 
 /// A line of the archive. A field that later releases added is optional.
 #[derive(Deserialize)]
@@ -21,6 +23,7 @@ pub(crate) struct Line<'a> {
     pub(crate) message_group: Option<String>,
     pub(crate) correlation_id: Option<String>,
     created_at: String,
+    dispatched_at: Option<String>,
     message_type: String,
     content_type: String,
     traceparent: Option<String>,
@@ -57,15 +60,74 @@ pub(crate) fn is_own(address: &str, source: Option<&str>) -> bool {
     folders.iter().rev().nth(n_below) == Some(&name)
 }
 
-/// Signs in to AWS, and lists an archive that has to exist.
-pub(crate) async fn open(address: &str) -> Result<(Archive, Vec<StoredObject>), Failure> {
-    let location = location(address)?;
-    let archive = Archive::new(&sign_in(Some("the archive")).await?, location);
-    let objects = archive.list().await.map_err(Failure::problem)?;
-    if objects.is_empty() {
-        return Err(Failure::problem(format!("there is no archive at {}", archive.location())));
+/// As [`own_location`], but a place that the outbox has recorded stays as it is, such as its folder under an earlier name.
+pub(crate) fn typed_location(
+    address: &str,
+    source: Option<&str>,
+    recorded: &[String],
+) -> Result<S3Location, Failure> {
+    let own = own_location(address, source)?;
+    let is_earlier = is_among(address, recorded) && !is_among(&own.to_string(), recorded);
+    if is_earlier { location(address) } else { Ok(own) }
+}
+
+/// Whether the address is one of these places, or a year, month or day of the archive there.
+pub(crate) fn is_among(address: &str, places: &[String]) -> bool {
+    let mut rests =
+        places.iter().filter_map(|place| address.trim_end_matches('/').strip_prefix(place));
+    rests.any(|rest| matches!(rest, "" | "/dispatched") || rest.starts_with("/dispatched/"))
+}
+
+/// Which outbox something in S3 belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Whose {
+    Own,
+    /// Probably another outbox's, but that can't be proved.
+    Unsure,
+    Other,
+}
+
+/// Whose line this is, in the archive at that address.
+pub(crate) fn whose(
+    identity: &Identity,
+    source: Option<&str>,
+    address: &str,
+    object: &StoredObject,
+    line: &Line<'_>,
+) -> Whose {
+    if let Some(id) = object.outbox {
+        return whose_mark(identity, source, address, |candidate| candidate == id);
     }
-    Ok((archive, objects))
+    let is_own_place = is_among(address, &identity.archives)
+        || is_own(address, source) && !is_among(address, &identity.unsure_archives);
+    // A single outbox owns older lines too, unless it may be a copy.
+    let may_share = source.is_some() || !identity.unsure_ids.is_empty();
+    let since_ms = identity.since_ms(address).filter(|_| may_share).unwrap_or(i64::MIN);
+    let until_ms = identity.until_ms(address).unwrap_or(i64::MAX);
+    let dispatched = read_time(line.dispatched_at.as_ref().unwrap_or(&line.created_at));
+    let dispatched_ms = dispatched
+        .and_then(|it| i64::try_from(it.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok());
+    let is_own_time = (since_ms..=until_ms).contains(&dispatched_ms.unwrap_or(0));
+    if is_own_place && is_own_time { Whose::Own } else { Whose::Unsure }
+}
+
+/// Whose object this is. `is_marked_by` says whether its key names that outbox.
+pub(crate) fn whose_mark(
+    identity: &Identity,
+    source: Option<&str>,
+    address: &str,
+    is_marked_by: impl Fn(Uuid) -> bool,
+) -> Whose {
+    // A single outbox has probably replaced the other one. An outbox of unknown age may have lost an earlier id in a restore.
+    let may_be_successor =
+        source.is_none() || identity.created_ms.is_none() && is_own(address, source);
+    if is_marked_by(identity.id) {
+        Whose::Own
+    } else if may_be_successor || identity.unsure_ids.iter().copied().any(is_marked_by) {
+        Whose::Unsure
+    } else {
+        Whose::Other
+    }
 }
 
 /// Whether a line's field has the wanted value, if any is wanted.

@@ -17,15 +17,6 @@ pub struct Fetched {
     pub e_tag: Option<String>,
 }
 
-/// What became of an object's former bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Former {
-    /// They are gone.
-    Gone,
-    /// The bucket has versioning, and keeps them as an old version.
-    Kept,
-}
-
 /// Each method fails with the cause in a few words, such as `AccessDenied`.
 #[doc(hidden)]
 impl Objects {
@@ -40,46 +31,65 @@ impl Objects {
         Ok(keys)
     }
 
-    /// Reads an object, unless it is larger than `most_bytes`.
-    pub async fn get(&self, bucket: &str, key: &str, most_bytes: u32) -> Result<Fetched, String> {
-        let get = self.client.get_object().bucket(bucket).key(key);
-        let object = get.send().await.map_err(|error| cause(&error))?;
+    /// Reads an object or an old version of it, unless it is larger than `most_bytes`. Returns `None` if it is gone.
+    pub async fn get(
+        &self,
+        bucket: &str,
+        key: &str,
+        version_id: Option<String>,
+        most_bytes: u32,
+    ) -> Result<Option<Fetched>, String> {
+        let get = self.client.get_object().bucket(bucket).key(key).set_version_id(version_id);
+        let object = match get.send().await {
+            Err(error) if is_gone(error.code()) => return Ok(None),
+            answer => answer.map_err(|error| cause(&error))?,
+        };
         if object.content_length.is_none_or(|n_bytes| n_bytes > most_bytes.into()) {
             return Err(format!("it is larger than {} MiB", most_bytes >> 20));
         }
         let body = object.body.collect().await.map_err(|error| error_text(&error))?;
-        Ok(Fetched { body: body.into_bytes(), e_tag: object.e_tag })
+        Ok(Some(Fetched { body: body.into_bytes(), e_tag: object.e_tag }))
     }
 
-    /// Writes over an object. Returns `None` and writes nothing if it has changed since it had that tag.
+    /// Writes over an object. Returns `false` and writes nothing if it has changed since it had that tag.
     pub async fn replace(
         &self,
         object: crate::Object<'_>,
         e_tag: Option<String>,
-    ) -> Result<Option<Former>, String> {
+    ) -> Result<bool, String> {
         let put = self.client.put_object().bucket(object.bucket).key(object.key);
         let put = put.content_type(object.content_type).body(ByteStream::from(object.body));
         match put.set_if_match(e_tag).send().await {
-            Ok(put) => Ok(Some(former(put.version_id.as_deref()))),
-            Err(error) if error.code() == Some("PreconditionFailed") => Ok(None),
-            Err(error) => Err(cause(&error)),
+            Ok(_) => Ok(true),
+            Err(error) => match error.code() {
+                Some("PreconditionFailed" | "ConditionalRequestConflict" | "NoSuchKey") => {
+                    Ok(false)
+                }
+                _ => Err(cause(&error)),
+            },
         }
     }
 
-    /// Deletes an object.
-    pub async fn delete(&self, bucket: &str, key: &str) -> Result<Former, String> {
-        let delete = self.client.delete_object().bucket(bucket).key(key);
-        let deleted = delete.send().await.map_err(|error| cause(&error))?;
-        Ok(former(deleted.version_id.as_deref()))
+    /// Deletes a version or a delete marker for good. Without an id it deletes the object, which a bucket with versioning only hides.
+    pub async fn delete(
+        &self,
+        bucket: &str,
+        key: &str,
+        version_id: Option<String>,
+    ) -> Result<(), String> {
+        let delete = self.client.delete_object().bucket(bucket).key(key).set_version_id(version_id);
+        match delete.send().await {
+            Err(error) if !is_gone(error.code()) => Err(cause(&error)),
+            _ => Ok(()),
+        }
     }
 }
 
-/// S3 names a version only in a bucket that has had versioning.
-fn former(version_id: Option<&str>) -> Former {
-    if version_id.is_some() { Former::Kept } else { Former::Gone }
+fn is_gone(code: Option<&str>) -> bool {
+    matches!(code, Some("NoSuchKey" | "NoSuchVersion"))
 }
 
-fn cause<E, R>(error: &SdkError<E, R>) -> String
+pub(crate) fn cause<E, R>(error: &SdkError<E, R>) -> String
 where
     E: ProvideErrorMetadata + StdError + 'static,
     R: Debug + 'static,

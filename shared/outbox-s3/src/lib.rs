@@ -4,6 +4,7 @@
 //! means to either is their own business.
 
 mod existing;
+mod versions;
 
 use std::time::Duration;
 
@@ -24,7 +25,9 @@ use aws_types::service_config::ServiceConfigKey;
 pub use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 pub use bytes::Bytes;
 #[doc(hidden)]
-pub use existing::{Fetched, Former};
+pub use existing::Fetched;
+#[doc(hidden)]
+pub use versions::{History, Listing, Version, Wanted};
 
 /// Why an object was not put, or nobody knows whether it was.
 pub type PutError = SdkError<PutObjectError, HttpResponse>;
@@ -114,7 +117,14 @@ impl Objects {
         head.config_override(within(time)).send().await.map(drop)
     }
 
-    /// Asks after how many days the bucket deletes whatever begins with that prefix; `None` if it keeps it.
+    /// False only if S3 confirms that the bucket has never had versioning.
+    async fn may_keep_versions(&self, bucket: &str, time: Duration) -> bool {
+        let get = self.client.get_bucket_versioning().bucket(bucket).customize();
+        !get.config_override(within(time)).send().await.is_ok_and(|it| it.status.is_none())
+    }
+
+    /// Asks after how many days the bucket deletes whatever begins with that prefix; `None` if it keeps it. With versioning, expiry
+    /// only hides an object, so a rule must delete the old versions too.
     ///
     /// # Errors
     /// [`LifecycleError`]: writing needs no permission to ask this.
@@ -130,12 +140,19 @@ impl Objects {
             answer => answer?.rules.unwrap_or_default(),
         };
         let of_prefix = rules.iter().filter(|rule| is_for_all_of(rule, prefix));
-        let days = of_prefix.filter_map(|rule| rule.expiration.as_ref()?.days).min();
+        let days = of_prefix.clone().filter_map(|rule| rule.expiration.as_ref()?.days).min();
+        let deletes_old_versions =
+            of_prefix.filter_map(|rule| rule.noncurrent_version_expiration.as_ref()).any(|old| {
+                old.noncurrent_days.is_some() && old.newer_noncurrent_versions.unwrap_or(0) == 0
+            });
+        if days.is_some() && !deletes_old_versions && self.may_keep_versions(bucket, time).await {
+            return Ok(None);
+        }
         Ok(days.and_then(|days| u32::try_from(days).ok()))
     }
 }
 
-/// Whether a rule is in force for every object under the prefix. One that asks for tags is not: nothing here sets any.
+/// Whether a rule is in force for every object under the prefix. One that selects by tag or by size is not.
 fn is_for_all_of(rule: &LifecycleRule, prefix: &str) -> bool {
     #[expect(deprecated, reason = "rules from before there were filters have it still")]
     let own = rule.prefix.as_deref();
@@ -143,10 +160,16 @@ fn is_for_all_of(rule: &LifecycleRule, prefix: &str) -> bool {
     let both = filter.and_then(|filter| filter.and.as_ref());
     let has_tags = filter.is_some_and(|filter| filter.tag.is_some())
         || both.is_some_and(|both| both.tags.as_ref().is_some_and(|tags| !tags.is_empty()));
+    let sizes = [
+        filter.map(|it| (it.object_size_greater_than, it.object_size_less_than)),
+        both.map(|it| (it.object_size_greater_than, it.object_size_less_than)),
+    ];
+    let has_size = sizes.into_iter().flatten().any(|(above, below)| above.max(below) > Some(0));
     let prefixes =
         [own, filter.and_then(|f| f.prefix.as_deref()), both.and_then(|b| b.prefix.as_deref())];
     rule.status == ExpirationStatus::Enabled
         && !has_tags
+        && !has_size
         && prefixes.into_iter().flatten().all(|start| prefix.starts_with(start))
 }
 

@@ -7,7 +7,6 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::attribute::{Attribute, AttributeType};
-use crate::message::Message;
 use crate::s3_location::{S3Location, S3LocationError};
 
 /// The attribute by which a consumer knows a pointer; its value is the number of the body's bytes.
@@ -70,13 +69,6 @@ impl ClaimCheck {
             return Err(ClaimCheckError::Prefix);
         }
         Ok(Self { location: S3Location::parse(place)?, above })
-    }
-
-    /// The key of a message's body: the same on every attempt. The row's own id tells copies of one message for several
-    /// destinations apart, whose bodies may differ; the number of bytes, those that other settings made of it between two
-    /// attempts: a copy that is in the queue already tells its size, and must find just that.
-    pub(crate) fn key(&self, message: &Message, body_bytes: usize) -> String {
-        self.location.key(&format!("{}-{}-{body_bytes}", message.message_id, message.id))
     }
 
     /// The body that is sent in place of the one under that key.

@@ -1,6 +1,9 @@
 //! An entry: a message made ready for the wire, exactly as it will be sent each time.
 
+use uuid::Uuid;
+
 use crate::attribute::Attribute;
+use crate::body_name::body_name;
 use crate::bus::Bus;
 use crate::bus_event;
 use crate::check;
@@ -45,6 +48,15 @@ pub struct Rejected {
     pub defect: Defect,
 }
 
+/// The outbox that a message comes from.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin<'a> {
+    /// Its name, if it is one source among many.
+    pub source: Option<&'a str>,
+    /// Its id, for the names of large bodies.
+    pub outbox: Option<Uuid>,
+}
+
 impl Entry {
     /// Makes a message ready for its destination.
     ///
@@ -52,29 +64,29 @@ impl Entry {
     /// [`Rejected`] gives the message back with the first [`Defect`] found; it would be refused by AWS
     /// on every attempt, and together with its neighbours.
     pub fn prepare(message: Message, destination: &Destination) -> Result<Self, Box<Rejected>> {
-        Self::prepare_from(None, message, destination)
+        Self::prepare_from(Origin::default(), message, destination)
     }
 
     /// The same for a message of one source among many. It names its source in an attribute, and in its deduplication id,
     /// because two sources may derive the same message id.
     pub(crate) fn prepare_from(
-        source: Option<&str>,
+        origin: Origin<'_>,
         message: Message,
         destination: &Destination,
     ) -> Result<Self, Box<Rejected>> {
-        let mut entry = Self::assemble(source, message, destination)?;
-        if let (Some(source), Some(id)) = (source, &mut entry.deduplication_id) {
+        let mut entry = Self::assemble(origin, message, destination)?;
+        if let (Some(source), Some(id)) = (origin.source, &mut entry.deduplication_id) {
             *id = format!("{source}:{id}");
         }
         Ok(entry)
     }
 
     fn assemble(
-        source: Option<&str>,
+        origin: Origin<'_>,
         mut message: Message,
         destination: &Destination,
     ) -> Result<Self, Box<Rejected>> {
-        match Self::parts(source, &message, destination) {
+        match Self::parts(origin, &message, destination) {
             Ok(Parts { envelope, pointer, attributes, bytes }) => {
                 let (envelope, to_store) = match pointer {
                     None => (envelope, None),
@@ -100,26 +112,37 @@ impl Entry {
         }
     }
 
+    /// Whether the message's body goes to S3. That does not depend on the outbox's id.
+    #[doc(hidden)]
+    pub fn needs_upload(
+        source: Option<&str>,
+        message: &Message,
+        destination: &Destination,
+    ) -> bool {
+        let parts = || Self::parts(Origin { source, outbox: None }, message, destination);
+        destination.claim_check.is_some() && parts().is_ok_and(|parts| parts.pointer.is_some())
+    }
+
     /// The body as it is sent.
     pub fn body(&self) -> &str {
         self.envelope.as_deref().unwrap_or(&self.message.payload)
     }
 
     fn parts(
-        source: Option<&str>,
+        origin: Origin<'_>,
         message: &Message,
         destination: &Destination,
     ) -> Result<Parts, Defect> {
         check::payload(&message.payload)?;
         check::group(message.message_group.as_deref(), destination)?;
         if let Some(bus) = destination.target.bus() {
-            return Self::event_parts(source, message, destination, bus);
+            return Self::event_parts(origin.source, message, destination, bus);
         }
         let content_type = match destination.envelope {
             Envelope::Raw => &message.content_type,
             Envelope::CloudEvents { .. } => cloud_event::CONTENT_TYPE,
         };
-        let mut attributes = Attributes::of(source, message, content_type)?;
+        let mut attributes = Attributes::of(origin.source, message, content_type)?;
         attributes.make_room()?;
         let envelope = match &destination.envelope {
             Envelope::Raw => None,
@@ -135,7 +158,7 @@ impl Entry {
             if bytes > claim_check.above && (has_room || bytes > destination.max_bytes) {
                 attributes.headers.push(size_attribute(body_bytes));
                 attributes.make_room()?;
-                let key = claim_check.key(message, body_bytes);
+                let key = claim_check.location.key(&body_name(origin.outbox, message, body_bytes));
                 let text = claim_check.pointer(&key);
                 bytes = text.len() + attributes.bytes();
                 pointer = Some(Pointer { key, content_type: media_type(content_type), text });
@@ -331,7 +354,8 @@ mod tests {
     #[test]
     fn a_message_names_its_source_whatever_its_headers_say() {
         let from_acme = |headers: String| {
-            Entry::prepare_from(Some("acme"), Message { headers, ..message(7) }, &queue("q.fifo"))
+            let origin = Origin { source: Some("acme"), outbox: None };
+            Entry::prepare_from(origin, Message { headers, ..message(7) }, &queue("q.fifo"))
         };
         let entry = from_acme(r#"{"outbox_source": "globex"}"#.into()).unwrap();
         let sources = entry.attributes.iter().filter(|it| it.name == SOURCE_ATTRIBUTE);

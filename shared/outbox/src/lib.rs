@@ -13,6 +13,7 @@
 
 mod attribute;
 mod backoff;
+mod body_name;
 mod bus;
 mod bus_event;
 mod bytes;
@@ -22,6 +23,7 @@ mod cloud_event;
 mod defect;
 mod destination;
 mod destinations;
+mod duration;
 mod entry;
 mod envelope;
 mod json;
@@ -38,11 +40,17 @@ mod trace;
 
 pub use attribute::{Attribute, AttributeType};
 pub use backoff::Backoff;
+#[doc(hidden)]
+pub use body_name::{BodyName, BodyTags};
 pub use bus::Bus;
 pub use claim_check::{ClaimCheck, ClaimCheckError, StoredBody};
 pub use defect::Defect;
 pub use destination::{Destination, OnDead};
 pub use destinations::{DestinationError, Destinations};
+#[doc(hidden)]
+pub use duration::ambiguous_duration;
+#[doc(hidden)]
+pub use entry::Origin;
 pub use entry::{Entry, Rejected};
 pub use envelope::{Envelope, Source, SourceError};
 pub use json::json_problem;

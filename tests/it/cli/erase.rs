@@ -1,6 +1,9 @@
 //! `outbox erase`, with an operator's login.
 
-use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
+mod database;
+mod denying;
+mod in_s3;
+
 use outbox_tests::{Bucket, Database, Process, Queue};
 use serde_json::json;
 
@@ -36,7 +39,7 @@ async fn the_erased_text_is_in_no_table_and_no_output_and_what_waits_is_named() 
     for whose in ["--group ada", "--correlation-id of-ada"] {
         let db = Database::fresh().await;
         customers(&db).await;
-        let preview = reply(&db, &format!("erase --dry-run {whose}"), 0).await;
+        let preview = reply(&db, &format!("erase --dry-run {whose}"), 1).await;
         assert_eq!((&preview["erased"], &preview["waiting_ids"]), (&json!(2), &json!([3])));
         assert_eq!(db.value::<i64>("SELECT count(erased_at) FROM outbox.message").await, 0);
 
@@ -85,6 +88,11 @@ async fn a_large_group_among_sparse_ids_is_erased_whole_and_only_in_the_named_de
         "SELECT string_agg(DISTINCT destination, ' ') FROM outbox.message WHERE payload <> ''";
     assert_eq!(db.value::<String>(left).await, "other");
     assert_eq!(db.store().audit(None).await.unwrap().0[0].n_messages, 1_500);
+}
+
+/// How many versions in the bucket have this text.
+async fn n_with(bucket: &Bucket, text: &str) -> usize {
+    bucket.versions().await.iter().filter(|version| version.text.contains(text)).count()
 }
 
 fn s3() -> aws_sdk_s3::Client {
@@ -196,10 +204,7 @@ async fn a_replay_leaves_out_what_an_erasure_has_not_reached() {
 
 #[tokio::test]
 async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
-    let (db, archive) = tokio::join!(Database::fresh(), Bucket::create());
-    let versioning = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled);
-    let put = s3().put_bucket_versioning().bucket(archive.name());
-    put.versioning_configuration(versioning.build()).send().await.unwrap();
+    let (db, archive) = tokio::join!(Database::fresh(), Bucket::versioned());
     customers(&db).await;
     db.run("DELETE FROM outbox.message WHERE id = 3").await;
     purge(&db, &archive).await;
@@ -215,9 +220,8 @@ async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
     assert_eq!(ended.code, Some(1));
     assert_eq!(tables_with(&db, SECRET).await, [""; 0]);
 
-    let ended = run(&db, "erase --yes --reason request --group ada").await;
-    assert!(ended.stdout.contains("old versions of s3://"), "{}", ended.output);
-    assert_eq!(ended.code, Some(1));
+    reply(&db, "erase --yes --reason request --group ada", 0).await;
+    assert_eq!((n_with(&archive, SECRET).await, n_with(&archive, "bobbob").await), (0, 1));
 }
 
 #[tokio::test]
@@ -228,7 +232,7 @@ async fn an_archived_object_that_another_erasure_has_rewritten_is_not_overwritte
     let archive = bucket.archive();
     let object = archive.list().await.unwrap().remove(0);
     let read = archive.read(&object).await.unwrap();
-    assert!(archive.keep_only(&object, &read, &["first"]).await.unwrap().is_some());
-    assert_eq!(archive.keep_only(&object, &read, &["second"]).await, Ok(None));
+    assert!(archive.keep_only(&object, &read, &["first"]).await.unwrap());
+    assert_eq!(archive.keep_only(&object, &read, &["second"]).await, Ok(false));
     assert_eq!(archive.read(&object).await.unwrap().text, "first\n");
 }

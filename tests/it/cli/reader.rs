@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use url::Url;
 
 use super::ui::Console;
-use super::{command, outbox, sentence};
+use super::{command, keeping_a_week, outbox, sentence};
 use crate::pages::page;
 
 /// The manual's statements for that login.
@@ -51,13 +51,16 @@ async fn assert_only_reads(db: &Database, url: &str) {
         "discard --pending --destination orders --dry-run",
         "replay --destination orders --to other --dry-run",
         "replay --list",
-        "erase --group g --dry-run",
+        "erase --group other --dry-run",
         "purge --dry-run",
         "migrate --check",
     ] {
-        let ended = outbox(url, &args.split(' ').collect::<Vec<_>>()).await;
+        let ended = keeping_a_week(url, &args.split(' ').collect::<Vec<_>>()).await;
         assert_eq!(ended.code, Some(0), "{args}: {}", ended.output);
     }
+
+    let held = outbox(url, &["erase", "--group", "g", "--dry-run"]).await;
+    assert!(held.code == Some(1) && held.stdout.contains("still waiting"), "{}", held.output);
 
     let console = Console::start(command(url, &["ui"])).await;
     assert_eq!(console.session["read_only"], true);

@@ -182,6 +182,7 @@ fn actions(shown: &Value) -> Value {
 async fn an_erased_message_says_so_and_only_it_lists_the_erasure() {
     let db = dead().await;
     db.insert(1, "'orders'", "'customer-8'").await;
+    db.run("UPDATE outbox.message SET holds_group = false").await;
     printed(&db, "erase --group customer-7 --reason request --yes").await;
 
     let text = printed(&db, "show 1").await;

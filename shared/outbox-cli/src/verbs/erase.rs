@@ -25,6 +25,7 @@ pub(crate) async fn run(
         archives: args.archive,
         bodies: args.bodies,
         skip_s3: args.skip_s3,
+        other_outboxes: args.other_outboxes,
         ..Erase::default()
     };
     erase.check().map_err(|error| Failure::usage(error.to_string()))?;
@@ -47,7 +48,7 @@ pub(crate) async fn run(
     }
     let erased = carry_out(&erase).await?;
     output.show(&erased, || text(&erased, &erase))?;
-    Ok(if erased.is_complete() || erase.dry_run { Exit::Ok } else { Exit::Problem })
+    Ok(if erased.is_complete() { Exit::Ok } else { Exit::Problem })
 }
 
 fn text(erased: &Erased, erase: &Erase) -> String {
@@ -66,24 +67,23 @@ fn text(erased: &Erased, erase: &Erase) -> String {
         ));
     }
     if let Some(in_s3) = &erased.in_s3 {
-        lines.extend(done_in_s3(erased, in_s3));
+        lines.extend(done_in_s3(erased, in_s3, erase.dry_run));
     } else {
-        let fate = if erase.skip_s3 {
-            "not searched"
-        } else {
-            "not counted yet, but would also erase there"
-        };
-        lines.extend(erased.archives.iter().map(|it| format!("{fate}: the archive {it}")));
-        lines.extend(erased.bodies.iter().map(|it| format!("{fate}: the large bodies at {it}")));
+        lines.extend(erased.archives.iter().map(|it| format!("not searched: the archive {it}")));
+        lines.extend(
+            erased.bodies.iter().map(|it| format!("not searched: the large bodies at {it}")),
+        );
     }
     if erased.archives.is_empty() && erased.bodies.is_empty() {
         let unknown =
             "no archive or place of large bodies is known; name any with --archive or --bodies";
         lines.push(unknown.to_owned());
     }
-    let n_archived = erased.in_s3.as_ref().map_or(0, |in_s3| in_s3.archived_messages);
-    let n_found = erased.erased + erased.erased_before + erased.elsewhere + n_archived;
-    if n_found == 0 && erased.is_complete() {
+    lines.extend(erased.notes.iter().map(|note| format!("note: {note}")));
+    lines.extend(erased.left.iter().map(|problem| format!("not erased: {problem}")));
+    let n_in_s3 = erased.in_s3.as_ref().map_or(0, |in_s3| in_s3.archived_messages + in_s3.bodies);
+    let n_found = erased.erased + erased.erased_before + erased.elsewhere + n_in_s3;
+    if n_found == 0 && erased.notes.is_empty() && erased.is_complete() {
         lines.push("no message has this group or correlation id: check its spelling".to_owned());
     }
     if erased.waiting > 0 {
@@ -97,21 +97,19 @@ fn text(erased: &Erased, erase: &Erase) -> String {
     lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")
 }
 
-fn done_in_s3(erased: &Erased, in_s3: &ErasedInS3) -> Vec<String> {
+fn done_in_s3(erased: &Erased, in_s3: &ErasedInS3, is_dry_run: bool) -> Vec<String> {
+    let (removed, deleted) =
+        if is_dry_run { ("would remove", "would delete") } else { ("removed", "deleted") };
     let mut lines = Vec::new();
     if !erased.archives.is_empty() {
-        let (removed, places) = (messages(in_s3.archived_messages), erased.archives.join(", "));
-        lines.push(format!("removed {removed} from the archive {places}"));
+        let (archived, places) = (messages(in_s3.archived_messages), erased.archives.join(", "));
+        lines.push(format!("{removed} {archived} from the archive {places}"));
     }
     if !erased.bodies.is_empty() {
         let bodies = if in_s3.bodies == 1 { "body" } else { "bodies" };
         let places = erased.bodies.join(", ");
-        lines.push(format!("deleted {} large {bodies} at {places}", in_s3.bodies));
+        lines.push(format!("{deleted} {} large {bodies} at {places}", in_s3.bodies));
     }
     lines.extend(in_s3.left.iter().map(|problem| format!("not erased: {problem}")));
-    let n_more = in_s3.n_left - in_s3.left.len() as u64;
-    if n_more > 0 {
-        lines.push(format!("not erased: {n_more} more objects"));
-    }
     lines
 }

@@ -27,7 +27,7 @@ export function Audit({ query }) {
 
 /** @param {AuditRow} entry */
 function selection(entry) {
-  const parts = Object.entries(entry.selection).filter(([name, value]) => value && name !== "operation");
+  const parts = Object.entries(entry.selection).filter(([name, value]) => value && !["operation", "unfinished"].includes(name));
   /** @param {unknown} value */
   const brief = (value) => (Array.isArray(value) ? value.slice(0, 10).join(", ") + (value.length > 10 ? ", …" : "") : String(value));
   return parts.length ? pairs(Object.fromEntries(parts.map(([name, value]) => [name, brief(value)]))) : "all";

@@ -47,17 +47,16 @@ function Erase({ request }) {
     if (!isOpen()) return { text: "Cancelled. Nothing changed." };
     begin(html`<${Progress} afterId=${entries[0]?.id ?? 0} reason=${reason} total=${live.data?.erased} />`);
     const erased = await send("erase", { ...request, reason }, UNANSWERED);
-    const isComplete = !erased.waiting && !unsearched(erased).length && !erased.in_s3?.n_left;
+    const isComplete = !erased.waiting && !erased.left.length && !unsearched(erased).length && !erased.in_s3?.n_left;
     return {
       text: `Erased ${counted(erased.erased)}.${isComplete ? "" : " The erasure is not complete."}`,
-      details: findings(erased, "Not searched:"),
+      details: findings(erased, false),
       tone: isComplete ? "good" : "warn",
     };
   }
 
   /** @param {Erased} erased */
-  const previewed = (erased) =>
-    html`<p>Dry run: this erases <b>${counted(erased.erased)}</b>.</p>${findings(erased, request.skip_s3 ? "It will not search" : "It also erases the copies in")}`;
+  const previewed = (erased) => html`<p>Dry run: this erases <b>${counted(erased.erased)}</b>.</p>${findings(erased, true)}`;
   // An erasure that finds nothing is allowed, because its audit row shows that it was done.
   return html`
     <${Dialog} title="Erase ${what}${destination ? ` at ${destination}` : ""}" verb="Erase" isDestructive isReady=${Boolean(live.data)} onConfirm=${erase}
@@ -77,19 +76,20 @@ function Progress({ afterId, reason, total }) {
 /** @param {Erased} erased */
 const unsearched = ({ in_s3, archives, bodies }) => (in_s3 ? [] : [...archives, ...bodies]);
 
-/** @param {Erased} erased @param {string} aboutUnsearched A dry run searches no place in S3. */
-function findings(erased, aboutUnsearched) {
-  const { erased_before, elsewhere, waiting, waiting_ids, in_s3 } = erased;
+/** @param {Erased} erased @param {boolean} isDryRun */
+function findings(erased, isDryRun) {
+  const { erased_before, elsewhere, waiting, waiting_ids, left, notes, in_s3 } = erased;
+  const removed = isDryRun ? "It removes" : "Removed";
   const ids = waiting_ids.map((id) => html` <a href=${link("message", { id })}>#${id}</a>`);
   const lines = [
     erased_before > 0 && `Erased earlier: ${counted(erased_before)}.`,
     elsewhere > 0 && `Not erased, in other destinations: ${counted(elsewhere)}.`,
     waiting > 0 &&
       html`<b>Still waiting, and not erased: ${counted(waiting)}.</b> Discard them, or erase again once they are sent:${ids}${waiting > ids.length && " …"}`,
-    in_s3 && `Removed ${counted(in_s3.archived_messages, "archived message")} and ${counted(in_s3.bodies, "large payload")} from S3.`,
-    ...(in_s3?.left ?? []).map((place) => html`<b>May still hold a copy:</b> ${place}`),
-    in_s3 && in_s3.n_left > in_s3.left.length && `And ${count(in_s3.n_left - in_s3.left.length)} more that may hold a copy.`,
-    ...unsearched(erased).map((place) => html`<b>${aboutUnsearched}</b> ${place}`),
+    in_s3 && `${removed} ${counted(in_s3.archived_messages, "archived message")} and ${counted(in_s3.bodies, "large payload")} from S3.`,
+    ...[...left, ...(in_s3?.left ?? [])].map((place) => html`<b>May still hold a copy:</b> ${place}`),
+    ...unsearched(erased).map((place) => html`<b>Not searched:</b> ${place}`),
+    ...notes.map((note) => `Note: ${note}`),
   ].filter(Boolean);
   return lines.length > 0 && html`<ul class="findings">${lines.map((line) => html`<li>${line}</li>`)}</ul>`;
 }

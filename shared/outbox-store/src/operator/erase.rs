@@ -1,5 +1,9 @@
-//! Erasure: the call of `sql/schema/erase.sql`, and where S3 has copies.
+//! Erasure: the calls of `sql/schema/erase.sql`, and what an erasure reads.
 
+pub(crate) mod upload;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
@@ -7,26 +11,63 @@ use crate::error::Error;
 use crate::operator::walk::Sought;
 use crate::store::Store;
 
+/// One run of an erasure, as its audit rows describe it.
+#[derive(Clone, Copy, Debug)]
+#[expect(missing_docs, reason = "erase.sql describes them")]
+pub struct Erasure<'a> {
+    pub sought: Sought<'a>,
+    pub operation: Uuid,
+    pub actor: &'a str,
+    pub reason: &'a str,
+}
+
 /// Places in S3, each as `s3://BUCKET/PREFIX`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct PlacesInS3 {
-    /// Where the latest purges archived.
+    /// Archives.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub archives: Vec<String>,
-    /// Where relays store large bodies.
+    /// Places of large bodies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bodies: Vec<String>,
+}
+
+/// A message that is still in the table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the columns of erasure_rows.sql")]
+pub struct ErasureRow {
+    pub id: i64,
+    pub message_id: Uuid,
+    pub destination: String,
+    pub is_erased: bool,
+    pub holds_group: bool,
+}
+
+/// An erasure that stopped half-way, left something, or is still running.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the columns of unfinished_erasures.sql")]
+pub struct UnfinishedErasure {
+    pub id: i64,
+    pub is_group: bool,
+    pub destination: Option<String>,
+    pub actor: String,
+    pub reason: String,
+    pub idle_seconds: f64,
 }
 
 #[doc(hidden)]
 impl Store {
-    /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed.
+    /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed. With `unfinished`, its audit
+    /// row marks the erasure as unfinished, and later erasures search those places too.
     pub async fn erase(
         &self,
         ids: &[i64],
-        sought: Sought<'_>,
-        operation: Uuid,
-        actor: &str,
-        reason: &str,
+        erasure: Erasure<'_>,
+        unfinished: Option<&PlacesInS3>,
     ) -> Result<Vec<i64>, Error> {
+        let Erasure { sought, operation, actor, reason } = erasure;
+        let unfinished = unfinished.map(|places| json!(places));
         let params = [
             (&ids as _, Type::INT8_ARRAY),
             (&actor as _, Type::TEXT),
@@ -35,9 +76,51 @@ impl Store {
             (&sought.destination as _, Type::TEXT),
             (&sought.message_group as _, Type::TEXT),
             (&sought.correlation_id as _, Type::TEXT),
+            (&unfinished as _, Type::JSONB),
         ];
         let [rows] = self.guarded([(include_str!("erase/erase.sql"), &params)]).await?;
         Ok(rows.iter().map(|row| row.get("id")).collect())
+    }
+
+    /// Removes the group, correlation id and trace context of the erased messages among these.
+    pub async fn erase_keys(&self, ids: &[i64]) -> Result<(), Error> {
+        let params = [(&ids as _, Type::INT8_ARRAY)];
+        self.guarded([(include_str!("erase/erase_keys.sql"), &params)]).await.map(drop)
+    }
+
+    /// Removes an erased group or correlation id from the other tables.
+    pub async fn erase_mentions(&self, key: &str) -> Result<(), Error> {
+        let params = [(&key as _, Type::TEXT)];
+        self.guarded([(include_str!("erase/erase_mentions.sql"), &params)]).await.map(drop)
+    }
+
+    /// Replaces the planner's samples. Returns each table that keeps its old ones, with the cause.
+    pub async fn erase_samples(&self, key: &str) -> Result<Vec<String>, Error> {
+        let params = [(&key as _, Type::TEXT)];
+        let [rows] = self.guarded([(include_str!("erase/erase_samples.sql"), &params)]).await?;
+        Ok(rows.iter().map(|row| row.get("problem")).collect())
+    }
+
+    /// The unfinished replays that select this group or correlation id, and the columns whose old samples can't be replaced.
+    pub async fn erasure_obstacles(&self, key: &str) -> Result<(Vec<i64>, Vec<String>), Error> {
+        let schema = self.schema.name();
+        let params = [(&key as _, Type::TEXT), (&schema as _, Type::TEXT)];
+        let [rows] = self.guarded([(include_str!("erase/erasure_obstacles.sql"), &params)]).await?;
+        Ok((rows[0].get("replay_ids"), rows[0].get("sampled_columns")))
+    }
+
+    /// The messages among these that still exist.
+    pub async fn erasure_rows(&self, ids: &[i64]) -> Result<Vec<ErasureRow>, Error> {
+        let params = [(&ids as _, Type::INT8_ARRAY)];
+        let [rows] = self.guarded([(include_str!("erase/erasure_rows.sql"), &params)]).await?;
+        let rows = rows.iter().map(|row| ErasureRow {
+            id: row.get("id"),
+            message_id: row.get("message_id"),
+            destination: row.get("destination"),
+            is_erased: row.get("is_erased"),
+            holds_group: row.get("holds_group"),
+        });
+        Ok(rows.collect())
     }
 
     /// The next batch that an earlier erasure of this group or correlation id emptied: its audit row, and its message ids with their ids.
@@ -65,9 +148,32 @@ impl Store {
         Ok(rows.iter().map(|row| (row.get("message_id"), row.get("id"))).collect())
     }
 
-    /// Where copies of messages are kept, as far as relays and purges have recorded it.
-    pub async fn places_in_s3(&self) -> Result<PlacesInS3, Error> {
-        let [rows] = self.guarded([(include_str!("erase/places_in_s3.sql"), &[])]).await?;
-        Ok(PlacesInS3 { archives: rows[0].get("archives"), bodies: rows[0].get("bodies") })
+    /// Where unfinished erasures of this group or correlation id have left copies.
+    pub async fn unfinished_places(&self, key: &str) -> Result<PlacesInS3, Error> {
+        let params = [(&key as _, Type::TEXT)];
+        let [rows] = self.guarded([(include_str!("erase/unfinished_places.sql"), &params)]).await?;
+        let all =
+            |column: &str| rows.iter().flat_map(|row| row.get::<_, Vec<String>>(column)).collect();
+        Ok(PlacesInS3 { archives: all("archives"), bodies: all("bodies") })
+    }
+
+    /// Records that an erasure has left nothing behind.
+    pub async fn finish_erasure(&self, operation: Uuid) -> Result<(), Error> {
+        let params = [(&operation as _, Type::UUID)];
+        self.guarded([(include_str!("erase/finish_erasure.sql"), &params)]).await.map(drop)
+    }
+
+    /// The latest ten erasures that have not finished.
+    pub async fn unfinished_erasures(&self) -> Result<Vec<UnfinishedErasure>, Error> {
+        let [rows] = self.guarded([(include_str!("erase/unfinished_erasures.sql"), &[])]).await?;
+        let erasures = rows.iter().map(|row| UnfinishedErasure {
+            id: row.get("id"),
+            is_group: row.get("is_group"),
+            destination: row.get("destination"),
+            actor: row.get("actor"),
+            reason: row.get("reason"),
+            idle_seconds: row.get("idle_seconds"),
+        });
+        Ok(erasures.collect())
     }
 }

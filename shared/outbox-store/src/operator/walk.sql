@@ -6,11 +6,11 @@
 --   $4  bigint  most messages to return
 --   $5  text    destination, or NULL for any; the same goes for $6 to $10
 --   $6  text    message type
---   $7  text    message group
+--   $7  text    message group; an erased message has its digest instead, and the same goes for $8
 --   $8  text    correlation id
 --   $9  bigint  enqueued at this time or later, in milliseconds since 1970
 --   $10 bigint  enqueued at this time or earlier
---   $11 bigint  if not NULL, only originals that were dispatched by this time and are not erased
+--   $11 bigint  if not NULL, only originals that were dispatched by this time, and are neither erased nor probes of `outbox verify`
 -- Returns the messages in order of id, each with the end of the range and whether rows follow it. Without a match, it returns one row
 -- whose id is NULL.
 -- Uses message_pkey. Walks it on purpose, after $1 and no further than $3 says.
@@ -34,12 +34,13 @@ LEFT JOIN LATERAL (
     WHERE m.id > $1 AND m.id <= range.to_id
       AND ($5::text IS NULL OR m.destination = $5)
       AND ($6::text IS NULL OR m.message_type = $6)
-      AND ($7::text IS NULL OR m.message_group = $7)
-      AND ($8::text IS NULL OR m.correlation_id = $8)
+      AND ($7::text IS NULL OR m.message_group IN ($7, (SELECT 'erased:' || encode(sha256(convert_to($7, 'UTF8')), 'hex'))))
+      AND ($8::text IS NULL OR m.correlation_id IN ($8, (SELECT 'erased:' || encode(sha256(convert_to($8, 'UTF8')), 'hex'))))
       AND ($9::bigint IS NULL OR m.created_at >= timestamptz 'epoch' + $9 * interval '1 millisecond')
       AND ($10::bigint IS NULL OR m.created_at < timestamptz 'epoch' + ($10 + 1) * interval '1 millisecond')
       AND ($11::bigint IS NULL
-           OR m.dispatched_at < timestamptz 'epoch' + ($11 + 1) * interval '1 millisecond' AND m.replay_id IS NULL AND m.erased_at IS NULL)
+           OR m.dispatched_at < timestamptz 'epoch' + ($11 + 1) * interval '1 millisecond' AND m.replay_id IS NULL AND m.erased_at IS NULL
+              AND m.destination <> '_outbox_verify')
     ORDER BY m.id
     LIMIT $4::bigint
 ) AS m ON true

@@ -1,4 +1,5 @@
 use super::*;
+use crate::message::Message;
 use crate::message::tests::message;
 use crate::{Defect, Destination, Entry, Envelope, Packer, Source, Target};
 

@@ -1,11 +1,13 @@
 //! What it says of large messages, their bucket, and who filters by the body.
 
+use aws_sdk_s3::types::NoncurrentVersionExpiration;
 use outbox_tests::endpoint::Answer;
 use outbox_tests::{Bucket, Database, Process, Queue, ScriptedS3, Topic};
 use serde_json::{Value, json};
 
 use super::{findings, problem, read, severities};
 use crate::cli::command;
+use crate::pages::page;
 
 fn advice<'a>(findings: &'a [[String; 3]], of: &str, said: &str) -> &'a [String; 3] {
     let mut found =
@@ -71,6 +73,31 @@ async fn a_bucket_that_deletes_bodies_too_early_or_never_is_a_note() {
         for text in ["after 29 days", "forever"] {
             assert_eq!(told(text), said == Some(text), "{prefix:?}, {days} days: {found:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn with_versioning_only_a_rule_like_the_manuals_counts_as_deleting() {
+    let (db, queue, bucket) =
+        tokio::join!(Database::fresh(), Queue::standard(), Bucket::versioned());
+    let destinations =
+        json!({ "orders": { "target": queue.url(), "claim_check": bucket.archive_url() } });
+    let manual = page("docs/deploy.md");
+    let rules = manual.split('\'').find(|part| part.starts_with(r#"{"Rules""#)).unwrap();
+    let rules: Value = serde_json::from_str(rules).unwrap();
+    let days = rules["Rules"][0]["NoncurrentVersionExpiration"]["NoncurrentDays"].as_i64().unwrap();
+    let all = NoncurrentVersionExpiration::builder().noncurrent_days(days.try_into().unwrap());
+    let all_but_one = all.clone().newer_noncurrent_versions(1);
+    for (old, keeps) in
+        [(None, true), (Some(all_but_one.build()), true), (Some(all.build()), false)]
+    {
+        bucket.expire("outbox/", 60, old).await;
+        let (found, _) = findings(&db.url(), &destinations).await;
+        assert_eq!(
+            found.iter().any(|[_, _, advice]| advice.contains("forever")),
+            keeps,
+            "{found:?}"
+        );
     }
 }
 

@@ -118,7 +118,8 @@ pub(super) fn judge_deletion(
     let advice = match days {
         Ok(None) => format!(
             "the bucket {bucket} keeps large messages forever. Add a lifecycle rule that deletes \
-             them after 60 days"
+             them after 60 days. With versioning, it needs NoncurrentVersionExpiration too \
+             (docs/deploy.md#large-messages)"
         ),
         Ok(Some(days)) if *days < MOST_DAYS_IN_QUEUES => format!(
             "the bucket {bucket} deletes large messages after {days} days, but consumers may need \

@@ -1,0 +1,188 @@
+//! Finds and deletes large bodies. Each place is listed once, and no body is read.
+//!
+//! A body's tags say whose it is. One without tags is matched by its name with a row, an earlier erasure or a line of the archive.
+
+use std::collections::{HashMap, HashSet};
+
+use futures_util::{StreamExt, stream};
+use outbox::{BodyName, BodyTags};
+use outbox_archive::{Archive, History};
+use outbox_ops::{Failure, body_name};
+use outbox_store::ErasureRow;
+
+use super::findings::Findings;
+use super::job::Job;
+use crate::archive::{Line, Whose, fits};
+
+const REQUESTS_AT_ONCE: usize = 16;
+
+const IDS_IN_A_REQUEST: usize = 2_000;
+
+pub(super) struct BodyEraser<'a> {
+    job: &'a Job<'a>,
+    /// How the names of the erased rows' bodies begin.
+    erased_names: &'a HashSet<String>,
+    own_places: &'a [String],
+    /// The bodies without tags whose row is gone, by that row's id.
+    orphans: HashMap<i64, Vec<Body<'a>>>,
+    /// Whether a body without tags may be left. Only its line in the archive would lead to it again.
+    pub(super) needs_lines: bool,
+}
+
+pub(super) struct Body<'a> {
+    place: &'a Archive,
+    key: String,
+    name: BodyName,
+    history: History,
+    whose: Whose,
+    /// Whether its row has got another message id since.
+    was_redriven: bool,
+}
+
+impl<'a> BodyEraser<'a> {
+    pub(super) fn new(
+        job: &'a Job<'a>,
+        erased_names: &'a HashSet<String>,
+        own_places: &'a [String],
+    ) -> Self {
+        Self { job, erased_names, own_places, orphans: HashMap::new(), needs_lines: false }
+    }
+
+    pub(super) async fn search(
+        &mut self,
+        place: &'a Archive,
+        findings: &mut Findings,
+    ) -> Result<(), Failure> {
+        let mut candidates = self.list(place, findings).await.into_iter().peekable();
+        while candidates.peek().is_some() {
+            let batch: Vec<_> = candidates.by_ref().take(IDS_IN_A_REQUEST).collect();
+            let reply = self.job.look_up(batch.iter().map(|body| body.name.id).collect()).await?;
+            let former_names: HashSet<_> = reply.body_names.into_iter().collect();
+            let rows = reply.handover.into_iter().flat_map(|handover| handover.rows);
+            let rows: HashMap<_, _> = rows.map(|row| (row.id, row)).collect();
+            let mut matches = Vec::new();
+            for mut body in batch {
+                body.was_redriven = former_names.contains(&start_of(&body.name));
+                let row = rows.get(&body.name.id);
+                let row =
+                    row.filter(|row| body.was_redriven || row.message_id == body.name.message_id);
+                if self.is_match(&body, row, findings) {
+                    matches.push(body);
+                } else if body.name.tags.is_none() && row.is_none() {
+                    self.orphans.entry(body.name.id).or_default().push(body);
+                }
+            }
+            self.delete(matches, findings).await;
+        }
+        Ok(())
+    }
+
+    /// Lists the bodies that may be the customer's.
+    async fn list(&mut self, place: &'a Archive, findings: &mut Findings) -> Vec<Body<'a>> {
+        let (erase, erased_names) = (self.job.erase, self.erased_names);
+        let has_key = |tags: BodyTags| {
+            erase.message_group.as_ref().is_some_and(|group| tags.has_group(group))
+                || erase.correlation_id.as_ref().is_some_and(|id| tags.has_correlation_id(id))
+        };
+        let is_candidate = |name: BodyName| {
+            name.tags.is_none_or(has_key) || erased_names.contains(&start_of(&name))
+        };
+        let listing =
+            place.histories_of(|key| BodyName::of_key(key).is_some_and(is_candidate)).await;
+        self.needs_lines |= listing.is_err();
+        let listing = listing.map_err(|problem| findings.leave(problem)).unwrap_or_default();
+        findings.check(place, &listing);
+
+        let is_own_place = self.own_places.contains(&place.location().to_string());
+        let bodies = listing.by_key.into_iter().filter_map(|(key, history)| {
+            let name = BodyName::of_key(&key)?;
+            let whose = match name.tags {
+                Some(tags) => self.job.whose_mark(place, |id| tags.is_of_outbox(id)),
+                None if is_own_place => Whose::Own,
+                None => Whose::Unsure,
+            };
+            Some(Body { place, key, name, history, whose, was_redriven: false })
+        });
+        bodies.collect()
+    }
+
+    /// Whether a listed body is to be erased. One whose message may still be sent has to stay.
+    fn is_match(&self, body: &Body<'_>, row: Option<&ErasureRow>, findings: &mut Findings) -> bool {
+        if self.erased_names.contains(&start_of(&body.name)) {
+            return true;
+        }
+        let Some(tags) = body.name.tags else { return false };
+        let destination = self.job.erase.destination.as_deref();
+        let is_here = match row {
+            Some(row) => fits(destination, Some(&row.destination)),
+            None => destination.is_none_or(|name| tags.has_destination(name)),
+        };
+        if !is_here {
+            findings
+                .note(format!("left bodies of other destinations at {}", body.place.location()));
+            return false;
+        }
+        let is_needed =
+            row.is_some_and(|row| !row.is_erased) && self.job.takes(body.place, body.whose);
+        if is_needed {
+            let (address, id) = (body.place.address_of(&body.key, None), body.name.id);
+            findings
+                .leave_at(body.place, [format!("{address} stays until message {id} is erased")]);
+        }
+        !is_needed
+    }
+
+    /// Takes the bodies without tags that this line of the archive accounts for.
+    pub(super) fn take_orphans(
+        &mut self,
+        line: &Line<'_>,
+        whose: impl Fn() -> Whose,
+    ) -> Vec<Body<'a>> {
+        let Some(bodies) = self.orphans.get_mut(&line.id) else { return Vec::new() };
+        let is_its = |body: &mut Body<'_>| {
+            body.name.message_id == line.message_id || body.was_redriven && whose() == Whose::Own
+        };
+        bodies.extract_if(.., is_its).collect()
+    }
+
+    /// Deletes all versions of these bodies, unless they are another outbox's.
+    pub(super) async fn delete(&mut self, bodies: Vec<Body<'_>>, findings: &mut Findings) {
+        let (taken, foreign): (Vec<_>, Vec<_>) =
+            bodies.into_iter().partition(|body| self.job.takes(body.place, body.whose));
+        for body in foreign.iter().filter(|body| !body.history.versions.is_empty()) {
+            findings.skip_foreign(body.place, &body.key, body.whose);
+        }
+        let is_dry_run = self.job.erase.dry_run;
+        let deletions = stream::iter(taken).map(|body| async move {
+            let left = if is_dry_run {
+                Vec::new()
+            } else {
+                body.place.delete_whole(&body.key, &body.history).await
+            };
+            (body, left)
+        });
+        let mut deletions = deletions.buffer_unordered(REQUESTS_AT_ONCE);
+        while let Some((body, left)) = deletions.next().await {
+            findings.n_bodies += u64::from(left.is_empty() && !body.history.versions.is_empty());
+            self.needs_lines |= !left.is_empty() && body.name.tags.is_none();
+            findings.leave_at(body.place, left);
+        }
+    }
+
+    /// Names each version of the bodies that nothing has accounted for.
+    pub(super) fn name_the_rest(self, findings: &mut Findings) {
+        if self.job.has_old_function() {
+            return;
+        }
+        for body in self.orphans.into_values().flatten() {
+            for version in &body.history.versions {
+                let address = body.place.address_of(&body.key, version.id.as_deref());
+                findings.leave(format!("{address} may be anyone's, because its message is gone: delete it, or let it expire"));
+            }
+        }
+    }
+}
+
+fn start_of(name: &BodyName) -> String {
+    body_name(name.message_id, name.id)
+}

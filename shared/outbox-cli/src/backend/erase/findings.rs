@@ -1,0 +1,75 @@
+//! What an erasure has removed from S3, and what it has left there.
+
+use std::collections::{BTreeSet, HashSet};
+
+use outbox_archive::{Archive, Listing};
+use outbox_ops::{Erased, ErasedInS3};
+use uuid::Uuid;
+
+use crate::archive::Whose;
+
+#[derive(Default)]
+pub(super) struct Findings {
+    /// By message id and row id, because several versions and objects may have the same line.
+    pub(super) archived_messages: HashSet<(Uuid, i64)>,
+    pub(super) n_bodies: u64,
+    left: BTreeSet<String>,
+    notes: BTreeSet<String>,
+    places_with_copies: HashSet<String>,
+}
+
+impl Findings {
+    /// Names something that may hold a copy. The erasure is then not complete.
+    pub(super) fn leave(&mut self, problem: impl Into<String>) {
+        self.left.insert(problem.into());
+    }
+
+    /// The same for objects that were seen. Later erasures search that place again.
+    pub(super) fn leave_at(&mut self, place: &Archive, problems: impl IntoIterator<Item = String>) {
+        for problem in problems {
+            self.places_with_copies.insert(place.location().to_string());
+            self.leave(problem);
+        }
+    }
+
+    pub(super) fn has_copies_at(&self, address: &str) -> bool {
+        self.places_with_copies.contains(address)
+    }
+
+    pub(super) fn note(&mut self, note: String) {
+        self.notes.insert(note);
+    }
+
+    /// Reports a matching object that is not known to be this outbox's.
+    pub(super) fn skip_foreign(&mut self, place: &Archive, key: &str, whose: Whose) {
+        if whose == Whose::Other {
+            let place = place.location();
+            self.note(format!("left another outbox's matches at {place}; to erase them, give that address and --other-outboxes"));
+        } else {
+            let address = place.address_of(key, None);
+            self.leave(format!(
+                "{address} matches, but may be another outbox's; --other-outboxes erases it too"
+            ));
+        }
+    }
+
+    /// Reports what a listing could not show.
+    pub(super) fn check(&mut self, place: &Archive, listing: &Listing) {
+        let place = place.location();
+        if let Some(cause) = &listing.why_partial {
+            self.leave(format!(
+                "cannot list old versions at {place}: {cause}; it needs s3:ListBucketVersions"
+            ));
+        }
+    }
+
+    pub(super) fn add_to(self, erased: &mut Erased) {
+        erased.notes.extend(self.notes);
+        erased.in_s3 = Some(ErasedInS3 {
+            archived_messages: self.archived_messages.len() as u64,
+            bodies: self.n_bodies,
+            n_left: self.left.len() as u64,
+            left: self.left.into_iter().collect(),
+        });
+    }
+}

@@ -1,0 +1,87 @@
+//! An erasure that has finished with the table, and its further requests to the database.
+
+use std::time::Duration;
+
+use outbox_archive::Archive;
+use outbox_ops::{Erase, Erased, ErasureEnd, Failure, Request};
+use outbox_store::Identity;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use crate::archive::{Whose, is_own, whose_mark};
+use crate::backend::Backend;
+
+/// Together they give a purge ten seconds to finish its upload.
+const UPLOAD_CHECKS: u32 = 40;
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct Job<'a> {
+    pub(super) backend: &'a Backend,
+    /// The request as the operator gave it.
+    pub(super) typed: &'a Erase,
+    /// Its `so_far` is the last step's reply.
+    pub(super) erase: &'a Erase,
+    pub(super) actor: &'a str,
+    pub(super) identity: Identity,
+}
+
+impl Job<'_> {
+    /// Whether it erases a match with this owner. A folder with an earlier name may have a new tenant, so the operator must type it.
+    pub(super) fn takes(&self, place: &Archive, whose: Whose) -> bool {
+        let is_asked_for = || {
+            let address = place.location().to_string();
+            let mut typed = self.typed.archives.iter().chain(&self.typed.bodies);
+            is_own(&address, self.backend.source())
+                || typed.any(|it| it.trim_end_matches('/') == address)
+        };
+        match whose {
+            Whose::Own => true,
+            Whose::Unsure => self.erase.other_outboxes,
+            Whose::Other => self.erase.other_outboxes && is_asked_for(),
+        }
+    }
+
+    /// Whose object this is. `is_marked_by` says whether its key names that outbox.
+    pub(super) fn whose_mark(&self, place: &Archive, is_marked_by: impl Fn(Uuid) -> bool) -> Whose {
+        whose_mark(
+            &self.identity,
+            self.backend.source(),
+            &place.location().to_string(),
+            is_marked_by,
+        )
+    }
+
+    /// Whether the admin function is of release 0.3, which can't look up rows or record the end.
+    pub(super) fn has_old_function(&self) -> bool {
+        self.erase.so_far.as_ref().is_none_or(|erased| erased.handover.is_none())
+    }
+
+    /// The reply has the rows with these ids, and the names of their bodies from before a redrive.
+    pub(super) async fn look_up(&self, ids: Vec<i64>) -> Result<Erased, Failure> {
+        self.send(Erase { archived_ids: ids, ..self.erase.clone() }).await
+    }
+
+    /// Returns whether the uploads that may have erased text have ended.
+    pub(super) async fn wait_for_uploads(&self) -> Result<bool, Failure> {
+        for _ in 0..UPLOAD_CHECKS {
+            if self.look_up(Vec::new()).await?.handover.is_none_or(|it| it.uploads.is_empty()) {
+                return Ok(true);
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+        Ok(false)
+    }
+
+    pub(super) async fn record(&self, end: ErasureEnd) -> Result<(), Failure> {
+        if !self.erase.dry_run && !self.has_old_function() {
+            self.send(Erase { end: Some(end), ..self.erase.clone() }).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&self, erase: Erase) -> Result<Erased, Failure> {
+        let (erased, _) =
+            Box::pin(self.backend.step(Request::Erase(erase.into()), self.actor)).await?;
+        Ok(erased)
+    }
+}

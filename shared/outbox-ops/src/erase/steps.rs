@@ -1,0 +1,273 @@
+//! The steps of an erasure in the database: the messages, then the other tables, then the planner's statistics.
+
+use std::collections::HashMap;
+use std::time::Instant;
+
+use outbox_advice::Command;
+use outbox_store::{
+    BEFORE_FIRST_ID, Erasure, Found, HiddenRows, Identity, PlacesInS3, Sought, Store,
+};
+use uuid::Uuid;
+
+use super::{Erase, Erased, ErasureEnd, Handover, Next, SearchPosition, body_name};
+use crate::failure::VerbError;
+use crate::repairs::hidden_rows;
+use crate::walk::{STEP_TIME, rest_ms};
+
+const MOST_IN_A_STEP: usize = 500;
+
+const MOST_WAITING_IDS: usize = 20;
+
+/// Messages by message id and row id, which name their bodies.
+type Emptied = Vec<(Uuid, i64)>;
+
+impl Erase {
+    pub(crate) async fn step(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
+        self.check()?;
+        store.check_version().await?;
+        let mut erased = match &self.so_far {
+            Some(so_far) => so_far.clone(),
+            None => self.begin(store, actor).await?,
+        };
+        erased.body_names.clear();
+        let Some(Next { operation, place, .. }) = erased.next else {
+            self.answer_the_program(store, actor, &mut erased).await?;
+            return Ok(erased);
+        };
+        let erasure = self.erasure(operation, actor);
+        let started = Instant::now();
+        let (emptied, next) = match place {
+            SearchPosition::Table(after_id) => {
+                self.search_table(store, after_id, erasure, &mut erased).await?
+            }
+            SearchPosition::Audit(after_id) => store
+                .erased_earlier(erasure.sought, operation, after_id)
+                .await?
+                .map(|(audit_id, emptied)| (emptied, Some(SearchPosition::Audit(audit_id))))
+                .unwrap_or_default(),
+        };
+        if !erased.bodies.is_empty() {
+            let ids: Vec<_> = emptied.iter().map(|&(_, id)| id).collect();
+            erased.body_names = former_body_names(store, &ids).await?;
+            erased
+                .body_names
+                .extend(emptied.iter().map(|&(message_id, id)| body_name(message_id, id)));
+        }
+        erased.next = next.map(|place| Next { operation, place, wait_ms: rest_ms(started) });
+        erased.is_finished = erased.next.is_none();
+        if erased.is_finished {
+            self.conclude(store, operation, &mut erased).await?;
+        }
+        Ok(erased)
+    }
+
+    fn erasure<'a>(&'a self, operation: Uuid, actor: &'a str) -> Erasure<'a> {
+        let sought = Sought {
+            destination: self.destination.as_deref(),
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            ..Sought::default()
+        };
+        Erasure { sought, operation, actor, reason: &self.reason }
+    }
+
+    async fn begin(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
+        let operation = Uuid::new_v4();
+        // From this audit row on, no replay copies these messages. It also proves an erasure that finds nothing.
+        if !self.dry_run {
+            store.erase(&[], self.erasure(operation, actor), Some(&PlacesInS3::default())).await?;
+        }
+        let unfinished = store.unfinished_places(self.key()).await?;
+        let mut erased = Erased {
+            archives: [self.archives.clone(), unfinished.archives].concat(),
+            bodies: [self.bodies.clone(), unfinished.bodies].concat(),
+            next: Some(Next {
+                operation,
+                place: SearchPosition::Table(BEFORE_FIRST_ID),
+                wait_ms: 0,
+            }),
+            ..Erased::default()
+        };
+        erased.add_places(&store.identity().await?);
+        Ok(erased)
+    }
+
+    /// Returns the messages that are empty now, and where to go on.
+    async fn search_table(
+        &self,
+        store: &Store,
+        after_id: i64,
+        erasure: Erasure<'_>,
+        erased: &mut Erased,
+    ) -> Result<(Emptied, Option<SearchPosition>), VerbError> {
+        let anywhere = Sought { destination: None, ..erasure.sought };
+        let walked =
+            store.walk_table(anywhere, (after_id, i64::MAX), MOST_IN_A_STEP, STEP_TIME).await?;
+        let is_here =
+            |it: &Found| self.destination.as_ref().is_none_or(|name| *name == it.destination);
+        let (found, elsewhere): (Vec<_>, Vec<_>) = walked.found.into_iter().partition(is_here);
+        erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
+        let next = if walked.is_last {
+            (!erased.bodies.is_empty()).then_some(SearchPosition::Audit(0))
+        } else {
+            Some(SearchPosition::Table(walked.to_id))
+        };
+        Ok((self.erase_messages(store, &found, erasure, erased).await?, next))
+    }
+
+    async fn erase_messages(
+        &self,
+        store: &Store,
+        found: &[Found],
+        erasure: Erasure<'_>,
+        erased: &mut Erased,
+    ) -> Result<Emptied, VerbError> {
+        if found.is_empty() {
+            return Ok(Vec::new());
+        }
+        let is_erasable = |message: &&Found| !message.is_pending && !message.is_erased;
+        let mut erased_ids: Vec<_> = found.iter().filter(is_erasable).map(|it| it.id).collect();
+        if !self.dry_run && !erased_ids.is_empty() {
+            erased_ids = store.erase(&erased_ids, erasure, None).await?;
+        }
+        // A purge, a redrive or another erasure may have come in between.
+        let ids: Vec<_> = found.iter().map(|it| it.id).collect();
+        let rows: HashMap<_, _> =
+            store.erasure_rows(&ids).await?.into_iter().map(|row| (row.id, row)).collect();
+        if !self.dry_run {
+            store.erase_keys(&ids).await?;
+        }
+
+        let mut emptied = Vec::new();
+        for message in found {
+            let row = rows.get(&message.id);
+            match row {
+                _ if erased_ids.contains(&message.id) => erased.erased += 1,
+                Some(row) if row.is_erased => erased.erased_before += 1,
+                Some(_) => {
+                    erased.add_waiting(message.id);
+                    continue;
+                }
+                None => {}
+            }
+            emptied.push((message.message_id, message.id));
+            if row.is_some_and(|row| row.holds_group) {
+                let (id, discard) = (message.id, Command::new("discard").arg(message.id).reason());
+                erased.left.push(format!(
+                    "dead message {id} holds its group, so it keeps the group's name: {discard}"
+                ));
+            }
+        }
+        Ok(emptied)
+    }
+
+    /// Cleans the other tables and the statistics, and hands over to the program.
+    async fn conclude(
+        &self,
+        store: &Store,
+        operation: Uuid,
+        erased: &mut Erased,
+    ) -> Result<(), VerbError> {
+        // This comes first, so that a replay that ends meanwhile is either named or cleaned.
+        erased.left.extend(self.obstacles(store).await?);
+        if !self.dry_run {
+            store.erase_mentions(self.key()).await?;
+            erased
+                .left
+                .extend(store.erase_samples(self.key()).await?.iter().map(|it| old_samples(it)));
+        }
+        // A purge or a relay may have begun to use another place since the first step.
+        let uploads = store.uploads().await?;
+        let identity = store.identity().await?;
+        erased.add_places(&identity);
+        // Releases before 0.3 did not record where they archived. A copy has a known age, and its original's purges don't count.
+        if erased.archives.is_empty()
+            && identity.created_ms.is_none()
+            && store.purge_history().await?.has_archived
+        {
+            erased.left.push(
+                "a purge has used an archive that is not recorded: name it with --archive"
+                    .to_owned(),
+            );
+        }
+        erased.handover =
+            Some(Box::new(Handover { operation, identity, uploads, rows: Vec::new() }));
+        if erased.is_complete() && !self.dry_run {
+            store.finish_erasure(operation).await?;
+        }
+        Ok(())
+    }
+
+    /// What the erasure can't search or change in the database.
+    async fn obstacles(&self, store: &Store) -> Result<Vec<String>, VerbError> {
+        let (replay_ids, columns) = store.erasure_obstacles(self.key()).await?;
+        let replays = replay_ids.iter().map(|id| {
+            let cancel = Command::new("replay").option("cancel", id).reason();
+            format!("replay {id} names this group or correlation id. Let it finish, or cancel it: {cancel}")
+        });
+        let samples = columns.iter().map(|name| old_samples(&format!("the column {name}")));
+        let hidden = store.hidden_rows().await?;
+        let matters = |it: &&HiddenRows| {
+            (it.is_login || it.is_owner) && matches!(&*it.table, "message" | "audit")
+        };
+        let hidden = hidden_rows(&hidden.iter().filter(matters).collect::<Vec<_>>());
+        let hidden = hidden.map(|(text, cure)| format!("{text}. As the owner, run: {cure}"));
+        Ok(replays.chain(samples).chain(hidden).collect())
+    }
+
+    /// Serves the program's requests after the last step.
+    async fn answer_the_program(
+        &self,
+        store: &Store,
+        actor: &str,
+        erased: &mut Erased,
+    ) -> Result<(), VerbError> {
+        erased.body_names = former_body_names(store, &self.archived_ids).await?;
+        let Some(handover) = &mut erased.handover else { return Ok(()) };
+        match self.end.as_ref().filter(|_| !self.dry_run) {
+            Some(ErasureEnd::Complete) => store.finish_erasure(handover.operation).await?,
+            Some(ErasureEnd::LeftAt(places)) => {
+                store.erase(&[], self.erasure(handover.operation, actor), Some(places)).await?;
+            }
+            None => {
+                handover.rows = store.erasure_rows(&self.archived_ids).await?;
+                let uploads = store.uploads().await?;
+                handover.uploads.retain(|id| uploads.contains(id));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn old_samples(of: &str) -> String {
+    format!("pg_stats keeps its samples of {of} (docs/erasure.md#planner-statistics)")
+}
+
+/// A redrive with a new message id leaves the body under its old name.
+async fn former_body_names(store: &Store, ids: &[i64]) -> Result<Vec<String>, VerbError> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let former = store.former_ids(ids).await?;
+    Ok(former.into_iter().map(|(message_id, id)| body_name(message_id, id)).collect())
+}
+
+impl Erased {
+    fn add_waiting(&mut self, id: i64) {
+        self.waiting += 1;
+        if self.waiting_ids.len() < MOST_WAITING_IDS {
+            self.waiting_ids.push(id);
+        }
+    }
+
+    fn add_places(&mut self, identity: &Identity) {
+        for (places, own, unsure) in [
+            (&mut self.archives, &identity.archives, &identity.unsure_archives),
+            (&mut self.bodies, &identity.bodies, &identity.unsure_bodies),
+        ] {
+            places.extend(own.iter().chain(unsure).cloned());
+            places.sort();
+            places.dedup();
+        }
+    }
+}

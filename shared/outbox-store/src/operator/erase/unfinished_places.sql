@@ -1,0 +1,9 @@
+-- outbox.unfinished_places
+-- List the places in S3 where unfinished erasures of this group or correlation id have left copies.
+--   $1 text  the group or correlation id
+-- Returns one row for each such audit row.
+SELECT ARRAY(SELECT jsonb_array_elements_text(selection #> '{unfinished, archives}')) AS archives,
+       ARRAY(SELECT jsonb_array_elements_text(selection #> '{unfinished, bodies}')) AS bodies
+FROM outbox.audit
+WHERE action = 'erase' AND selection -> 'unfinished' IS NOT NULL
+  AND coalesce(selection ->> 'message_group_sha256', selection ->> 'correlation_id_sha256') = encode(sha256(convert_to($1::text, 'UTF8')), 'hex')

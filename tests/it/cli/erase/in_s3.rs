@@ -1,0 +1,220 @@
+//! What an erasure leaves in S3.
+
+use outbox_tests::bucket::gzipped;
+use outbox_tests::endpoint::{Answer, Gate};
+use outbox_tests::{Bucket, Database, Process, Queue, ScriptedS3, eventually};
+use serde_json::json;
+use uuid::Uuid;
+
+use super::denying::reply_denying;
+use super::{SECRET, customers, n_with, s3, send_large};
+use crate::cli::replay::archive::purge;
+use crate::cli::replay::{operator, reply};
+
+const ERASE: &str = "erase --yes --reason request --group ada";
+const DRY_RUN: &str = "erase --dry-run --group ada";
+
+/// The bucket gets a body of `ada`, one of `bob`, and an archive object with both messages.
+async fn archived(bucket: &Bucket) -> Database {
+    let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
+    send_large(&db, bucket, &queue).await;
+    purge(&db, bucket).await;
+    db
+}
+
+/// Deletes as a lifecycle rule does.
+async fn expire(bucket: &Bucket, is_archive: bool) {
+    for version in bucket.versions().await {
+        if version.key.contains("dispatched") == is_archive && version.text.contains(SECRET) {
+            s3().delete_object().bucket(bucket.name()).key(version.key).send().await.unwrap();
+        }
+    }
+}
+
+/// Writes an object of one message, as releases before 0.4 did.
+async fn put_unmarked(bucket: &Bucket, id: u32, group: &str, payload: &str) {
+    let line = json!({
+        "id": id, "message_id": Uuid::max(), "destination": "orders", "message_group": group, "message_type": "t",
+        "content_type": "text/plain", "headers": {}, "payload": payload, "created_at": "2026-01-01T10:00:00Z",
+    });
+    bucket
+        .put(
+            &format!("outbox/dispatched/2026/01/01/{id}-{id}-abc.ndjson.gz"),
+            gzipped(&format!("{line}\n")),
+        )
+        .await;
+}
+
+#[tokio::test]
+async fn old_versions_and_delete_markers_go_and_the_dry_run_says_the_same() {
+    let bucket = Bucket::versioned().await;
+    let db = archived(&bucket).await;
+    expire(&bucket, false).await;
+    let preview = reply(&db, DRY_RUN, 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(reply(&db, ERASE, 0).await, preview);
+    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 2));
+
+    reply(&db, "erase --yes --reason request --group bob", 0).await;
+    let listed = s3().list_object_versions().bucket(bucket.name()).send().await.unwrap();
+    assert_eq!((listed.versions().len(), listed.delete_markers().len()), (0, 0));
+}
+
+#[tokio::test]
+async fn every_version_that_may_not_be_deleted_is_named_on_every_run() {
+    let bucket = Bucket::versioned().await;
+    let db = archived(&bucket).await;
+    let mut versions = bucket.versions().await.into_iter();
+    let body = versions.find(|it| it.text.starts_with(SECRET)).unwrap();
+    for _ in 0..20 {
+        bucket.put(&body.key, SECRET.into()).await;
+    }
+    for _ in 0..2 {
+        let deletes_version = |line: &str| line.starts_with("DELETE") && line.contains("versionId");
+        let left = reply_denying(deletes_version, &db, ERASE, 1).await["in_s3"]["left"].to_string();
+        assert_eq!(left.matches("cannot delete").count(), 22, "{left}");
+    }
+    assert_eq!(db.store().unfinished_erasures().await.unwrap().len(), 1);
+    reply(&db, ERASE, 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(db.store().unfinished_erasures().await.unwrap().len(), 0);
+}
+
+#[tokio::test]
+async fn without_the_list_of_versions_only_a_bucket_without_versioning_counts_as_erased() {
+    for (bucket, code) in [(Bucket::create().await, 0), (Bucket::versioned().await, 1)] {
+        let db = archived(&bucket).await;
+        reply_denying(
+            |line| line.contains("versions") || line.contains("versionId"),
+            &db,
+            ERASE,
+            code,
+        )
+        .await;
+        assert!(
+            !bucket.versions().await.iter().any(|it| it.is_current && it.text.contains(SECRET))
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_last_copy_of_other_customers_messages_is_named_and_kept() {
+    let bucket = Bucket::versioned().await;
+    let db = archived(&bucket).await;
+    expire(&bucket, true).await;
+    assert!(reply(&db, ERASE, 1).await.to_string().contains("last copy"));
+    assert_eq!(n_with(&bucket, "bobbob").await, 2);
+}
+
+#[tokio::test]
+async fn a_waiting_message_keeps_its_body_until_it_is_discarded() {
+    let (db, bucket, queue) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
+    send_large(&db, &bucket, &queue).await;
+    db.run("UPDATE outbox.message SET dispatched_at = NULL, locked_until = NULL").await;
+    reply(&db, ERASE, 1).await;
+    reply(&db, "discard --pending --tried 1 2 --reason request --yes", 0).await;
+    reply(&db, &format!("{ERASE} --destination other"), 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 1);
+    reply(&db, ERASE, 0).await;
+    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 1));
+}
+
+#[tokio::test]
+async fn a_body_without_tags_is_matched_by_a_row_or_the_archive_or_else_named() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    let (message_id, place) = (Uuid::max(), bucket.archive_url());
+    db.run(&format!(
+        "INSERT INTO outbox.message (message_id, destination, message_type, message_group, payload, dispatched_at)
+         SELECT '{message_id}', name, 't', name, name, now() FROM unnest(ARRAY['ada', 'bob']) AS name"
+    ))
+    .await;
+    put_unmarked(&bucket, 3, "ada", SECRET).await;
+    put_unmarked(&bucket, 4, "bob", "bob").await;
+    for (id, text) in (1..).zip([SECRET, "bob", SECRET, "bob", "unknown"]) {
+        bucket.put(&format!("outbox/{message_id}-{id}-9"), text.into()).await;
+    }
+    let preview = reply(&db, &format!("{DRY_RUN} --archive {place} --bodies {place}"), 1).await;
+    assert_eq!(
+        reply(&db, &format!("{ERASE} --archive {place} --bodies {place}"), 1).await,
+        preview
+    );
+    assert!(preview["in_s3"]["n_left"] == 1 && preview.to_string().contains("-5-9"), "{preview}");
+    assert_eq!((n_with(&bucket, SECRET).await, bucket.versions().await.len()), (0, 4));
+}
+
+#[tokio::test]
+async fn a_predecessors_objects_are_erased_only_on_request() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    archived(&bucket).await;
+    reply(&db, &format!("{ERASE} --other-outboxes"), 1).await;
+    let erase = format!("{ERASE} --archive {0} --bodies {0}", bucket.archive_url());
+    assert_eq!(reply(&db, &erase, 1).await["in_s3"]["n_left"], 2);
+    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    reply(&db, &format!("{erase} --other-outboxes"), 0).await;
+    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 2));
+}
+
+#[tokio::test]
+async fn a_typed_place_is_remembered_until_its_copy_is_gone() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    put_unmarked(&bucket, 1, "ada", SECRET).await;
+    for args in [format!("{ERASE} --archive {}", bucket.archive_url()), ERASE.to_owned()] {
+        reply_denying(|line| line.starts_with("DELETE"), &db, &args, 1).await;
+    }
+    reply(&db, ERASE, 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 0);
+}
+
+#[tokio::test]
+async fn the_archived_messages_and_bodies_of_other_destinations_are_noted_and_kept() {
+    let bucket = Bucket::create().await;
+    let db = archived(&bucket).await;
+    let erased = reply(&db, &format!("{ERASE} --destination other"), 0).await;
+    assert_eq!(erased["notes"].to_string().matches("other destinations").count(), 2, "{erased}");
+    assert_eq!(n_with(&bucket, SECRET).await, 2);
+}
+
+#[tokio::test]
+async fn a_missing_bucket_is_named_until_the_owner_forgets_it() {
+    let bucket = Bucket::create().await;
+    let db = archived(&bucket).await;
+    drop(bucket);
+    assert!(reply(&db, ERASE, 1).await.to_string().contains("NoSuchBucket"));
+    db.run("DELETE FROM outbox.place").await;
+    reply(&db, ERASE, 0).await;
+}
+
+#[tokio::test]
+async fn an_archive_whose_address_was_never_recorded_is_asked_for() {
+    let db = Database::fresh().await;
+    db.run(r#"SELECT outbox.record_run('purge', 'old', 1, NULL, '{"archived": 1}')"#).await;
+    assert!(reply(&db, ERASE, 1).await["left"].to_string().contains("--archive"));
+}
+
+#[tokio::test]
+async fn an_erasure_waits_for_a_purge_that_has_read_its_messages() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    customers(&db).await;
+    db.run("DELETE FROM outbox.message WHERE id = 3").await;
+    let (slow_s3, gate) = (ScriptedS3::start(), Gate::closed());
+    slow_s3.answer_next([Answer::Accept.behind(&gate)]);
+    let mut purge = operator(&db, "purge").await;
+    purge.env("OUTBOX_ARCHIVE", bucket.archive_url()).env("OUTBOX_RETENTION_HOURS", "0");
+    purge.env("AWS_ENDPOINT_URL_S3", slow_s3.url());
+    let purge = Process::start(purge);
+    slow_s3.calls_reached(1).await;
+    assert_eq!(db.store().uploads().await.unwrap().len(), 1);
+
+    let arrives_late = async {
+        let is_erased = "SELECT count(erased_at) > 0 FROM outbox.message";
+        eventually("the rows are erased", async || db.value::<bool>(is_erased).await.then_some(()))
+            .await;
+        for (path, body) in slow_s3.contents() {
+            bucket.put(path.splitn(3, '/').nth(2).unwrap(), body).await;
+        }
+        assert_eq!(n_with(&bucket, SECRET).await, 1);
+        gate.open();
+    };
+    tokio::join!(reply(&db, ERASE, 0), arrives_late, purge.ended());
+    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 1));
+}
