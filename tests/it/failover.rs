@@ -87,6 +87,7 @@ async fn a_fail_over_between_publish_and_mark_sends_nothing_twice() {
 /// A run waits for a lock of that mode, and its session is ended with 57P01.
 async fn a_run_whose_session_ends_behind(lock_mode: &str) {
     let db = Database::fresh().await;
+    db.store().adopt().await.unwrap(); // Otherwise the first use would meet the lock before the scan does.
     let endpoint = Endpoint::start();
     let relay = relay_to(&db, &endpoint);
     let stop = CancellationToken::new();

@@ -17,7 +17,7 @@ use url::Url;
 use crate::function::{MINUTE, set_up};
 
 /// The matrix must reach these steps. It also kills at any other step that a run takes.
-const STEPS: &str = "connect schema_version due groups claim claim_groups isolate probe put_body publish \
+const STEPS: &str = "connect check_version due groups claim claim_groups isolate probe record_place put_body publish \
                      mark_dispatched mark_retry mark_dead release requests_failed recovered record_run";
 
 /// Messages of a run: each makes one request and one transaction of marks, so that the steps are the same each time.
@@ -101,6 +101,7 @@ impl Scene {
         };
         db.insert(load.n_messages(), "'orders'", group).await;
         db.run(load.preparation()).await;
+        db.store().adopt().await.unwrap(); // Only the first use of an outbox records its identity.
         endpoint.answer_always(move |request| answer(load, request));
         Self { load, db, endpoint, to_database, to_endpoint, to_s3, _s3: s3 }
     }

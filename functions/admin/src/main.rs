@@ -99,7 +99,7 @@ impl Function {
         let reply = match (&self.sources, call.source, &request) {
             (None, None, &Request::Migrate(command)) => {
                 let (migration, limits) = (self.migration.as_ref(), self.limits(deadline));
-                migrate::run(command, migration, &self.schema, call.actor, limits).await?
+                migrate::run(command, migration, &self.schema, None, call.actor, limits).await?
             }
             (None, None, _) => {
                 let answered = self.run(&call, &self.store).await;
@@ -134,8 +134,15 @@ impl Function {
             let migration = Migration::for_source(&self.settings.database, &outbox.source);
             let migration = migration.map_err(Failure::usage).inspect_err(log::failed)?;
             let limits = self.limits(call.deadline);
-            let migrated =
-                migrate::run(command, migration.as_ref(), &outbox.schema, call.actor, limits).await;
+            let migrated = migrate::run(
+                command,
+                migration.as_ref(),
+                &outbox.schema,
+                outbox.listed.clone(),
+                call.actor,
+                limits,
+            )
+            .await;
             // The connection's task says goodbye now, before Lambda freezes the function.
             tokio::task::yield_now().await;
             return migrated;

@@ -3,12 +3,14 @@
 //! Only this command reads the migration secret, and it never uses the function's own login, which may not exist yet. The host and
 //! all names come from the settings, so an invoker can't choose who gets access.
 
+use std::sync::Arc;
+
 use outbox_advice::Command;
 use outbox_ops::{Failure, Migrate, MigrateReport, Reply};
 use outbox_runtime::settings::Migration;
-use outbox_runtime::{connect_directly, describe};
+use outbox_runtime::{Connectors, connect_directly, describe};
 use outbox_store::{
-    Client, Login, LoginStep, Schema, TimeLimits, end_session_when_idle, set_up_login,
+    Client, ListedSource, Login, LoginStep, Schema, TimeLimits, end_session_when_idle, set_up_login,
 };
 
 use crate::log;
@@ -24,6 +26,7 @@ pub(crate) async fn run(
     command: Migrate,
     migration: Option<&Migration>,
     schema: &Schema,
+    listed: Option<Arc<dyn ListedSource>>,
     actor: &str,
     limits: TimeLimits,
 ) -> Result<Reply, Failure> {
@@ -31,10 +34,20 @@ pub(crate) async fn run(
     tracing::info!(actor, check = command.check, "migrate started");
     let work = async {
         let mut client = connect_directly(&migration.database).await.map_err(connection_failure)?;
-        set_up(&mut client, schema, migration, command).await.map_err(|error| {
+        let explain = |error: outbox_store::Error| {
             let failure = Failure::from(describe(&migration.database, &error));
             if error.is_forbidden() { failure.and(OWNER) } else { failure }
-        })
+        };
+        let report = set_up(&mut client, schema, migration, command).await.map_err(explain)?;
+        drop(client);
+        if report.schema.is_ready() && listed.is_some() {
+            let pool = Connectors::default().pool(&migration.database)?;
+            let store = pool.store(schema.clone()).for_source(listed);
+            let adopted = store.adopt_after_migration(command.check).await;
+            pool.close().await;
+            adopted.map_err(explain)?;
+        }
+        Ok(report)
     };
     let out_of_time = |_| Err(Failure::new("out_of_time", OUT_OF_TIME.to_owned()));
     let report = tokio::time::timeout(limits.time_left(), Box::pin(work)).await;

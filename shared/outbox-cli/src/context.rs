@@ -4,12 +4,13 @@ use std::env;
 use std::fs;
 use std::io::{self, IsTerminal};
 use std::process;
+use std::sync::Arc;
 
 use outbox_ops::{Failure, VerbError};
 use outbox_runtime::settings::{LogFormat, Role, Source, Sources, run_interval};
 use outbox_runtime::{Program, Settings, logs};
 use outbox_sources::{Catalogue, Outbox};
-use outbox_store::{Schema, Store};
+use outbox_store::{ListedSource, Schema, Store};
 use tracing::level_filters::LevelFilter;
 
 use crate::args::Who;
@@ -22,6 +23,8 @@ pub(crate) struct Context {
     pub(crate) role: Option<&'static str>,
     /// Set if the settings are those of one source among many.
     pub(crate) source: Option<Source>,
+    /// Set with `source`. It lets a store refuse another source's outbox.
+    pub(crate) listed: Option<Arc<dyn ListedSource>>,
 }
 
 impl Context {
@@ -41,7 +44,7 @@ impl Context {
         let schema = Schema::new(&settings.schema);
         let schema = schema.map_err(|error| Failure::usage(error.to_string()))?;
         let role = if program == Program::Relay { "outbox_relay" } else { "outbox_admin" };
-        Ok(Self { settings, schema, role: Some(role), source: None })
+        Ok(Self { settings, schema, role: Some(role), source: None, listed: None })
     }
 
     /// For a verb whose answer says everything, so that only errors are logged.
@@ -75,6 +78,7 @@ impl Context {
             schema: outbox.schema.clone(),
             role: self.role,
             source: Some(outbox.source.clone()),
+            listed: outbox.listed.clone(),
         })
     }
 
@@ -85,7 +89,8 @@ impl Context {
     /// The store; nothing is connected yet.
     pub(crate) fn store(&self) -> Result<Store, Failure> {
         let pool = outbox_runtime::pool(&self.settings.database)?;
-        Ok(Store::new(pool, self.schema.clone()).with_run_interval(run_interval()))
+        let store = Store::new(pool, self.schema.clone()).for_source(self.listed.clone());
+        Ok(store.with_run_interval(run_interval()))
     }
 
     /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.

@@ -1,17 +1,21 @@
 //! The run's calls to the database, the broker and S3, each with its time limit. Marks are in `mark.rs`.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use outbox::{Destination, Destinations, Entry, Failure, FailureClass, Outcome, RunPolicy, Scope};
+use outbox::{
+    Destination, Destinations, Entry, Failure, FailureClass, Mark, Outcome, RunPolicy, Scope,
+};
 use outbox_publish::Publish;
 use outbox_store::{Claim, Terms, Wanted};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::cutoff::{Times, within};
 use crate::destination::Deadlines;
 use crate::error::Error;
 use crate::progress::Observer;
-use crate::store::RelayStore;
+use crate::store::{Answer, RelayStore};
 use crate::{mark, span};
 
 /// The clients and settings of a relay. No run changes them.
@@ -28,6 +32,8 @@ pub(crate) struct Calls<P, S> {
 pub(crate) struct Leased {
     pub(crate) claim: Claim,
     pub(crate) deadlines: Deadlines,
+    /// The outbox's id, if any message has a large body.
+    pub(crate) outbox: Option<Uuid>,
 }
 
 impl<P: Publish, S: RelayStore> Calls<P, S> {
@@ -54,7 +60,33 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         unused.retain(|name| !claim.has_any_of(name));
         mark::release_probes(&self.store, claim.token, &unused, times.claim_until).await;
         let deadlines = Deadlines::of(&claim.messages, &ages, &self.destinations, started);
-        Ok(Leased { claim, deadlines })
+        let cutoff = times.cutoff(claim.leased_until.into());
+        match within(Some(cutoff.answer), Box::pin(self.record_places(&claim))).await {
+            Ok(outbox) => Ok(Leased { claim, deadlines, outbox }),
+            Err(error) => {
+                let marks = claim.messages.iter().map(|it| (it.id, Mark::Released)).collect();
+                Box::pin(mark::write(&self.store, claim.token, marks, cutoff)).await;
+                Err(Error::Claim(error))
+            }
+        }
+    }
+
+    /// Records where the claim's large bodies will go, and returns the id for their keys. Nothing is remembered for the next claim,
+    /// because the outbox may be restored or replaced at any time.
+    async fn record_places(&self, claim: &Claim) -> Answer<Option<Uuid>> {
+        let mut recorded = BTreeSet::new();
+        let mut outbox = None;
+        for message in &claim.messages {
+            if let Some(to) = self.destinations.get(&message.destination)
+                && let Some(claim_check) = &to.claim_check
+                && !recorded.contains(&message.destination)
+                && Entry::needs_upload(self.destinations.source(), message, to)
+            {
+                outbox = Some(self.store.record_bodies(&claim_check.location.to_string()).await?);
+                recorded.insert(&message.destination);
+            }
+        }
+        Ok(outbox)
     }
 
     /// Sends one request and returns one outcome per entry.

@@ -2,12 +2,12 @@
 //!
 //! [`Engine::run`] can't fail. It returns an error beside the report, so no early return can lose the counts.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use outbox_publish::Publish;
 use outbox_store::{EndedRun, Function};
-use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
@@ -30,7 +30,8 @@ const LONG_RUN: Duration = Duration::from_secs(2);
 /// A [`Relay`](crate::Relay) for any store.
 pub(crate) struct Engine<P, S> {
     pub(crate) calls: Calls<P, S>,
-    version_checked: OnceCell<()>,
+    /// A failed run clears it, because the outbox may have been replaced.
+    is_checked: AtomicBool,
     memory: Mutex<Memory>,
     targets: TargetRecorder,
     checker: TableChecker,
@@ -40,7 +41,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
     pub(crate) fn new(calls: Calls<P, S>) -> Self {
         Self {
             calls,
-            version_checked: OnceCell::new(),
+            is_checked: AtomicBool::new(false),
             memory: Mutex::default(),
             targets: TargetRecorder::default(),
             checker: TableChecker::default(),
@@ -75,7 +76,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
 
     async fn record_targets(&self, times: Times) {
         let Calls { store, destinations, .. } = &self.calls;
-        if self.version_checked.initialized() {
+        if self.is_checked.load(Ordering::Relaxed) {
             let now = SystemTime::now();
             self.targets.record_if_due(store, destinations, now, times.query_until).await;
         }
@@ -94,6 +95,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         let span = span::run();
         let error = Box::pin(work).instrument(span.clone()).await.err();
         if let Some(error) = &error {
+            self.is_checked.store(false, Ordering::Relaxed);
             span::record_error(&span, error.store());
         }
         drop(span);
@@ -115,8 +117,12 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             tracing::warn!(%margin_ms, "no time to send before the margin of the deadline");
             return Ok(());
         }
-        let check = self.version_checked.get_or_try_init(|| self.calls.store.check_version());
-        within(times.claim_until, check).await.map_err(Error::Claim)?;
+        if !self.is_checked.load(Ordering::Relaxed) {
+            within(times.claim_until, self.calls.store.check_version())
+                .await
+                .map_err(Error::Claim)?;
+            self.is_checked.store(true, Ordering::Relaxed);
+        }
 
         let mut destinations = DestinationStates::new(std::mem::take(&mut *self.memory()));
         // The run cancels this token when it fails, which must not stop the caller.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
-use outbox::{ClaimToken, Entry, Failure, Mark, Message, Outcome};
+use outbox::{ClaimToken, Entry, Failure, Mark, Message, Origin, Outcome};
 use outbox_publish::{Publish, watch_retries};
 use outbox_store::Claim;
 use tokio::time::Instant;
@@ -170,7 +170,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     }
 
     /// Puts claimed messages into their destinations' queues.
-    pub(crate) fn enqueue(&mut self, Leased { claim, deadlines }: Leased) {
+    pub(crate) fn enqueue(&mut self, Leased { claim, deadlines, outbox }: Leased) {
         if claim.messages.is_empty() {
             return;
         }
@@ -182,7 +182,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         for (to, messages) in sorted {
             let state = &mut self.destinations.all[to];
             let (mut batch, marks) = Batch::new(
-                self.calls.destinations.source(),
+                Origin { source: self.calls.destinations.source(), outbox },
                 messages,
                 &state.settings,
                 &self.calls.policy,

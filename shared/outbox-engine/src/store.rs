@@ -9,6 +9,7 @@ use outbox_store::{
     Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom,
     Marks, Store, TableCheck, Tally, Terms, Visited, Wanted,
 };
+use uuid::Uuid;
 
 use crate::report::FullReport;
 
@@ -16,7 +17,10 @@ pub(crate) type Answer<T> = Result<T, Error>;
 
 /// Each method is documented at the method of [`Store`] with the same name.
 pub(crate) trait RelayStore: Send + Sync {
+    /// See [`Store::adopt_unless_recent`].
     fn check_version(&self) -> impl Future<Output = Answer<()>> + Send;
+
+    fn record_bodies(&self, address: &str) -> impl Future<Output = Answer<Uuid>> + Send;
 
     fn move_bookmark(&self, is_stale: bool) -> impl Future<Output = Answer<bool>> + Send;
 
@@ -87,7 +91,11 @@ pub(crate) trait RelayStore: Send + Sync {
 
 impl RelayStore for Store {
     async fn check_version(&self) -> Answer<()> {
-        Store::check_version(self).await
+        self.adopt_unless_recent().await
+    }
+
+    async fn record_bodies(&self, address: &str) -> Answer<Uuid> {
+        Store::record_bodies(self, address).await
     }
 
     async fn move_bookmark(&self, is_stale: bool) -> Answer<bool> {
@@ -128,6 +136,10 @@ impl RelayStore for Store {
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
     ) -> Answer<(Claim, Ages)> {
+        // During a long run, a source's schema or database may become another source's.
+        if self.source_name().is_some() {
+            self.adopt_unless_recent().await?;
+        }
         Store::claim_with_ages(self, wanted, lost_claims, terms).await
     }
 

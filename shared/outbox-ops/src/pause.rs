@@ -69,6 +69,7 @@ impl Pause {
 
     pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Paused, VerbError> {
         self.check()?;
+        store.check_source().await?;
         let paused = store.pause(name(self.destination.as_deref()), actor, &self.reason).await?;
         let note = match self.destination.as_deref() {
             None | Some(ALL_DESTINATIONS) => None,
@@ -106,6 +107,7 @@ impl Resume {
         self.check()?;
         let destination = name(self.destination.as_deref());
         let reason = self.reason.as_str();
+        store.check_source().await?;
         let resumed = match &self.message_group {
             Some(group) => store.resume_group(destination, group, actor, reason).await?,
             None => store.resume(destination, actor, reason).await?,

@@ -136,6 +136,7 @@ impl Request {
         actor: &str,
         limits: TimeLimits,
     ) -> Result<Reply, VerbError> {
+        self.prepare(store).await?;
         Ok(match self {
             Self::Status(options) => Reply::new(&status(store, *options).await?),
             Self::Doctor(doctor) => Reply::new(&doctor.run(store).await?),
@@ -200,6 +201,22 @@ impl Request {
                 Reply::new(&store.knows_destination(destination).await?)
             }
         })
+    }
+
+    /// Most verbs check the outbox themselves, after their arguments.
+    async fn prepare(&self, store: &Store) -> Result<(), outbox_store::Error> {
+        match self {
+            // A copy must first drop its original's places and replays.
+            Self::Replay(_) | Self::ContinueReplay(_) | Self::Erase(_)
+                if self.effect() == Effect::Changes =>
+            {
+                store.adopt().await
+            }
+            Self::TailPoll { .. } | Self::TimerRuns { .. } | Self::KnowsDestination { .. } => {
+                store.check_source().await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// A verb counts as a change, which is the safe choice, unless it is listed here.

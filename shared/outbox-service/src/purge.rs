@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
-use outbox_ops::purger::{Purger, has_more, log_failure};
+use outbox_ops::purger::{Purger, Start, has_more, log_failure};
 use outbox_runtime::Settings;
 use outbox_runtime::aws_access::sign_in;
-use outbox_runtime::settings::{self, Role, Sources};
+use outbox_runtime::settings;
 use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{LastRun, Store, TimeLimits};
 
@@ -34,15 +34,12 @@ const RETRY_AFTER: Duration = Duration::from_mins(5);
 /// Purges until the process ends. That may interrupt a purge, which deletes nothing that isn't archived.
 pub(crate) fn start(
     settings: Settings,
-    mut sources: Option<Sources>,
+    catalogue: Catalogue,
     name: String,
     metrics: Arc<Metrics>,
 ) -> Result<(), Failure> {
-    if let Some(sources) = &mut sources {
-        sources.n_at_once = 1; // The relay's connections come first.
-    }
     let schedule = Schedule {
-        catalogue: Catalogue::new(sources, &settings, Role::Admin)?,
+        catalogue,
         settings: settings.purge,
         turns: Turns { name, grace: GRACE.mul_f64(1.0 + 2.0 * fastrand::f64()) },
         metrics,
@@ -85,7 +82,13 @@ impl Schedule {
             not_due.borrow_mut().extend((!wait.is_zero()).then_some((wait, last)));
             Ok(wait.is_zero())
         };
-        let purger = Purger { catalogue, settings, aws: aws.as_ref(), run_by: &turns.name };
+        let purger = Purger {
+            catalogue,
+            settings,
+            aws: aws.as_ref(),
+            run_by: &turns.name,
+            start: Start::Deployed,
+        };
         // Each turn of a source records its own run.
         let longest = if catalogue.is_single() { LONGEST } else { EVERY };
         let limits = TimeLimits::before(Instant::now() + longest, MARGIN);

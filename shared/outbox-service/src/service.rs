@@ -8,6 +8,7 @@ use outbox_runtime::Settings;
 use outbox_runtime::aws_access::sign_in_for;
 use outbox_runtime::settings::{self, Role, Source, Sources};
 use outbox_sources::Catalogue;
+use outbox_store::ListedSource;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +24,8 @@ pub struct Service<'a> {
     pub settings: &'a Settings,
     /// Set to serve one source as if it were a single outbox.
     pub source: Option<&'a Source>,
+    /// Set with `source`.
+    pub listed: Option<Arc<dyn ListedSource>>,
     /// The name on claimed rows and runs.
     pub name: String,
     /// For `outbox health`.
@@ -43,6 +46,10 @@ impl Service<'_> {
         let settings::Service { destinations_file, purge_database, .. } =
             settings::Service::from_env()?;
         let sources = Sources::from_env().filter(|_| source.is_none());
+        let catalogue_of = |sources: Option<Sources>, settings: &Settings, role| match sources {
+            Some(_) => Catalogue::new(sources, settings, role),
+            None => Catalogue::single(settings, role, self.listed.clone()),
+        };
         let heartbeat = Heartbeat::new(relay.enabled, relay.policy.lease);
         let metrics = Arc::new(Metrics::new());
         if let Some(port) = self.health_port {
@@ -61,7 +68,12 @@ impl Service<'_> {
         if let Some(database) = purge_database {
             let mut own = settings.clone();
             own.database = database;
-            purge::start(own, sources.clone(), name.clone(), Arc::clone(&metrics))?;
+            let mut sources = sources.clone();
+            if let Some(sources) = &mut sources {
+                sources.n_at_once = 1; // The relay's connections come first.
+            }
+            let catalogue = catalogue_of(sources, &own, Role::Admin)?;
+            purge::start(own, catalogue, name.clone(), Arc::clone(&metrics))?;
         }
         if !relay.enabled {
             tracing::warn!("nothing is sent, because OUTBOX_ENABLED is false");
@@ -69,7 +81,7 @@ impl Service<'_> {
             return Ok(());
         }
 
-        let catalogue = Catalogue::new(sources, settings, Role::Relay)?;
+        let catalogue = catalogue_of(sources, settings, Role::Relay)?;
         // Fetching AWS credentials can hang.
         let signed_in = Box::pin(stop.run_until_cancelled(sign_in_for(&relay.destinations))).await;
         let Some(aws) = signed_in.transpose()? else { return Ok(()) };

@@ -1,17 +1,18 @@
-//! Reads the list of sources: from the setting, from its file, or with its query.
+//! Keeps the list of sources, and decides when to read it again.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use outbox_advice::Failure;
-use outbox_runtime::settings::{Role, Source, SourceList, Sources};
-use outbox_runtime::{Database, Settings, describe, logs};
-use outbox_store::{Schema, Store};
-use serde_json::Value;
+use outbox_runtime::settings::{Role, Source, Sources};
+use outbox_runtime::{Database, Settings, logs};
+use outbox_store::{ListedSource, Schema, Store};
 
 use crate::connections::Connections;
-use crate::listing::{Listing, Outbox, UNNAMED};
+use crate::listing::{Listing, Outbox, Resembles, UNNAMED};
+use crate::reader::Reader;
+use crate::rivals::Rivals;
 
 /// The code of a list without a valid source.
 pub const EMPTY_CATALOGUE: &str = "empty_catalogue";
@@ -35,11 +36,6 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
 /// Once in this time, wakes wait for the list however long it takes. Otherwise a slow catalogue would never be read.
 const WAIT_IN_FULL_EVERY: Duration = Duration::from_mins(3);
 
-/// Longer than the query's own time limit, so that it ends only a connection that is silent.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
-
-const SYNTAX_ERROR: &str = "42601";
-
 /// The sources of a program, and its connections to them.
 pub struct Catalogue {
     /// The connections to the sources.
@@ -48,8 +44,7 @@ pub struct Catalogue {
     pub role: Role,
     /// `None` for a single outbox, whose list never changes.
     pub sources: Option<Sources>,
-    base: Database,
-    schema: String,
+    rivals: Option<Arc<Rivals>>,
     known: RefCell<Option<Known>>,
 }
 
@@ -79,34 +74,40 @@ impl Catalogue {
             Some(sources) => {
                 Ok(Self::of_sources(sources, settings.database.clone(), &settings.schema, role))
             }
-            None => Self::single(settings, role),
+            None => Self::single(settings, role, None),
         }
     }
 
     /// A query runs on `base`. The sources get `base` and `schema`, except for what they name themselves.
     pub fn of_sources(sources: Sources, base: Database, schema: &str, role: Role) -> Self {
         let connections = Connections::new(sources.n_at_once);
-        let schema = schema.to_owned();
-        Self { connections, role, sources: Some(sources), base, schema, known: RefCell::default() }
+        let reader = Reader { sources: sources.clone(), base, schema: schema.to_owned(), role };
+        let rivals = Some(Arc::new(Rivals::new(reader)));
+        Self { connections, role, sources: Some(sources), rivals, known: RefCell::default() }
     }
 
-    /// A list of one unnamed source.
+    /// A list of one unnamed source. Give `listed` if the settings are those of a source that `--source` has chosen.
     ///
     /// # Errors
     /// If the schema's name is invalid, or the certificate authorities can't be read.
-    pub fn single(settings: &Settings, role: Role) -> Result<Self, Failure> {
+    pub fn single(
+        settings: &Settings,
+        role: Role,
+        listed: Option<Arc<dyn ListedSource>>,
+    ) -> Result<Self, Failure> {
         let database = settings.database.clone();
         let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
-        let kept = Some(Store::new(outbox_runtime::pool(&database)?, schema.clone()));
-        let outbox = Arc::new(Outbox { source: Source::default(), database, schema, kept });
+        let store = Store::new(outbox_runtime::pool(&database)?, schema.clone());
+        let kept = Some(store.for_source(listed.clone()));
+        let (source, resembles) = (Source::default(), Resembles::default());
+        let outbox = Arc::new(Outbox { source, database, schema, listed, resembles, kept });
         let listing =
             Listing { outboxes: [(UNNAMED.to_owned(), outbox)].into(), ..Listing::default() };
         Ok(Self {
             connections: Connections::new(1),
             role,
             sources: None,
-            base: settings.database.clone(),
-            schema: settings.schema.clone(),
+            rivals: None,
             known: RefCell::new(Some(Known::new(Arc::new(listing), SystemTime::now()))),
         })
     }
@@ -126,19 +127,14 @@ impl Catalogue {
     /// # Errors
     /// If the file or the query fails, or has too many sources.
     pub async fn read(&self) -> Result<Arc<Listing>, Failure> {
-        let Some(sources) = &self.sources else { return Ok(self.last()) };
-        let read_at = SystemTime::now();
-        let list =
-            sources.list().map_err(|it| Failure::usage(format!("cannot list the sources: {it}")));
-        let listing = match list? {
-            SourceList::Entries(entries) => self.check(entries.into_iter())?,
-            SourceList::Query(query) => {
-                let rows = Box::pin(self.query(&query)).await?;
-                self.check(
-                    rows.into_iter().map(|row| serde_json::from_str(&row).unwrap_or_default()),
-                )?
-            }
+        let Some(rivals) = &self.rivals else { return Ok(self.last()) };
+        let (reader, read_at) = (&rivals.reader, SystemTime::now());
+        let connect = async {
+            let (pool, slot) = self.connections.connect(&reader.base).await?;
+            Ok((pool.connections, slot))
         };
+        let entries = Box::pin(reader.entries(connect)).await?;
+        let listing = Arc::new(reader.listing(entries, |outbox| Some(rivals.candidate(outbox))));
         self.known.replace(Some(Known::new(Arc::clone(&listing), read_at)));
         Ok(listing)
     }
@@ -215,41 +211,6 @@ impl Catalogue {
             Some(outbox) => Ok(outbox),
             None => self.read().await?.find(name),
         }
-    }
-
-    fn check(
-        &self,
-        entries: impl ExactSizeIterator<Item = Value>,
-    ) -> Result<Arc<Listing>, Failure> {
-        if entries.len() > Sources::MAX {
-            let limit = Sources::MAX;
-            return Err(Failure::usage(format!(
-                "there are over {limit} sources; divide them among several stacks or services"
-            )));
-        }
-        Ok(Arc::new(Listing::of(entries, &self.base, &self.schema, self.role)))
-    }
-
-    async fn query(&self, query: &str) -> Result<Vec<String>, Failure> {
-        let limit = i64::try_from(Sources::MAX + 1).unwrap_or(i64::MAX);
-        let rows = async {
-            let (pool, _slot) = self.connections.connect(&self.base).await?;
-            let rows =
-                tokio::time::timeout(ANSWER_WITHIN, pool.connections.read_catalogue(query, limit))
-                    .await;
-            pool.connections.close().await;
-            let rows = rows.unwrap_or(Err(outbox_store::Error::Timeout(ANSWER_WITHIN)));
-            rows.map_err(|error| match error.code() {
-                // The server quotes the query, which may hold a password.
-                SYNTAX_ERROR => Failure::usage("it has a syntax error; try it in psql, and leave out any comment after its end"),
-                _ => describe(&self.base, &error).into(),
-            })
-        };
-        rows.await.map_err(|mut failure| {
-            failure.message =
-                format!("cannot run the query of OUTBOX_SOURCES: {}", failure.message);
-            failure
-        })
     }
 }
 

@@ -21,6 +21,9 @@ const USES_OF_A_POOL: u32 = 32;
 /// Over all servers. That bounds the sockets.
 const MOST_IDLE_POOLS: usize = 64;
 
+/// The codes of an outbox that has the wrong version, schema name or source.
+const FAILED_CHECKS: [&str; 3] = ["schema_version", "OB003", "wrong_source"];
+
 const TOO_MANY_CONNECTIONS: &str = "53300";
 
 /// The connections of a process.
@@ -67,7 +70,7 @@ impl Connections {
             return Ok(Slot { store: store.clone(), lent: None, lender: self });
         }
         let (pool, permit) = Box::pin(self.connect(&outbox.database)).await?;
-        let store = pool.connections.store(outbox.schema.clone());
+        let store = pool.connections.store(outbox.schema.clone()).for_source(outbox.listed.clone());
         Ok(Slot { store, lent: Some((pool, permit)), lender: self })
     }
 
@@ -120,7 +123,7 @@ impl Slot<'_> {
     /// Ends a scheduled visit. If it has not failed, its connections stay open until the scheduler has no visit left on the server.
     pub async fn leave(self, failure: Option<&Failure>) {
         // After most failures, a statement may still be running.
-        let is_usable = failure.is_none_or(|failure| failure.code == "schema_version");
+        let is_usable = failure.is_none_or(|it| FAILED_CHECKS.contains(&it.code.as_str()));
         if !is_usable || self.lender.idle.borrow().len() >= MOST_IDLE_POOLS {
             return self.close().await;
         }

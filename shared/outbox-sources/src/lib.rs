@@ -5,8 +5,10 @@
 //! ```text
 //! scheduler.rs     makes every decision, without I/O or a clock
 //! driver.rs        carries the decisions out, for a relay, a purge or a command
-//! catalogue.rs     reads the list of sources
+//! catalogue.rs     keeps the list of sources
+//!   reader.rs      reads it
 //!   listing.rs     checks the entries, and finds each one's database
+//!   rivals.rs      checks that no other source has the same outbox
 //! connections.rs   opens and closes connections
 //! visitor.rs       the relay's visit
 //!   totals.rs      adds those visits up, and names the worst sources
@@ -19,6 +21,8 @@ mod catalogue;
 mod connections;
 mod driver;
 mod listing;
+mod reader;
+mod rivals;
 pub mod scheduler;
 #[cfg(feature = "relay")]
 mod totals;

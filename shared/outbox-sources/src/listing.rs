@@ -1,13 +1,13 @@
 //! The sources at one moment. A wrong entry fails only its own source.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use outbox_advice::Failure;
 use outbox_runtime::Database;
 use outbox_runtime::settings::{Role, Source};
-use outbox_store::{Schema, Store};
+use outbox_store::{ListedSource, Schema, Store};
 use serde_json::Value;
 
 use crate::scheduler::{Address, Name};
@@ -15,6 +15,21 @@ use crate::wake::DEFAULT_SOURCE;
 
 /// The name of a single outbox. No listed source can have it.
 pub const UNNAMED: &str = "";
+
+/// What is wrong with a row that would take over the outbox of the settings.
+pub(crate) const UNFINISHED: &str = "its host, database or schema is NULL or empty, so it leads to the \
+    outbox of the settings. Fill them in; only the source default may leave them empty there";
+
+/// A database and a schema, as text.
+pub(crate) type Place = (String, String);
+
+/// Which outboxes a source may lead to under another host name. Only a connection can show whether it does.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Resembles {
+    /// The outbox of the settings. It is set only for a row that looks unfinished.
+    pub(crate) main_outbox: bool,
+    pub(crate) default_source: bool,
+}
 
 /// Where a source's outbox is, and how this program signs in there.
 pub struct Outbox {
@@ -24,6 +39,9 @@ pub struct Outbox {
     pub database: Database,
     /// Its schema.
     pub schema: Schema,
+    /// Give it to every store of this outbox, with [`Store::for_source`].
+    pub listed: Option<Arc<dyn ListedSource>>,
+    pub(crate) resembles: Resembles,
     /// Set for a single outbox, which keeps its connections.
     pub(crate) kept: Option<Store>,
 }
@@ -65,44 +83,111 @@ impl Outbox {
         }
         let database = source.database(base, role)?;
         let schema = Schema::new(source.schema().unwrap_or(schema)).map_err(|it| it.to_string())?;
-        Ok(Self { source, database, schema, kept: None })
+        Ok(Self {
+            source,
+            database,
+            schema,
+            listed: None,
+            resembles: Resembles::default(),
+            kept: None,
+        })
     }
 
-    /// Equal for two sources with the same outbox. If a secret names the host, only the secret tells servers apart.
-    fn identity(&self) -> (String, String) {
-        let has_host = !self.database.server().is_empty();
-        let database = if has_host { self.database.address() } else { self.database.to_string() };
-        (database, self.schema.name().to_owned())
+    pub(crate) fn place(&self) -> Place {
+        place(&self.database, self.schema.name())
+    }
+
+    fn has_names_of(&self, database: &Database, schema: &str) -> bool {
+        self.schema.name() == schema && self.database.name() == database.name()
+    }
+
+    fn has_blanks(&self) -> bool {
+        self.name() != DEFAULT_SOURCE && !self.source.blanks().is_empty()
+    }
+}
+
+/// If a secret names the host, only the secret tells servers apart.
+fn place(database: &Database, schema: &str) -> Place {
+    let has_host = !database.server().is_empty();
+    (if has_host { database.address() } else { database.to_string() }, schema.to_owned())
+}
+
+/// A NULL is meant if all rows have the same ones. It is also meant in a row that names its schema, if a row with the same NULLs names
+/// another schema. Any other NULL may be a tenant that is not set up yet.
+fn note_resemblances(outboxes: &mut [Outbox], base: &Database, schema: &str) {
+    let mut meant: HashSet<_> = outboxes
+        .iter()
+        .filter(|it| it.schema.name() != schema)
+        .map(|it| it.source.blanks().to_vec())
+        .collect();
+    if let [first, others @ ..] = &*outboxes
+        && !others.is_empty()
+        && others.iter().all(|it| it.has_blanks() && it.source.blanks() == first.source.blanks())
+        && first.has_blanks()
+    {
+        meant.insert(first.source.blanks().to_vec());
+    }
+    let default = outboxes.iter().find(|it| it.name() == DEFAULT_SOURCE);
+    let default = default.map(|it| (it.database.clone(), it.schema.clone()));
+    for outbox in outboxes {
+        let is_unfinished = outbox.has_blanks() && !meant.contains(outbox.source.blanks());
+        let may_have_database = base.name().is_none() || base.name() == outbox.database.name();
+        outbox.resembles = Resembles {
+            main_outbox: is_unfinished && may_have_database && outbox.schema.name() == schema,
+            default_source: default
+                .as_ref()
+                .is_some_and(|(database, schema)| outbox.has_names_of(database, schema.name())),
+        };
     }
 }
 
 impl Listing {
     pub(crate) fn of(
-        entries: impl Iterator<Item = Value>,
+        entries: Vec<Value>,
         base: &Database,
         schema: &str,
         role: Role,
+        listed: impl Fn(&Outbox) -> Option<Arc<dyn ListedSource>>,
     ) -> Self {
         let mut listing = Self::default();
-        let mut owners: HashMap<(String, String), String> = HashMap::new();
-        for (index, entry) in entries.enumerate() {
+        let mut outboxes = Vec::new();
+        for (index, entry) in entries.into_iter().enumerate() {
             let outbox = Source::read(index, entry).and_then(|source| {
                 let name = source.name().to_owned();
                 Outbox::of(source, base, schema, role).map_err(|problem| (name, problem))
             });
             match outbox {
-                Ok(outbox) => listing.add(outbox, &mut owners),
+                Ok(outbox) => outboxes.push(outbox),
                 Err((name, problem)) => listing.refuse(name, &problem),
+            }
+        }
+        note_resemblances(&mut outboxes, base, schema);
+        let main = place(base, schema);
+        let complete = outboxes.iter().filter(|it| !it.has_blanks());
+        let taken: HashMap<_, _> = complete.map(|it| (it.place(), it.name().to_owned())).collect();
+        let mut owners = HashMap::new();
+        for mut outbox in outboxes {
+            let (name, place) = (outbox.name().to_owned(), outbox.place());
+            if outbox.resembles.main_outbox && place == main {
+                listing.refuse(name, UNFINISHED);
+            } else if let Some(owner) = taken.get(&place).filter(|_| outbox.has_blanks()) {
+                let blanks = outbox.source.blanks().join(" and no ");
+                let problem = format!(
+                    "it has no {blanks}, so it has the same database and schema as {owner}"
+                );
+                listing.refuse(name, &problem);
+            } else {
+                outbox.listed = listed(&outbox);
+                listing.add(outbox, owners.insert(place, name));
             }
         }
         listing
     }
 
     /// Of two sources with one name or one outbox, neither is served. Either choice could send messages to the wrong target.
-    fn add(&mut self, outbox: Outbox, owners: &mut HashMap<(String, String), String>) {
+    fn add(&mut self, outbox: Outbox, rival: Option<String>) {
         let name = outbox.name().to_owned();
-        let rival = owners.insert(outbox.identity(), name.clone()).filter(|rival| *rival != name);
-        if let Some(rival) = rival {
+        if let Some(rival) = rival.filter(|rival| *rival != name) {
             let problem = |other| format!("it has the same database and schema as {other}");
             self.refuse(rival.clone(), &problem(&name));
             self.refuse(name.clone(), &problem(&rival));
@@ -154,10 +239,54 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn sources_that_share_a_name_or_an_outbox_are_both_refused_and_the_others_stay() {
+    fn listing(entries: Vec<Value>) -> Listing {
         let url = ("OUTBOX_DATABASE_URL", "postgres://u@localhost/shop");
         let base = Settings::from_vars(Program::Admin, [url]).expect("valid settings").database;
+        Listing::of(entries, &base, "outbox", Role::Relay, |_| None)
+    }
+
+    /// Each row is `name,host,database,schema`. Returns the names of those that are refused.
+    fn refused(rows: &str, blank: &Value) -> Vec<String> {
+        let value = |text: &str| if text.is_empty() { blank.clone() } else { json!(text) };
+        let fields = ["name", "host", "database", "schema"];
+        let entry = |row: &str| fields.into_iter().zip(row.split(',').map(value)).collect();
+        listing(rows.split(' ').map(entry).collect()).broken.into_keys().collect()
+    }
+
+    #[test]
+    fn an_unfinished_row_fails_alone_and_never_gets_the_main_outbox() {
+        for rows in [
+            "new,localhost,,",
+            "new,localhost,shop,",
+            "new,,shop,outbox acme,db2,shop,outbox",
+            "new,localhost,,outbox acme,localhost,acme,outbox",
+            "new,localhost,, acme,db2,,acme newer,db2,,",
+            "new,localhost,, default,localhost,,",
+            "default,,, new,,,outbox acme,,,acme",
+            "new,db2,, default,db2,,outbox",
+            "new,db2,shop, acme,db2,shop,outbox",
+        ] {
+            for blank in [json!(null), json!("")] {
+                assert_eq!(refused(rows, &blank), ["new"], "{rows}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_row_may_name_the_main_outbox_on_purpose() {
+        for rows in [
+            "main,localhost",
+            "main,localhost,shop,outbox acme,,,acme",
+            "main,,,outbox acme,,,acme big,db2,big,",
+            "eu,localhost,, us,db2,,",
+            "main,,shop, acme,,acme,",
+        ] {
+            assert!(refused(rows, &Value::Null).is_empty(), "{rows}");
+        }
+    }
+
+    #[test]
+    fn sources_that_share_a_name_or_an_outbox_are_both_refused_and_the_others_stay() {
         let entries = [
             json!({"name": "good", "schema": "good"}),
             json!({"name": "twice", "schema": "a"}),
@@ -168,7 +297,7 @@ mod tests {
             json!({"schema": "nameless"}),
             json!({"name": "unfinished", "schema": null}),
         ];
-        let listing = Listing::of(entries.into_iter(), &base, "outbox", Role::Relay);
+        let listing = listing(entries.into());
         assert_eq!(listing.outboxes.keys().collect::<Vec<_>>(), ["good"]);
         assert_eq!(
             listing.broken.keys().collect::<Vec<_>>(),

@@ -14,7 +14,7 @@ use outbox_engine::{Error, FinishedRun, FullReport, Progress, Relay, RunReport};
 use outbox_publish::Publish;
 use outbox_runtime::Database;
 use outbox_runtime::settings::run_interval;
-use outbox_store::{EndedRun, Function, NextWake, Store};
+use outbox_store::{EndedRun, Function, NextWake, Sighting, Store};
 use tokio_util::sync::CancellationToken;
 
 use crate::connections::{Connections, Slot};
@@ -48,7 +48,14 @@ pub struct Visitor<P> {
     policy: RunPolicy,
     claimed_by: String,
     /// The one used last is at the end.
-    engines: RefCell<VecDeque<(Arc<Outbox>, Relay<P>)>>,
+    engines: RefCell<VecDeque<KeptEngine<P>>>,
+}
+
+struct KeptEngine<P> {
+    outbox: Arc<Outbox>,
+    /// The outbox that the source led to.
+    seen: Option<Sighting>,
+    engine: Relay<P>,
 }
 
 /// What the host says about one visit.
@@ -174,7 +181,11 @@ impl<P: Publish + Clone> Visitor<P> {
             self.take_turn(&mut engine, outbox, store, terms).await
         };
         let mut engines = self.engines.borrow_mut();
-        engines.push_back((Arc::clone(outbox), engine));
+        engines.push_back(KeptEngine {
+            outbox: Arc::clone(outbox),
+            seen: last_seen(store),
+            engine,
+        });
         if engines.len() > ENGINES_KEPT {
             engines.pop_front();
         }
@@ -240,12 +251,13 @@ impl<P: Publish + Clone> Visitor<P> {
         Turn { report, outcome: Outcome::DONE, is_recorded }
     }
 
-    /// The engine of the outbox's last turn, unless its source has changed since.
+    /// The engine of the outbox's last turn, unless its source has changed or leads to another outbox now.
     fn engine(&self, outbox: &Outbox, store: &Store) -> Result<Relay<P>, Failure> {
         let mut engines = self.engines.borrow_mut();
-        let index = engines.iter().position(|(kept, _)| kept.source == outbox.source);
-        if let Some((_, engine)) = index.and_then(|index| engines.remove(index)) {
-            return Ok(engine);
+        let index = engines.iter().position(|kept| kept.outbox.source == outbox.source);
+        let kept = index.and_then(|index| engines.remove(index));
+        if let Some(kept) = kept.filter(|kept| kept.seen == last_seen(store)) {
+            return Ok(kept.engine);
         }
         let mut destinations = if outbox.is_single() {
             self.destinations.clone()
@@ -343,6 +355,10 @@ pub fn run_failure(database: &Database, error: &Error) -> Failure {
             failure.and(&format!("{n_messages} messages are not marked and may be sent again"))
         }
     }
+}
+
+fn last_seen(store: &Store) -> Option<Sighting> {
+    store.last_adopted().map(|(_, seen)| seen)
 }
 
 fn transient(code: &str, message: String) -> Failure {

@@ -6,6 +6,10 @@ use outbox_producer::sql::describe;
 use thiserror::Error;
 use tokio_postgres::error::SqlState;
 
+/// The SQLSTATEs of `outbox.refuse_source`.
+const WRONG_SOURCE: &str = "OB010";
+const UNCHECKED_SOURCE: &str = "OB011";
+
 /// An error of the store.
 #[derive(Debug, Error)]
 pub enum Error {
@@ -17,7 +21,7 @@ pub enum Error {
     },
     /// The server answered with an error, or the connection was lost. What a lost connection had asked for may
     /// have been done.
-    #[error("database error{}", describe(.0))]
+    #[error("{}", refusal(.0).map_or_else(|| format!("database error{}", describe(.0)), str::to_owned))]
     Database(#[from] tokio_postgres::Error),
     /// No answer in time; the connection is given up. What was asked for may have been done.
     #[error("the database did not answer within {:.1} s", .0.as_secs_f64())]
@@ -77,6 +81,7 @@ impl Error {
                 deadpool_postgres::PoolError::Timeout(_) => "timeout",
                 _ => "connection",
             },
+            Self::Database(error) if refusal(error).is_some() => "wrong_source",
             Self::Database(error) => state_of(error, "connection"),
             Self::Timeout(_) => "timeout",
             Self::OutOfTime => "out_of_time",
@@ -92,7 +97,7 @@ impl Error {
         match self {
             Self::Connection { .. } | Self::Timeout(_) => true,
             Self::Database(error) => match error.code() {
-                Some(state) => is_transient_state(state),
+                Some(state) => is_transient_state(state) || state.code() == UNCHECKED_SOURCE,
                 None => error.is_closed() || error.as_db_error().is_none(),
             },
             Self::OutOfTime
@@ -124,6 +129,8 @@ impl Error {
     /// the outbox that this program knows.
     pub fn leaves_nothing_to_write_to(&self) -> bool {
         self.is_read_only()
+            || self.is_misplaced()
+            || matches!(self, Self::Database(error) if refusal(error).is_some())
             || matches!(
                 self,
                 Self::Connection { .. }
@@ -132,6 +139,12 @@ impl Error {
                     | Self::SchemaVersion { .. }
                     | Self::NoOutbox { .. }
             )
+    }
+
+    /// Whether the schema was renamed or copied, and needs `outbox migrate`.
+    #[doc(hidden)]
+    pub fn is_misplaced(&self) -> bool {
+        self.code() == "OB003"
     }
 
     /// Whether the role that signed in lacks a right for it.
@@ -171,6 +184,12 @@ impl Error {
             _ => false,
         }
     }
+}
+
+/// The reason, if a source was refused.
+fn refusal(error: &tokio_postgres::Error) -> Option<&str> {
+    let error = error.as_db_error()?;
+    [WRONG_SOURCE, UNCHECKED_SOURCE].contains(&error.code().code()).then(|| error.message())
 }
 
 /// Fail-over leaves connections to a server that has become read-only (25006); shutdowns say so (class 57P).

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `relay` | The engine and the relay function |
 //! | `operator` | The operator's commands, and the purge |
+//! | `identity` | Everybody: the check of the version and the source, and the places in S3 |
 //! | `schema` | Installing, upgrading and repairing the schema |
 //!
 //! An application needs [`enqueue`] (and a consumer [`receive`]); a relay needs [`Store`]. All time is the
@@ -29,6 +30,7 @@
 
 mod connection;
 mod error;
+mod identity;
 mod operator;
 mod producer;
 pub mod queries;
@@ -39,13 +41,19 @@ mod store;
 mod time_limits;
 
 pub use error::Error;
+#[doc(hidden)]
+pub use identity::history::Identity;
+#[doc(hidden)]
+pub use identity::sighting::{Admitted, ListedSource, LiveTable, Refused, Sighting};
 pub use operator::audit::AuditedOperation;
 pub use operator::bench::{Bench, BenchServer, LeftOver, Written};
 pub use operator::doctor::checkup::Fact;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
 #[doc(hidden)]
-pub use operator::erase::PlacesInS3;
+pub use operator::erase::upload::Upload;
+#[doc(hidden)]
+pub use operator::erase::{Erasure, ErasureRow, PlacesInS3, UnfinishedErasure};
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
 pub use operator::messages::dead::{DeadCount, Selection};
 pub use operator::messages::discard::Discard;
@@ -62,6 +70,8 @@ pub use operator::probe::{PROBE_DESTINATION, Probe, TimerRuns};
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
 #[doc(hidden)]
+pub use operator::purge::history::PurgeHistory;
+#[doc(hidden)]
 pub use operator::replay::{ReplayRange, ReplayStep, StoredReplay, UnsentCopy};
 pub use operator::status::activity::{Activity, ActivityStep, RecentRun};
 pub use operator::status::backlog::Backlog;
@@ -72,6 +82,8 @@ pub use operator::status::overview::{
 };
 #[doc(hidden)]
 pub use operator::status::producers::{BlockedProducers, Blocker};
+#[doc(hidden)]
+pub use operator::status::stopped::StoppedOperation;
 pub use operator::status::waits::Wait;
 #[doc(hidden)]
 pub use operator::walk::{Found, Sought, Walked};

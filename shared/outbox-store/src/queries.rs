@@ -117,10 +117,20 @@ queries! {
         cancel_replay(INT8, TEXT, TEXT) -> [is_done];
     }
     "operator/erase" {
-        erase(INT8_ARRAY, TEXT, TEXT, UUID, TEXT, TEXT, TEXT) -> [id];
+        erase(INT8_ARRAY, TEXT, TEXT, UUID, TEXT, TEXT, TEXT, JSONB) -> [id];
+        erase_keys(INT8_ARRAY) -> [];
+        erase_mentions(TEXT) -> [];
+        erase_samples(TEXT) -> [problem];
+        erasure_obstacles(TEXT, TEXT) -> [replay_ids, sampled_columns];
+        erasure_rows(INT8_ARRAY) -> [id, message_id, destination, is_erased, holds_group];
+        finish_erasure(UUID) -> [];
+        unfinished_places(TEXT) -> [archives, bodies];
+        unfinished_erasures() -> [id, is_group, destination, actor, reason, idle_seconds];
+        announce_upload(UUID, INT8) -> [];
+        end_upload(UUID) -> [];
+        uploads() -> [id];
         erased_earlier(TEXT, UUID, INT8) -> [audit_id, id, message_id];
         former_ids(INT8_ARRAY) -> [id, message_id];
-        places_in_s3() -> [archives, bodies];
     }
     "operator/probe" {
         enqueue_probe() -> [id, payload, created_ms];
@@ -186,6 +196,7 @@ queries! {
         blocked_producers() -> [
             destination, n_producers, waited_seconds, pid, login, application_name, prepared_name, open_seconds
         ];
+        stopped_operations() -> [id, is_discard, selection, actor, idle_seconds];
         cached_ids() -> [n_ids];
         destination_status(INT8) -> [
             destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
@@ -219,6 +230,7 @@ queries! {
     }
     "operator/purge" {
         purge(INT8, INT8, INT8) -> [n_deleted, n_left, last_id];
+        purge_history() -> [has_archived, is_older_release];
         purge_window(INT8, INT8, INT8) -> [first_id, last_id, is_last];
         purge_preview(INT8, INT8, INT8) -> [destination, n_messages, oldest_at];
         purgeable(INT8, INT8, INT8, INT8, INT8) -> [
@@ -239,10 +251,32 @@ queries! {
         bench_round_trip() -> [one];
         bench_written() -> [wal_bytes, next_transaction];
     }
+    "identity" {
+        check_version() -> [
+            version, id, first_used_at, source, server, server_since, database_oid, schema_name, table_oid, is_standby,
+            live_address, live_port, live_since, live_database_oid, live_table_oid
+        ];
+        sighting() -> [
+            id, first_used_at, source, server, server_since, database_oid, schema_name, table_oid, is_standby,
+            live_address, live_port, live_since, live_database_oid, live_table_oid
+        ];
+        former_home(OID, TEXT, OID) -> [has_database, schemas];
+        identity_history() -> [
+            id, created_ms, names, unsure_ids, purge, archives, bodies, unsure_archives, unsure_bodies, now_ms
+        ];
+        is_subscriber() -> [is_subscriber];
+        record_identity(UUID, BYTEA, UUID, BYTEA, TEXT, OID, BYTEA, OID, INT8, JSONB, UUID_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [
+            recorded
+        ];
+        record_place(TEXT, TEXT) -> [];
+        record_purge(JSONB) -> [];
+        refuse_source(TEXT, BOOL) -> [];
+    }
     "schema" {
         lacking(TEXT, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, TEXT_ARRAY, BOOL) -> [
             role_name, grant_text, statement, is_member
         ];
+        installed_version() -> [version];
         ids_behind() -> [table_name, statement];
         catalog(TEXT) -> [object];
         hidden_rows(TEXT) -> [table_name, role_name, is_login, is_owner, statement];

@@ -1,11 +1,13 @@
 //! The store: a pool, and the schema that its statements are for.
 
-use std::cmp::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use deadpool_postgres::Pool;
 
 use crate::error::Error;
-use crate::schema::name::{SCHEMA_VERSION, Schema};
+use crate::identity::sighting::{ListedSource, Sighting};
+use crate::schema::name::Schema;
 
 /// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
 ///
@@ -18,11 +20,17 @@ pub struct Store {
     pub(crate) schema: Schema,
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
-    pub(crate) is_woken: std::sync::Arc<std::sync::atomic::AtomicBool>,
+    pub(crate) is_woken: Arc<std::sync::atomic::AtomicBool>,
     /// Set by a visit that finds no bookmark, until it moves or checks one.
-    pub(crate) has_no_bookmark: std::sync::Arc<std::sync::atomic::AtomicBool>,
+    pub(crate) has_no_bookmark: Arc<std::sync::atomic::AtomicBool>,
     /// Set once a connection has turned out to lead through a pooler.
-    pub(crate) has_met_pooler: std::sync::Arc<std::sync::atomic::AtomicBool>,
+    pub(crate) has_met_pooler: Arc<std::sync::atomic::AtomicBool>,
+    /// `None` without sources.
+    pub(crate) source: Option<Arc<dyn ListedSource>>,
+    /// Set for `outbox migrate`, which confirms that two sources have swapped their outboxes.
+    pub(crate) confirms_swap: bool,
+    /// See [`Store::last_adopted`].
+    pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Sighting)>>>,
 }
 
 impl Store {
@@ -32,10 +40,26 @@ impl Store {
             pool,
             schema,
             run_interval: None,
-            is_woken: std::sync::Arc::default(),
-            has_no_bookmark: std::sync::Arc::default(),
-            has_met_pooler: std::sync::Arc::default(),
+            is_woken: Arc::default(),
+            has_no_bookmark: Arc::default(),
+            has_met_pooler: Arc::default(),
+            source: None,
+            confirms_swap: false,
+            adopted: Arc::default(),
         }
+    }
+
+    /// The same for a source among many. [`Store::check_version`] then refuses another source's outbox.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_source(self, source: Option<Arc<dyn ListedSource>>) -> Self {
+        Self { source, adopted: Arc::default(), ..self }
+    }
+
+    /// The source that it was opened for.
+    #[doc(hidden)]
+    pub fn source_name(&self) -> Option<&str> {
+        self.source.as_deref().map(ListedSource::name)
     }
 
     /// The name of the outbox's schema.
@@ -47,36 +71,6 @@ impl Store {
     #[doc(hidden)]
     pub fn is_woken(&self) -> bool {
         self.is_woken.load(std::sync::atomic::Ordering::Relaxed)
-    }
-
-    /// Checks that this program works with the database's outbox: it is of the version that the program knows, or of a later one
-    /// that still serves it, so that functions can be deployed after a migration. Once, at the first use.
-    ///
-    /// # Errors
-    /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do; others are the connection's.
-    pub async fn check_version(&self) -> Result<(), Error> {
-        let schema = self.schema.name().to_owned();
-        let rows = match self.query(include_str!("schema_version.sql"), &[]).await {
-            Ok(rows) => rows,
-            Err(Error::Database(error)) if is_missing(&error) => {
-                return Err(Error::NoOutbox { schema });
-            }
-            Err(error) => return Err(error),
-        };
-        let found: i32 = rows[0].get("version");
-        let advice = match found.cmp(&SCHEMA_VERSION) {
-            Ordering::Equal => return Ok(()),
-            Ordering::Less => "run `outbox migrate`",
-            Ordering::Greater if self.is_served().await? => return Ok(()),
-            Ordering::Greater => "deploy the newer program",
-        };
-        Err(Error::SchemaVersion { schema, found, needed: SCHEMA_VERSION, advice })
-    }
-
-    /// Whether a later outbox says that it works with this program.
-    async fn is_served(&self) -> Result<bool, Error> {
-        let rows = self.query(include_str!("serves_since.sql"), &[]).await?;
-        Ok(rows[0].get::<_, i32>("version") <= SCHEMA_VERSION)
     }
 
     /// Checks that the database takes writes, before something is begun that consists of them.
@@ -102,9 +96,4 @@ impl Store {
         let rows = self.query(include_str!("may_operate.sql"), &[]).await?;
         Ok(rows[0].get("may_operate"))
     }
-}
-
-fn is_missing(error: &tokio_postgres::Error) -> bool {
-    use tokio_postgres::error::SqlState;
-    matches!(error.code(), Some(state) if [SqlState::UNDEFINED_FUNCTION, SqlState::INVALID_SCHEMA_NAME].contains(state))
 }

@@ -75,6 +75,7 @@ async fn a_slice_is_served_unless_it_is_too_old(scene: &Scene) {
 check!(a_single_outbox_makes_no_further_query_or_connection: service_with_one, function_with_one);
 async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
     let count = |name: &str| scene.proxy.steps().iter().filter(|step| *step == name).count();
+    scene.db.store().adopt().await.unwrap(); // Only the first use of an outbox records its identity.
     scene.proxy.record();
     let host = scene.start(scene.command()).await;
     let started = Instant::now();
@@ -102,7 +103,7 @@ async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
         let most = match step.as_str() {
             "begin" | "commit" => continue,
             "connect" | "backend" => n_connections,
-            "schema_version" => 1 + n_readiness_checks,
+            "check_version" => 1 + n_readiness_checks,
             "takes_writes" => n_readiness_checks,
             "unfinished" => n_polls,
             "due" | "bookmark_state" => n_scans,

@@ -94,6 +94,17 @@ async fn upgrade_both(version: i32, applied: &str) {
         assert!(ended.stdout.contains(applied), "{}", ended.output);
         pair.assert_replicates(database).await;
     }
+    // The subscriber draws no id of its own, and gets the publisher's.
+    for database in ["sub", "pub"] {
+        let mut migrate = command(&pair.url(database), &["migrate"]);
+        migrate.env("OUTBOX_DATABASE_CA_FILE", pair.0.ca_file());
+        migrate.env("OUTBOX_SOURCES", r#"[{"name": "default"}]"#);
+        let ended = Process::start(migrate).ended().await;
+        assert_eq!(ended.code, Some(0), "{}", ended.output);
+    }
+    pair.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;
+    let id = pair.sql("pub", "SELECT id FROM outbox.identity").await;
+    pair.wait_for(&format!("SELECT id = '{}' FROM outbox.identity", id.trim())).await;
 }
 
 #[tokio::test]

@@ -99,6 +99,11 @@ async fn migrate(command: outbox_ops::Migrate, context: Context) -> Result<Migra
     stop_with_client(&client).await;
     let migrated = command.execute(&mut client, &context.schema).await;
     let schema = migrated.map_err(|error| context.failure(error))?;
+    drop(client);
+    if schema.is_ready() && context.listed.is_some() {
+        let adopted = context.store()?.adopt_after_migration(command.check).await;
+        adopted.map_err(|error| context.failure(error))?;
+    }
     Ok(MigrateReport { ready: schema.is_ready(), schema, logins: Vec::new(), problems: Vec::new() })
 }
 

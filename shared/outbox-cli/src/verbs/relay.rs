@@ -25,6 +25,7 @@ pub(crate) async fn run(args: &Relay, output: Output) -> Result<Exit, Failure> {
     let service = Service {
         settings: &context.settings,
         source: context.source.as_ref(),
+        listed: context.listed.clone(),
         name: process_name(),
         health_port: args.health_port,
         listen: args.listen,

@@ -52,7 +52,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
 
     /// Takes the expired messages out of a claim. After an error, the whole claim is released.
     pub(super) async fn without_expired(&mut self, mut leased: Leased) -> Result<Leased, Error> {
-        let Leased { claim, deadlines } = &mut leased;
+        let Leased { claim, deadlines, .. } = &mut leased;
         let now = Instant::now();
         let late: Vec<_> =
             claim.messages.iter().filter(|it| deadlines.has_passed(it, now)).collect();

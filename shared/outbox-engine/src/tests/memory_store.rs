@@ -36,6 +36,7 @@ pub(super) enum Query {
     Release,
     Unlocked,
     Breakers,
+    RecordBodies,
     RecordRun,
     RecordTargets,
 }
@@ -281,6 +282,10 @@ impl Tables {
 impl RelayStore for MemoryStore {
     async fn check_version(&self) -> Answer<()> {
         self.answer(Query::CheckVersion, |_| ()).await
+    }
+
+    async fn record_bodies(&self, _: &str) -> Answer<uuid::Uuid> {
+        self.answer(Query::RecordBodies, |_| uuid::Uuid::max()).await
     }
 
     async fn move_bookmark(&self, _: bool) -> Answer<bool> {

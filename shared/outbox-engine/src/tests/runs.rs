@@ -131,6 +131,32 @@ async fn a_run_that_loses_the_database_still_reports_and_records_its_dead_messag
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_large_message_is_released_unsent_if_its_place_cannot_be_recorded() {
+    let claim_check = outbox::ClaimCheck::parse("s3://my-bucket", 1_000).ok();
+    let destinations = [outbox::Destination { claim_check, ..destination("a") }];
+    let rig = &mut Rig::default();
+    rig.destinations = Some(destinations.into_iter().collect());
+    rig.store.fail_always(Query::RecordBodies, Fault::Rejected);
+    rig.enqueue("a", GOOD);
+    assert!(rig.run().await.error.is_none(), "a small message needs no place");
+    let id = rig.enqueue("a", &"x".repeat(2_000));
+    assert!(matches!(rig.run().await.error, Some(Error::Claim(_))));
+    assert_eq!(rig.store.tables().rows[&id].status, Status::Pending);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_outbox_is_checked_again_only_after_a_failed_run() {
+    let rig = Rig::default();
+    let engine = rig.engine(&rig.stop.child_token());
+    for (fails, is_checked) in [(false, true), (true, false), (false, true), (false, false)] {
+        rig.store.script(move |_| fails.then_some(Fault::Rejected));
+        assert_eq!(engine.run(Duration::ZERO, None, &rig.stop).await.error.is_some(), fails);
+        let queries = std::mem::take(&mut rig.store.tables().queries);
+        assert_eq!(queries.contains(&Query::CheckVersion), is_checked);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_run_that_never_reached_the_database_does_not_wait_for_it_again() {
     let rig = Rig::default();
     rig.store.script(|_| Some(Fault::Unreachable));

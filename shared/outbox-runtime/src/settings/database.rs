@@ -81,6 +81,12 @@ impl Database {
         hosts.collect::<Vec<_>>().join(",")
     }
 
+    /// The database's name, unless it is left to a secret or the server.
+    #[doc(hidden)]
+    pub fn name(&self) -> Option<&str> {
+        self.connection.get_dbname().filter(|name| !name.is_empty())
+    }
+
     /// Whether a connection to this database can serve for the other too: same place, same login.
     #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {

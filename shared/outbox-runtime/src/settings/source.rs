@@ -21,6 +21,7 @@ pub struct Source {
     port: Option<u16>,
     database: Option<String>,
     schema: Option<String>,
+    blanks: Vec<&'static str>,
     relay: OwnLogin,
     admin: OwnLogin,
     owner: OwnLogin,
@@ -88,6 +89,10 @@ impl Source {
         let port = fields.take("port")?.map(|port| port.parse().ok().filter(|&port| port > 0));
         let source = Self {
             name,
+            blanks: ["host", "database", "schema"]
+                .into_iter()
+                .filter(|it| fields.is_blank(it))
+                .collect(),
             host: fields
                 .take("host")?
                 .map(|host| if host.starts_with('/') { host } else { host.to_lowercase() }),
@@ -120,6 +125,11 @@ impl Source {
     /// Its schema, unless it has the one of the settings.
     pub fn schema(&self) -> Option<&str> {
         self.schema.as_deref()
+    }
+
+    /// Which of `host`, `database` and `schema` are NULL or empty. A field that is left out doesn't count.
+    pub fn blanks(&self) -> &[&'static str] {
+        &self.blanks
     }
 
     /// Whether it says where its outbox is. Its secret may say that, unless `base` names the host.
@@ -241,6 +251,10 @@ impl Source {
 struct Fields(Map<String, Value>);
 
 impl Fields {
+    fn is_blank(&self, field: &str) -> bool {
+        self.0.get(field).is_some_and(|value| value.is_null() || value == "")
+    }
+
     /// Null and the empty text count as not set. A number counts as its digits, because tenants often have no other name.
     fn take(&mut self, field: &str) -> Result<Option<String>, String> {
         match self.0.remove(field) {

@@ -40,7 +40,7 @@ impl Store {
     /// See [`Store::check_version`].
     #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
-        self.check_version().await?;
+        self.adopt().await?;
         let short_limits = (include_str!("short_limits.sql"), &[][..]);
         match self.guarded([short_limits, (UNFINISHED, ONLY_IF_QUICK)]).await {
             Ok([_, rows]) => {

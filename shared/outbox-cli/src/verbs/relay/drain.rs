@@ -56,7 +56,7 @@ pub(crate) async fn drain(
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
     let store = context.store()?;
-    store.check_version().await.map_err(|error| context.failure(error))?;
+    store.adopt().await.map_err(|error| context.failure(error))?;
     let destinations: Vec<String> =
         context.settings.relay.destinations.iter().map(|it| it.name.clone()).collect();
     let progress = progress_bar(context, &store, &destinations).await?;

@@ -1,0 +1,13 @@
+//! Whose outbox this is, and where its data went.
+//!
+//! ```text
+//! sighting.rs   what an outbox says about itself
+//! check.rs      the check before every run and verb, which finds moves, new names and copies
+//! history.rs    the names, ids and places, and what each change makes of them
+//! record.rs     reads and writes those
+//! ```
+
+mod check;
+pub(crate) mod history;
+mod record;
+pub(crate) mod sighting;

@@ -1,0 +1,180 @@
+//! The check before every run and verb. It never writes, and makes one query unless something has happened to the outbox.
+
+use std::cmp::Ordering;
+
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+
+use super::history::Change;
+use super::sighting::{Admitted, Location, Refused, Sighting};
+use crate::error::Error;
+use crate::schema::name::{SCHEMA_VERSION, Schema};
+use crate::store::Store;
+
+impl Store {
+    /// Checks that this program works with the database's outbox. It must have the version that the program knows, or a later one that
+    /// still serves it, so that functions can be deployed after a migration. With sources, it must not belong to another source.
+    ///
+    /// # Errors
+    /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do. So does [`Error::Database`] for a schema that was renamed or copied.
+    pub async fn check_version(&self) -> Result<(), Error> {
+        self.check().await.map(drop)
+    }
+
+    /// Like [`Store::check_version`], for work that is possible at any version, such as a pause during an upgrade.
+    ///
+    /// # Errors
+    /// As that, but never [`Error::SchemaVersion`].
+    #[doc(hidden)]
+    pub async fn check_source(&self) -> Result<(), Error> {
+        match self.check_version().await {
+            Err(Error::SchemaVersion { .. }) => Ok(()),
+            checked => checked,
+        }
+    }
+
+    /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old to have one.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    #[doc(hidden)]
+    pub async fn sighting(&self) -> Result<Option<Sighting>, Error> {
+        match self.query(include_str!("sighting.sql"), &[]).await {
+            Ok(rows) => Ok(Some(Sighting::of(&rows, self.schema()))),
+            Err(error) if is_missing(&error) => Ok(None),
+            Err(error) if error.code() == SqlState::INVALID_CATALOG_NAME.code() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Also returns what has happened to the outbox since its identity was recorded.
+    pub(super) async fn check(&self) -> Result<(Sighting, Option<Change>), Error> {
+        let rows = match self.query(include_str!("check_version.sql"), &[]).await {
+            Err(error) if is_missing(&error) => {
+                self.accept_version(self.version_alone().await?).await?;
+                return Err(error);
+            }
+            rows => rows?,
+        };
+        self.accept_version(rows[0].get("version")).await?;
+        let seen = Sighting::of(&rows, self.schema());
+        let change = Box::pin(self.find_change(&seen)).await?;
+        Ok((seen, change))
+    }
+
+    /// The server raises the error, because the released [`Error`] can't get another variant.
+    pub(super) async fn refuse(&self, Refused { problem, is_transient }: Refused) -> Error {
+        let params = [(&problem as _, Type::TEXT), (&is_transient as _, Type::BOOL)];
+        let raised = self.query(include_str!("refuse_source.sql"), &params).await;
+        raised.err().unwrap_or_else(|| self.no_outbox())
+    }
+
+    async fn version_alone(&self) -> Result<i32, Error> {
+        match self.query(include_str!("../schema_version.sql"), &[]).await {
+            Err(error) if is_missing(&error) => Err(self.no_outbox()),
+            rows => Ok(rows?[0].get("version")),
+        }
+    }
+
+    async fn accept_version(&self, found: i32) -> Result<(), Error> {
+        let advice = match found.cmp(&SCHEMA_VERSION) {
+            Ordering::Equal => return Ok(()),
+            Ordering::Less => "run `outbox migrate`",
+            Ordering::Greater if self.is_served().await? => return Ok(()),
+            Ordering::Greater => "deploy the newer program",
+        };
+        let schema = self.schema().to_owned();
+        Err(Error::SchemaVersion { schema, found, needed: SCHEMA_VERSION, advice })
+    }
+
+    /// Whether a later outbox says that it works with this program.
+    async fn is_served(&self) -> Result<bool, Error> {
+        let rows = self.query(include_str!("../serves_since.sql"), &[]).await?;
+        Ok(rows[0].get::<_, i32>("version") <= SCHEMA_VERSION)
+    }
+
+    fn no_outbox(&self) -> Error {
+        Error::NoOutbox { schema: self.schema().to_owned() }
+    }
+
+    async fn find_change(&self, seen: &Sighting) -> Result<Option<Change>, Error> {
+        let admitted = self.admit_new_source(seen).await?;
+        let Some(home) = &seen.home else {
+            let had_own_folders = admitted == Some(Admitted::Unrivalled);
+            return Ok(Some(Change::FirstUse { had_own_folders }));
+        };
+        // Only a source can confirm that its outbox has moved. Otherwise a copy could later pass for the original.
+        let update = (self.source.is_some() || seen.source.is_none()).then_some(Change::Update);
+        if admitted == Some(Admitted::AsCopy) {
+            return Ok(Some(Change::Copy));
+        } else if home.is_same(&seen.here) {
+            return Ok(update.filter(|_| admitted.is_some() || seen.here.has_restarted(home)));
+        }
+        let is_renamed = admitted == Some(Admitted::Unrivalled);
+        let keeps_source = self.source.is_some() && !is_renamed;
+        if let Some(copy) = self.find_original_nearby(seen, home, keeps_source).await? {
+            return Ok(Some(copy));
+        } else if is_renamed && !home.is_same_table(&seen.here) {
+            return Ok(Some(Change::CopyOrMove));
+        }
+        Ok(update)
+    }
+
+    /// `None` if the store has no source, or the one that the outbox has recorded.
+    async fn admit_new_source(&self, seen: &Sighting) -> Result<Option<Admitted>, Error> {
+        let source = self.source.as_ref().filter(|it| Some(it.name()) != seen.source.as_deref());
+        let Some(source) = source else { return Ok(None) };
+        let is_home = seen.home.as_ref().is_some_and(|home| home.is_same_table(&seen.here));
+        match source.admit(seen).await {
+            Ok(Admitted::IfSwapIsConfirmed) if is_home && !self.confirms_swap => {
+                let (name, former) = (source.name(), seen.source.as_deref().unwrap_or_default());
+                let problem = format!(
+                    "the source {name} leads to the outbox of {former}, and {former} to another \
+                     source's. Correct OUTBOX_SOURCES, or confirm the new name with `outbox migrate`"
+                );
+                Err(self.refuse(Refused { problem, is_transient: false }).await)
+            }
+            Ok(Admitted::IfSwapIsConfirmed) => Ok(Some(Admitted::Unrivalled)),
+            Ok(admitted) => Ok(Some(admitted)),
+            Err(refused) => Err(self.refuse(refused).await),
+        }
+    }
+
+    /// Recognises a copy without the list of sources, because its original is on the same server.
+    async fn find_original_nearby(
+        &self,
+        seen: &Sighting,
+        home: &Location,
+        keeps_source: bool,
+    ) -> Result<Option<Change>, Error> {
+        let params = [
+            (&home.database_oid as _, Type::OID),
+            (&home.schema as _, Type::TEXT),
+            (&home.table_oid as _, Type::OID),
+        ];
+        let rows = self.query(include_str!("former_home.sql"), &params).await?;
+        let has_new_name = !keeps_source && home.schema != seen.here.schema;
+        let schemas: Vec<String> = rows[0].get("schemas");
+        for name in &schemas {
+            let Ok(schema) = Schema::new(name) else { continue };
+            let twin = match Self::new(self.pool.clone(), schema).sighting().await {
+                Ok(other) => other.filter(|other| other.id == seen.id),
+                Err(error) if !error.is_forbidden() => return Err(error),
+                Err(_) if has_new_name && !home.is_same_table(&seen.here) => {
+                    return Ok(Some(Change::CopyOrMove));
+                }
+                Err(_) => None,
+            };
+            // The second case is a dump that was restored after its original had taken the id to another source.
+            if twin.is_some_and(|twin| has_new_name || twin.has_left(seen)) {
+                return Ok(Some(Change::Copy));
+            }
+        }
+        let has_template = home.is_template_of(&seen.here) && rows[0].get("has_database");
+        Ok((has_template && !keeps_source).then_some(Change::CopyOrMove))
+    }
+}
+
+fn is_missing(error: &Error) -> bool {
+    error.is_undefined() || error.code() == SqlState::INVALID_SCHEMA_NAME.code()
+}

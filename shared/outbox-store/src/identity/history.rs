@@ -1,0 +1,138 @@
+//! The names, ids and places that an outbox has had, and what each change makes of them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// What an outbox knows about its past.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Identity {
+    /// Marks its objects in S3. It is nil until an id is recorded.
+    pub id: Uuid,
+    /// The source that it serves.
+    pub source: Option<String>,
+    /// Its first sign of use. `None` if it was purged before it got an id.
+    pub created_ms: Option<i64>,
+    /// Each source name that it has had, and since when.
+    pub names: BTreeMap<String, Option<i64>>,
+    /// Every archive that it has used.
+    pub archives: Vec<String>,
+    /// Every place for large bodies that it has used.
+    pub bodies: Vec<String>,
+    /// Ids that are either its own or those of an outbox that it was copied from.
+    pub unsure_ids: Vec<Uuid>,
+    /// The same for archives.
+    pub unsure_archives: Vec<String>,
+    /// The same for places for large bodies.
+    pub unsure_bodies: Vec<String>,
+    /// The settings of the deployed purge. In a copy, they still name the original's id.
+    pub purge: Option<serde_json::Value>,
+    /// Whether it is a copy that is not recorded yet, so that its running replays are the original's.
+    pub is_new_copy: bool,
+}
+
+/// What has happened to an outbox since its identity was recorded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// It has no id yet. If earlier releases gave its source folders in S3, any other place may be an original's.
+    FirstUse {
+        had_own_folders: bool,
+    },
+    /// It is the same outbox, with another name or in another place.
+    Update,
+    Copy,
+    /// It is treated as a copy, but remembers what may be its own past.
+    CopyOrMove,
+}
+
+impl Identity {
+    /// Since when it has used that place. An older object there belongs to another outbox, unless it is marked.
+    pub fn since_ms(&self, address: &str) -> Option<i64> {
+        let since = folders(address).rev().find_map(|folder| self.names.get(folder));
+        since.copied().unwrap_or(self.created_ms)
+    }
+
+    /// When it left that place, if that is the folder of an earlier name. A newer object there may be the next owner's.
+    pub fn until_ms(&self, address: &str) -> Option<i64> {
+        let (name, since) = folders(address).rev().find_map(|it| self.names.get_key_value(it))?;
+        let next = *self.names.values().filter(|later| *later > since).min()?;
+        next.filter(|_| self.source.as_ref() != Some(name))
+    }
+
+    /// Applies the change, and returns the places that no longer count as its own.
+    pub(super) fn apply(
+        &mut self,
+        change: Change,
+        source: Option<&str>,
+        now_ms: i64,
+    ) -> Vec<String> {
+        let mut disowned = match change {
+            Change::Update | Change::FirstUse { had_own_folders: false } => Vec::new(),
+            _ => self.doubt_places(source.filter(|_| source != self.source.as_deref())),
+        };
+        if let Change::Copy | Change::CopyOrMove = change {
+            self.unsure_ids.push(std::mem::take(&mut self.id));
+            self.names.clear();
+            self.source = None;
+            self.created_ms = Some(now_ms);
+            self.is_new_copy = true;
+        }
+        if change == Change::Copy {
+            self.unsure_ids.clear();
+            disowned = self.unsure_archives.drain(..).chain(self.unsure_bodies.drain(..)).collect();
+        }
+        if let Some(name) = source {
+            let since = if self.names.is_empty() { self.created_ms } else { Some(now_ms) };
+            self.names.entry(name.to_owned()).or_insert(since);
+            self.source = Some(name.to_owned());
+        }
+        disowned
+    }
+
+    /// Makes the places unsure and returns them. It spares the new source's folders, which an earlier release may have used already.
+    fn doubt_places(&mut self, new_source: Option<&str>) -> Vec<String> {
+        let is_doubted =
+            |it: &mut String| new_source.is_none() || folders(it).next_back() != new_source;
+        let archives: Vec<_> = self.archives.extract_if(.., is_doubted).collect();
+        let bodies: Vec<_> = self.bodies.extract_if(.., is_doubted).collect();
+        self.unsure_archives.extend_from_slice(&archives);
+        self.unsure_bodies.extend_from_slice(&bodies);
+        [archives, bodies].concat()
+    }
+}
+
+fn folders(address: &str) -> impl DoubleEndedIterator<Item = &str> {
+    address.splitn(4, '/').nth(3).unwrap_or_default().split('/')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outbox_owns_a_folder_only_while_it_has_that_name() {
+        let mut identity = Identity::default();
+        identity.apply(Change::FirstUse { had_own_folders: true }, Some("acme"), 1);
+        identity.apply(Change::Update, Some("globex"), 2);
+        assert_eq!(
+            ["s3://b/acme", "s3://b/globex"].map(|it| identity.until_ms(it)),
+            [Some(2), None]
+        );
+        identity.apply(Change::Update, Some("acme"), 3);
+        assert_eq!(identity.until_ms("s3://b/acme"), None);
+        let places = ["s3://b/acme", "s3://b/acme/globex", "s3://b/globex/day", "s3://globex"];
+        assert_eq!(places.map(|it| identity.since_ms(it)), [None, Some(2), Some(2), None]);
+    }
+
+    #[test]
+    fn another_names_folder_from_an_earlier_release_is_unsure() {
+        let archives = vec!["s3://b/acme".to_owned(), "s3://b/sandbox".to_owned()];
+        let mut identity = Identity { archives, ..Identity::default() };
+        let disowned =
+            identity.apply(Change::FirstUse { had_own_folders: true }, Some("sandbox"), 1);
+        assert_eq!(identity.archives, ["s3://b/sandbox"]);
+        assert_eq!([disowned, identity.unsure_archives], [["s3://b/acme"]; 2]);
+    }
+}

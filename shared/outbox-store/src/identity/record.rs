@@ -1,0 +1,169 @@
+//! Reads and writes the identity and the places. A reader sees the identity that the next writer will record.
+
+use std::sync::PoisonError;
+use std::time::{Duration, SystemTime};
+
+use tokio_postgres::types::{Json, Type};
+use uuid::Uuid;
+
+use super::history::{Change, Identity};
+use super::sighting::{Refused, Sighting};
+use crate::error::Error;
+use crate::store::Store;
+
+/// How long a relay relies on a check. It is longer than a turn.
+const RELY_FOR: Duration = Duration::from_secs(2);
+
+/// A try fails only if somebody else has just recorded a change.
+const TRIES: usize = 3;
+
+#[doc(hidden)]
+#[allow(clippy::missing_errors_doc, reason = "each fails as `check_version` does")]
+impl Store {
+    /// Checks the outbox, and returns its identity as [`Store::adopt`] would leave it. It writes nothing.
+    pub async fn identity(&self) -> Result<Identity, Error> {
+        for _ in 0..TRIES {
+            let (seen, change) = self.check().await?;
+            if let Some((identity, _)) = self.history_after(&seen, change).await? {
+                return Ok(identity);
+            }
+        }
+        Err(self.keeps_changing().await)
+    }
+
+    /// Checks the outbox, and records a first use, a move, a new name or a copy. A read-only database is only checked.
+    pub async fn adopt(&self) -> Result<(), Error> {
+        self.adopted_id().await.map(drop)
+    }
+
+    /// Calls [`Store::adopt`] unless that has just succeeded.
+    pub async fn adopt_unless_recent(&self) -> Result<(), Error> {
+        let age = self.last_adopted().and_then(|(at, _)| at.elapsed().ok());
+        if age.is_some_and(|age| age < RELY_FOR) { Ok(()) } else { self.adopt().await }
+    }
+
+    /// Like [`Store::adopt`], but it confirms a swap. A logical subscriber is only checked, because it gets its identity from its publisher.
+    pub async fn adopt_after_migration(&self, is_dry_run: bool) -> Result<(), Error> {
+        let rows = self.query(include_str!("is_subscriber.sql"), &[]).await?;
+        if is_dry_run || rows[0].get("is_subscriber") {
+            return self.check_version().await;
+        }
+        Self { confirms_swap: true, ..self.clone() }.adopt().await
+    }
+
+    /// When [`Store::adopt`] last succeeded, and the outbox as it left it.
+    pub fn last_adopted(&self) -> Option<(SystemTime, Sighting)> {
+        self.adopted.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Records an archive before an object goes there. Returns the id that marks the objects.
+    pub async fn record_archive(&self, address: &str) -> Result<Uuid, Error> {
+        self.record_place("archive", address).await
+    }
+
+    /// The same for a place for large bodies.
+    pub async fn record_bodies(&self, address: &str) -> Result<Uuid, Error> {
+        self.record_place("bodies", address).await
+    }
+
+    /// Records the settings of the deployed purge. Call [`Store::adopt`] first.
+    pub async fn record_purge(&self, settings: &serde_json::Value) -> Result<(), Error> {
+        let params = [(settings as _, Type::JSONB)];
+        self.guarded([(include_str!("record_purge.sql"), &params)]).await.map(drop)
+    }
+
+    async fn record_place(&self, kind: &str, address: &str) -> Result<Uuid, Error> {
+        let id = self.adopted_id().await?;
+        let params = [(&kind as _, Type::TEXT), (&address as _, Type::TEXT)];
+        self.guarded([(include_str!("record_place.sql"), &params)]).await?;
+        id.ok_or(Error::ReadOnly)
+    }
+
+    /// `None` if there is a change that a read-only database can't record.
+    async fn adopted_id(&self) -> Result<Option<Uuid>, Error> {
+        for _ in 0..=TRIES {
+            let (seen, change) = Box::pin(self.check()).await?;
+            let Some(change) = change else {
+                let id = seen.id;
+                let adopted = Some((SystemTime::now(), seen));
+                *self.adopted.lock().unwrap_or_else(PoisonError::into_inner) = adopted;
+                return Ok(id);
+            };
+            match Box::pin(self.try_to_record(&seen, change)).await {
+                Err(Error::ReadOnly) => return Ok(None),
+                tried => tried?,
+            }
+        }
+        Err(self.keeps_changing().await)
+    }
+
+    /// It does nothing if somebody else has changed the identity since it was `seen`.
+    async fn try_to_record(&self, seen: &Sighting, change: Change) -> Result<(), Error> {
+        let Some((new, disowned)) = self.history_after(seen, Some(change)).await? else {
+            return Ok(());
+        };
+        let id = if new.id.is_nil() { Uuid::new_v4() } else { new.id };
+        let [old_source, source] =
+            [&seen.source, &new.source].map(|it| it.as_deref().map(str::as_bytes));
+        let unsure = [new.unsure_archives, new.unsure_bodies].concat();
+        let params = [
+            (&seen.id as _, Type::UUID),
+            (&old_source as _, Type::BYTEA),
+            (&id as _, Type::UUID),
+            (&source as _, Type::BYTEA),
+            (&seen.here.server as _, Type::TEXT),
+            (&seen.here.database_oid as _, Type::OID),
+            (&seen.here.schema.as_bytes() as _, Type::BYTEA),
+            (&seen.here.table_oid as _, Type::OID),
+            (&new.created_ms as _, Type::INT8),
+            (&Json(&new.names) as _, Type::JSONB),
+            (&new.unsure_ids as _, Type::UUID_ARRAY),
+            (&disowned as _, Type::TEXT_ARRAY),
+            (&unsure as _, Type::TEXT_ARRAY),
+        ];
+        let [rows] = self.guarded([(include_str!("record_identity.sql"), &params)]).await?;
+        let is_recorded = rows[0].get::<_, Option<bool>>("recorded").ok_or(Error::ReadOnly)?;
+        let former_source = seen.source.as_deref();
+        if is_recorded && new.is_new_copy {
+            tracing::info!(former_source, "the outbox is a copy, and got an id of its own");
+        } else if is_recorded && former_source.is_some() && old_source != source {
+            tracing::info!(former_source, "the outbox has a new source name");
+        }
+        Ok(())
+    }
+
+    /// The identity after that change, and the places that it disowns. `None` if the id is no longer the one that was `seen`.
+    async fn history_after(
+        &self,
+        seen: &Sighting,
+        change: Option<Change>,
+    ) -> Result<Option<(Identity, Vec<String>)>, Error> {
+        // A source whose table is locked must not hold its connection for long.
+        let short_limits = self.source.as_ref().map(|_| include_str!("../relay/short_limits.sql"));
+        let files = short_limits.into_iter().chain([include_str!("identity_history.sql")]);
+        let statements: Vec<_> = files.map(|file| (file, &[][..])).collect();
+        let rows = self.guarded_all(&statements).await?.pop().unwrap_or_default();
+        let row = &rows[0];
+        let mut identity = Identity {
+            id: seen.id.unwrap_or_default(),
+            source: seen.source.clone(),
+            created_ms: row.get("created_ms"),
+            names: row.try_get::<_, Json<_>>("names")?.0,
+            archives: row.try_get("archives")?,
+            bodies: row.try_get("bodies")?,
+            unsure_ids: row.try_get("unsure_ids")?,
+            unsure_archives: row.try_get("unsure_archives")?,
+            unsure_bodies: row.try_get("unsure_bodies")?,
+            purge: row.try_get("purge")?,
+            is_new_copy: false,
+        };
+        let disowned = change.map(|it| identity.apply(it, self.source_name(), row.get("now_ms")));
+        let is_current = row.get::<_, Option<Uuid>>("id") == seen.id;
+        Ok(is_current.then(|| (identity, disowned.unwrap_or_default())))
+    }
+
+    async fn keeps_changing(&self) -> Error {
+        let problem = "other programs keep changing whose outbox this is; give them all the same OUTBOX_SOURCES";
+        self.refuse(Refused { problem: problem.to_owned(), is_transient: true }).await
+    }
+}

@@ -1,0 +1,6 @@
+-- outbox.record_place
+-- Record a place in S3.
+--   $1 text archive or bodies
+--   $2 text its address
+-- Returns nothing.
+SELECT FROM outbox.record_place($1::text, $2::text)

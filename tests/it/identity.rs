@@ -1,0 +1,167 @@
+//! An outbox knows whose it is, and where its data went.
+
+mod copies;
+mod places;
+mod rivals;
+
+use outbox_tests::endpoint::Endpoint;
+use outbox_tests::proxy::Proxy;
+use outbox_tests::{Database, Function, Process, eventually};
+use serde_json::json;
+use url::Url;
+use uuid::Uuid;
+
+use crate::function::MINUTE;
+use crate::function::sources::{add_tenant, enqueue, for_sources, n_unsent, tenants};
+
+const ARCHIVE: &str = "s3://my-bucket/archive/acme";
+
+/// A catalogue, and its tenants' topics.
+struct Fleet {
+    db: Database,
+    endpoint: Endpoint,
+}
+
+/// What an outbox has recorded.
+#[derive(Debug, PartialEq, Eq)]
+struct Past {
+    id: Uuid,
+    archives: Vec<String>,
+    unsure_ids: Vec<Uuid>,
+    unsure_archives: Vec<String>,
+}
+
+impl Fleet {
+    async fn unused(names: &[&str]) -> Self {
+        Self { db: tenants(names).await, endpoint: Endpoint::start() }
+    }
+
+    /// Its source acme has an id and an archive.
+    async fn with_acme() -> (Self, Past) {
+        let fleet = Self::unused(&["acme"]).await;
+        fleet.drain("acme").await;
+        fleet.db.run(&format!("SELECT acme.record_place('archive', '{ARCHIVE}')")).await;
+        let acme = past(&fleet.db, "acme").await;
+        (fleet, acme)
+    }
+
+    /// Replaces the list. Each source is a name, a database and a schema.
+    async fn list(&self, sources: &[(&str, &Database, &str)]) {
+        self.db.run("DELETE FROM public.tenant").await;
+        for (name, db, schema) in sources {
+            let sql = "INSERT INTO public.tenant (name, database, schema) VALUES ($1, $2, $3)";
+            self.db.client.execute(sql, &[name, &db.name(), schema]).await.unwrap();
+        }
+    }
+
+    /// Runs the program, expects that exit code, and returns the output on one line.
+    async fn outbox(&self, args: &str, code: i32) -> String {
+        self.outbox_as(&self.db.url(), args, code).await
+    }
+
+    async fn outbox_as(&self, url: &str, args: &str, code: i32) -> String {
+        let mut command = for_sources("outbox", url, &self.endpoint, None);
+        command.args(args.split(' '));
+        let ended = Process::start(command).ended().await;
+        assert_eq!(ended.code, Some(code), "{args}: {}", ended.output);
+        ended.output.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    async fn drain(&self, source: &str) {
+        let url = self.db.url_as("outbox_relay").await;
+        self.outbox_as(&url, &format!("relay --until-drained --source {source}"), 0).await;
+    }
+
+    async fn function(&self, name: &str, role: &str) -> Function {
+        Function::start(for_sources(name, &self.db.url_as(role).await, &self.endpoint, None)).await
+    }
+
+    /// A second address of the server.
+    async fn proxy(&self) -> Proxy {
+        Proxy::to(format!("127.0.0.1:{}", Url::parse(&self.db.url()).unwrap().port().unwrap()))
+            .await
+    }
+}
+
+impl Past {
+    #[track_caller]
+    fn assert_has_nothing_of(&self, original: &Self) {
+        assert_ne!(self.id, original.id);
+        assert_eq!(
+            self.archives.len() + self.unsure_ids.len() + self.unsure_archives.len(),
+            0,
+            "{self:?}"
+        );
+    }
+}
+
+async fn past(db: &Database, schema: &str) -> Past {
+    let sql =
+        format!("SELECT id, archives, unsure_ids, unsure_archives FROM {schema}.identity_history");
+    let row = db.client.query_one(&sql, &[]).await.unwrap();
+    Past {
+        id: row.get(0),
+        archives: row.get(1),
+        unsure_ids: row.get(2),
+        unsure_archives: row.get(3),
+    }
+}
+
+#[tokio::test]
+async fn a_renamed_source_keeps_its_past_and_the_next_owner_of_its_name_gets_none() {
+    let (fleet, acme) = Fleet::with_acme().await;
+    fleet.db.run("ALTER SCHEMA acme RENAME TO globex").await;
+    fleet.list(&[("globex", &fleet.db, "globex")]).await;
+    add_tenant(&fleet.db, "acme").await;
+    fleet.drain("acme").await;
+    fleet.outbox("migrate --source globex", 0).await;
+    assert_eq!(past(&fleet.db, "globex").await, acme);
+    assert_eq!(fleet.db.value::<Vec<u8>>("SELECT source FROM globex.identity").await, b"globex");
+    past(&fleet.db, "acme").await.assert_has_nothing_of(&acme);
+}
+
+#[tokio::test]
+async fn two_sources_that_swap_their_names_wait_for_migrate_and_keep_their_own_pasts() {
+    let (fleet, acme) = Fleet::with_acme().await;
+    add_tenant(&fleet.db, "globex").await;
+    let relay = fleet.function("relay", "outbox_relay").await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap();
+    let globex = past(&fleet.db, "globex").await;
+    fleet.list(&[("acme", &fleet.db, "globex"), ("globex", &fleet.db, "acme")]).await;
+    enqueue(&fleet.db, "acme", 1).await;
+    assert!(relay.invoke(&json!({}), MINUTE).await.is_err());
+    for args in ["status", "migrate --check"] {
+        let said = fleet.outbox(&format!("{args} --source acme"), 1).await;
+        assert!(said.contains("new name with `outbox --source acme migrate`"), "{said}");
+    }
+    assert_eq!(n_unsent(&fleet.db, "acme").await, 1);
+    fleet.outbox("migrate", 0).await;
+    let report = relay.invoke(&json!({}), MINUTE).await.unwrap();
+    assert_eq!([&report["dispatched"], &report["sources_unvisited"]], [1, 0]);
+    assert_eq!(fleet.endpoint.accepted()[0].attributes["outbox_source"].1, "globex");
+    assert_eq!([past(&fleet.db, "acme").await, past(&fleet.db, "globex").await], [acme, globex]);
+}
+
+#[tokio::test]
+async fn a_usual_visit_reads_the_version_and_the_identity_in_one_round_trip() {
+    let (fleet, _) = Fleet::with_acme().await;
+    let proxy = fleet.proxy().await;
+    fleet.db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;
+    let relay = fleet.function("relay", "outbox_relay").await;
+    proxy.record();
+    for n_messages in [0, 1] {
+        // A visit that stalls for seconds checks again.
+        let visit = async || {
+            enqueue(&fleet.db, "acme", n_messages).await;
+            let n_earlier = proxy.steps().len();
+            relay.invoke(&json!({}), MINUTE).await.unwrap();
+            let steps = proxy.steps().split_off(n_earlier);
+            (steps.iter().filter(|it| *it == "check_version").count() == 1).then_some(())
+        };
+        eventually("a visit with one check", visit).await;
+    }
+    assert_eq!(n_unsent(&fleet.db, "acme").await, 0);
+    let rare = "schema_version sighting former_home identity_history record_identity record_place";
+    let steps = proxy.steps();
+    assert!(rare.split(' ').all(|name| steps.iter().all(|step| step != name)), "{steps:?}");
+}

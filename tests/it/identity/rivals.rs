@@ -1,0 +1,114 @@
+//! Two sources that lead to one outbox.
+
+use outbox_tests::proxy::{Proxy, Way};
+use outbox_tests::{Process, eventually};
+use serde_json::json;
+
+use super::{Fleet, past};
+use crate::function::MINUTE;
+use crate::function::sources::{enqueue, for_sources, n_unsent};
+
+const SAME: &str = "leads to the same outbox as the source";
+
+/// Lists the source `twin`, at a second address of the server. `schema` is SQL.
+async fn add_twin(fleet: &Fleet, schema: &str) -> Proxy {
+    let proxy = fleet.proxy().await;
+    fleet
+        .db
+        .run(&format!("INSERT INTO public.tenant VALUES ('twin', {schema}, {})", proxy.port))
+        .await;
+    proxy
+}
+
+#[tokio::test]
+async fn every_program_refuses_a_second_address_of_an_outbox_and_serves_the_first() {
+    let (fleet, acme) = Fleet::with_acme().await;
+    let _proxy = add_twin(&fleet, "'acme'").await;
+    enqueue(&fleet.db, "acme", 1).await;
+    let traces = "SELECT (SELECT count(*) FROM acme.audit) + (SELECT count(*) FROM acme.run)";
+    let n_traces: i64 = fleet.db.value(traces).await;
+    for args in [
+        "status",
+        "doctor --as admin",
+        "migrate",
+        "relay --source twin",
+        "relay --source twin --until-drained",
+        "list --source twin",
+        "purge --source twin",
+        "purge --source twin --dry-run",
+        "pause --source twin --reason r",
+        "resume --source twin --reason r",
+        "enqueue --source twin --file /dev/null",
+        "replay --source twin --list",
+        "erase --source twin --group g --reason r --yes",
+    ] {
+        let said = fleet.outbox(args, 1).await;
+        assert!(said.contains(&format!("twin {SAME} acme")), "{args}: {said}");
+    }
+    let admin = fleet.function("admin", "outbox_admin").await;
+    let pause = json!({"command": "pause", "reason": "r", "source": "twin"});
+    assert_eq!(admin.invoke(&pause, MINUTE).await.unwrap_err()["errorType"], "wrong_source");
+    assert_eq!(fleet.db.value::<i64>(traces).await, n_traces);
+
+    let relay = fleet.function("relay", "outbox_relay").await;
+    let report = relay.invoke(&json!({}), MINUTE).await.unwrap();
+    assert_eq!([&report["dispatched"], &report["sources_unvisited"]], [1, 1]);
+    assert_eq!(fleet.endpoint.accepted()[0].attributes["outbox_source"].1, "acme");
+    assert_eq!(past(&fleet.db, "acme").await, acme);
+}
+
+#[tokio::test]
+async fn two_addresses_of_an_unused_outbox_are_noticed_without_a_write() {
+    let fleet = Fleet::unused(&["acme"]).await;
+    let _proxy = add_twin(&fleet, "'acme'").await;
+    for args in ["status", "doctor --as admin"] {
+        let said = fleet.outbox(args, 1).await;
+        assert!(said.contains(SAME), "{args}: {said}");
+    }
+    assert_eq!(fleet.db.value::<i64>("SELECT count(*) FROM acme.identity").await, 0);
+}
+
+#[tokio::test]
+async fn no_row_takes_the_main_outbox_through_a_second_address() {
+    let fleet = Fleet::unused(&[]).await;
+    let _proxy = add_twin(&fleet, "NULL").await;
+    enqueue(&fleet.db, "outbox", 1).await;
+    let said = fleet.outbox("relay --until-drained --source twin", 1).await;
+    assert!(said.contains("is NULL or empty"), "{said}");
+
+    fleet.db.run("UPDATE public.tenant SET schema = 'outbox', database = current_database()").await;
+    fleet.db.run("INSERT INTO public.tenant VALUES ('default')").await;
+    let said = fleet.outbox("relay --until-drained --source twin", 1).await;
+    assert!(said.contains(&format!("{SAME} default")), "{said}");
+    fleet.drain("default").await;
+    assert_eq!(fleet.endpoint.accepted()[0].attributes["outbox_source"].1, "default");
+}
+
+#[tokio::test]
+async fn an_outbox_keeps_its_source_while_that_source_cannot_be_reached() {
+    let (fleet, _) = Fleet::with_acme().await;
+    let proxy = fleet.proxy().await;
+    proxy.way(Way::Closed);
+    fleet.db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;
+    fleet.db.run("INSERT INTO public.tenant VALUES ('twin', 'acme')").await;
+    let said = fleet.outbox("relay --until-drained --source twin", 3).await;
+    assert!(said.contains("has recorded the source acme"), "{said}");
+}
+
+#[tokio::test]
+async fn a_running_relay_of_one_source_stops_sending_when_its_outbox_gets_another() {
+    let (fleet, _) = Fleet::with_acme().await;
+    let mut command = for_sources("outbox", &fleet.db.url(), &fleet.endpoint, None);
+    command.args(["relay", "--source", "acme"]);
+    let relay = Process::start(command);
+    eventually("the start", async || relay.logged("relay started")).await;
+    fleet.list(&[("globex", &fleet.db, "acme")]).await;
+    fleet.drain("globex").await;
+    let is_refused = async || {
+        enqueue(&fleet.db, "acme", 1).await;
+        relay.output().contains("acme has changed in OUTBOX_SOURCES").then_some(())
+    };
+    eventually("the refusal", is_refused).await;
+    assert!(n_unsent(&fleet.db, "acme").await > 0);
+    assert_eq!(fleet.db.value::<Vec<u8>>("SELECT source FROM acme.identity").await, b"globex");
+}
