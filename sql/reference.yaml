@@ -19,6 +19,10 @@ Definers:
   enqueue_probe: Operators may not enqueue. This inserts one test message for `outbox verify`, and takes no arguments.
   enqueued_in_transaction: Producers may not read payloads. This shows a test only the messages of its own transaction.
   erase: No role may change a payload. This empties those of sent and dead messages, with an audit row.
+  erase_keys: No role may change a message's group, correlation id or trace context. This does so only in erased messages.
+  erase_mentions: Operators may not edit the audit. This only replaces a group or correlation id whose erasure is in the audit.
+  erase_samples: Only the owner may run `ANALYZE`, which replaces the samples of erased text in `pg_stats`.
+  finish_erasure: Operators may not edit the audit. This only removes an erasure's mark `unfinished`.
   has_other_type: Producers may not read a message's type. This says only whether a repeated message id has another one.
   lock_destination: Producers may not read `outbox.destination`, which says where commit order is on.
   lock_groups: Producers may not read `outbox.destination`, which says where commit order is on.
@@ -26,9 +30,13 @@ Definers:
   move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
+  note_place: No role may write `outbox.place`, but the places that earlier releases record must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
+  record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it.
+  record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds a place.
+  record_purge: No role may write `outbox.identity`. This changes only the purge's settings.
   record_run: Programs may not edit the history in `outbox.run`. This records one run, and deletes only old or idle ones.
   reroute: Operators may not change a message's destination. This changes it together with an audit row.
   start_replay: Operators may not write `outbox.replay`, so that each replay has its audit row.
@@ -36,6 +44,7 @@ Definers:
 
 # For each trigger: why it exists.
 Triggers:
+  destination_names_place: Earlier relays record only their latest place for large bodies. It keeps each one in `outbox.place`.
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
   message_deleted: The purge needs `DELETE`, and a grant can't limit that to finished messages. It lets only the owner delete an unsent one.
   message_inserted: A plain `INSERT` must give a row that the relay can handle. It checks the row, and fills in the message id, size and padding.
@@ -43,3 +52,4 @@ Triggers:
   message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.
   message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules.
   message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.
+  run_names_place: Earlier purges record their archive only in a run, which is deleted after a week. It keeps the archive in `outbox.place`.

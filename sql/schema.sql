@@ -1,22 +1,31 @@
 -- Installs the outbox in one statement, so it succeeds or changes nothing. It does nothing where the outbox is up to date.
+-- In a schema that was renamed or copied, it recreates the functions and triggers, and keeps the data and the grants.
 -- Run it as the role that is to own the outbox, in a transaction or not.
 --
 -- The parts between "begin" and "end" are copies. Maintainers edit the files that they name, and run `make schema`.
 DO $install$
 DECLARE
     messages_before text := current_setting('client_min_messages');
+    timeout_before  text := current_setting('lock_timeout');
+    is_new          boolean := to_regprocedure('outbox.schema_version()') IS NULL;
 BEGIN
 
 IF current_setting('server_encoding') <> 'UTF8' THEN
     RAISE EXCEPTION 'the database has the encoding %, but the outbox needs UTF8', current_setting('server_encoding');
 END IF;
-IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
-    IF outbox.schema_version() < 20 THEN
-        RAISE object_not_in_prerequisite_state USING
-            MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
-            HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', outbox.schema_version());
-    END IF;
-    RETURN;
+IF NOT is_new THEN
+    BEGIN
+        IF outbox.schema_version() < 20 THEN
+            RAISE object_not_in_prerequisite_state USING
+                MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
+                HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', outbox.schema_version());
+        END IF;
+        RETURN;
+    EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
+        IF outbox.installed_version() <> 20 THEN
+            RAISE;
+        END IF;
+    END;
 ELSIF to_regclass('outbox.message') IS NOT NULL THEN
     RAISE duplicate_table USING MESSAGE = 'the table outbox.message exists, but not the function outbox.schema_version()',
         HINT = 'Use another schema. Or, if this is an outbox of version N, run: '
@@ -29,6 +38,8 @@ IF to_regnamespace(quote_ident((parse_ident('outbox.message'))[1])) IS NULL THEN
     CREATE SCHEMA outbox;
     COMMENT ON SCHEMA outbox IS 'Transactional outbox: messages waiting to be published, and what became of them.';
 END IF;
+
+IF is_new THEN
 
 -- begin sql/schema/roles.sql
 -- The outbox's four roles, which all databases of a server share. Creating them needs CREATEROLE.
@@ -307,326 +318,256 @@ END
 $compression$;
 -- end sql/schema/storage.sql
 
--- begin sql/schema/insert.sql
--- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
+-- begin sql/schema/views.sql
+-- Views for people.
 
--- It has the owner's rights, because a producer may not read a message's type.
-CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
-AS $function$
-    SELECT EXISTS (
-        SELECT FROM outbox.message AS m
-        WHERE m.message_id = has_other_type.message_id
-          AND m.destination = has_other_type.destination COLLATE "C"
-          AND m.message_type <> has_other_type.message_type COLLATE "C"
-    )
-$function$;
-COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
+CREATE OR REPLACE VIEW outbox.message_status AS
+SELECT
+    id,
+    message_id,
+    destination,
+    message_type,
+    message_group,
+    CASE
+        WHEN dispatched_at IS NOT NULL THEN 'dispatched'
+        WHEN dead_at IS NOT NULL THEN 'dead'
+        WHEN locked_until > now() THEN 'claimed'
+        ELSE 'pending'
+    END AS status,
+    attempts,
+    created_at,
+    available_at,
+    locked_until,
+    claimed_by,
+    dispatched_at,
+    dead_at,
+    dead_reason,
+    last_error_code,
+    last_error,
+    correlation_id
+FROM outbox.message;
+COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claimed, dispatched or dead.';
 
-CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
-LANGUAGE plpgsql
-AS $function$
-DECLARE
-    first_id bigint;
-    problem  text;
-    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
+CREATE OR REPLACE VIEW outbox.dead_letter AS
+SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
+       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group
+FROM outbox.message
+WHERE dead_at IS NOT NULL;
+COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';
+
+CREATE OR REPLACE VIEW outbox.backlog AS
+SELECT
+    destination,
+    count(*) FILTER (WHERE class = 'due') AS due,
+    count(*) FILTER (WHERE class = 'retrying') AS retrying,
+    count(*) FILTER (WHERE class = 'scheduled') AS scheduled,
+    count(*) FILTER (WHERE class = 'claimed') AS claimed,
+    count(*) FILTER (WHERE class = 'dead') AS dead,
+    coalesce(extract(epoch FROM now() - min(due_since) FILTER (WHERE due_since <= now())), 0)::double precision
+        AS oldest_due_seconds,
+    EXISTS (
+        SELECT FROM outbox.destination AS state
+        WHERE state.name IN (kept.destination, '*')
+          AND state.paused_at IS NOT NULL
+    ) AS paused,
+    EXISTS (
+        SELECT FROM outbox.destination AS state
+        WHERE state.name = kept.destination
+          AND state.breaker_opened_at IS NOT NULL
+    ) AS breaker_open,
+    count(*) FILTER (WHERE holds_group) AS held_groups,
+    coalesce(sum(behind.n_messages) FILTER (WHERE holds_group), 0)::bigint AS held
+FROM (
+    SELECT destination, message_group, id, holds_group,
+           CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class,
+           created_at AS due_since
+    FROM outbox.message
+    WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
+    UNION ALL
+    SELECT destination, message_group, id, holds_group,
+           CASE
+               WHEN locked_until > now() THEN 'claimed'
+               WHEN available_at IS NULL OR available_at <= now() THEN 'due'
+               WHEN first_failed_at IS NOT NULL THEN 'retrying'
+               ELSE 'scheduled'
+           END AS class,
+           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since
+    FROM outbox.message
+    WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
+    UNION ALL
+    SELECT destination, message_group, id, holds_group, 'dead' AS class, NULL AS due_since
+    FROM outbox.message
+    WHERE dead_at IS NOT NULL
+) AS kept
+LEFT JOIN LATERAL (
+    SELECT count(*) AS n_messages
+    FROM outbox.message AS m
+    WHERE kept.holds_group
+      AND m.destination = kept.destination
+      AND m.message_group = kept.message_group
+      AND m.id > kept.id
+      AND m.dispatched_at IS NULL
+      AND m.dead_at IS NULL
+) AS behind ON true
+GROUP BY destination;
+COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
+
+-- Earlier releases offered the next two.
+CREATE OR REPLACE VIEW outbox.message_with_payload AS
+SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate,
+       headers, payload, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
+       claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, message_id_generated
+FROM outbox.message;
+COMMENT ON VIEW outbox.message_with_payload IS 'Kept for queries written for schema version 15. Read outbox.message instead.';
+
+-- The subquery makes the view read-only. Otherwise a DELETE that was written for the old table would delete messages.
+CREATE OR REPLACE VIEW outbox.payload AS
+SELECT id, payload FROM (SELECT id, payload FROM outbox.message) AS read_only;
+COMMENT ON VIEW outbox.payload IS 'Kept for queries and programs written for schema version 15. Read outbox.message instead.';
+-- end sql/schema/views.sql
+
+ELSE
+
+-- begin sql/upgrade/lock.sql
+-- Takes a migration's locks at the start of its transaction. Producers queue behind a lock that is waiting, so each try is short,
+-- and they catch up between tries. After ten tries it fails with 55P03.
+DO $lock$
 BEGIN
-    -- EXECUTE, because a plan kept from when the table was empty would scan it.
-    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
-    IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
-        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
-            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
-    END IF;
-
-    IF outbox.has_other_type(destination, message_id, message_type) THEN
-        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
-                          message_id, to_json(message_type), to_json(destination));
-        IF is_strict THEN
-            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
-        END IF;
-        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
-    END IF;
-    RETURN first_id;
-END
-$function$;
-COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
-
-CREATE OR REPLACE FUNCTION outbox.insert_message(
-    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
-    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
-) RETURNS bigint
-LANGUAGE plpgsql
-AS $function$
-#variable_conflict use_column
-DECLARE
-    enqueued_id bigint;
-BEGIN
-    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                     correlation_id, traceparent, tracestate, content_type)
-    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
-            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-    ON CONFLICT (message_id, destination) DO NOTHING
-    RETURNING m.id INTO enqueued_id;
-
-    IF enqueued_id IS NULL THEN
-        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
-    END IF;
-    RETURN enqueued_id;
-END
-$function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
-
--- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
-CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
-LANGUAGE plpgsql STABLE
-AS $function$
-BEGIN
-    IF (content_type IS NULL OR content_type ~* '^text/|[/+](json|xml) *(;|$)') AND headers -> 'content_transfer_encoding' IS NULL THEN
+    FOR try IN 1..10 LOOP
         BEGIN
-            payload := convert_from(bytes, 'UTF8');
-            IF content_type IS NULL THEN -- The default is JSON, so the cast must succeed.
-                payload := payload::json::text;
-            END IF;
-            -- complete_message could take the second kind of text for hex.
-            IF outbox.character_problem(payload) IS NULL AND NOT starts_with(payload, E'\\x') THEN
-                RETURN;
-            END IF;
-        EXCEPTION WHEN data_exception OR statement_too_complex THEN
-            NULL;
+            -- This lock blocks no producer. Autovacuum gives way to it after deadlock_timeout.
+            SET LOCAL lock_timeout = '3s';
+            LOCK TABLE outbox.message, outbox.destination, outbox.audit IN SHARE UPDATE EXCLUSIVE MODE;
+            SET LOCAL lock_timeout = '500ms';
+            LOCK TABLE outbox.message IN ACCESS EXCLUSIVE MODE;
+            SET LOCAL lock_timeout = '30ms';
+            LOCK TABLE outbox.destination, outbox.audit, outbox.dead_letter IN ACCESS EXCLUSIVE MODE;
+            RETURN;
+        EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+            PERFORM pg_sleep(0.5);
         END;
-    END IF;
-    payload := replace(encode(bytes, 'base64'), E'\n', '');
-    headers := coalesce(headers, '{}') || '{"content_transfer_encoding": "base64"}';
-    content_type := coalesce(content_type, 'application/octet-stream');
+    END LOOP;
+    RAISE lock_not_available USING MESSAGE = 'another transaction keeps the outbox locked: wait for it to end, then migrate again',
+        HINT = 'outbox status names the oldest open transaction.';
 END
-$function$;
-COMMENT ON FUNCTION outbox.encode_bytes IS 'Part of outbox.enqueue: the payload, headers and content type for bytes. Text stays text. Anything else becomes base64, with the header content_transfer_encoding.';
--- end sql/schema/insert.sql
+$lock$;
+-- end sql/upgrade/lock.sql
 
--- begin sql/schema/enqueue.sql
--- What producers call to enqueue one message. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+SET LOCAL lock_timeout = '3s';
+DELETE FROM outbox.relay_bookmark;
+DELETE FROM outbox.late_message;
 
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE plpgsql
+END IF;
+
+-- begin sql/schema/guard.sql
+-- Stops a schema that was renamed or copied from acting on the original, until `outbox migrate` has recreated its functions.
+--
+-- A function body in quotes names its schema as text, which a rename doesn't change. But Postgres binds a RETURN body, a parameter's
+-- default and a view to the objects themselves. Each way into the schema has one of these checks:
+--
+--   Most public functions   A RETURN body calls check_schema. What doesn't fit in one expression is in a function do_NAME.
+--   enqueue, lock_groups    A RETURN body allows no parameter of any type, and slows an unprepared call by 15%. So one default calls
+--                           check_schema, and the body calls check_caller in case that argument is given.
+--   Triggers                They compare TG_TABLE_SCHEMA.
+--   Programs                They call schema_version before any internal function.
+--
+-- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
+
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
+COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
+
+CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text
+LANGUAGE plpgsql IMMUTABLE
 AS $function$
 DECLARE
-    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
-    enqueued_id bigint;
+    actual text;
 BEGIN
-    IF refusal IS NOT NULL THEN
-        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    -- The quick test fails if the schema is in the search_path.
+    IF neighbour::text = quote_ident((parse_ident('outbox.message'))[1]) || '.installed_version()' THEN
+        RETURN actual; -- NULL. Returning a variable needs no expression.
     END IF;
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
+    actual := (pg_identify_object_as_address('pg_catalog.pg_proc'::regclass, neighbour, 0)).object_names[1];
+    IF actual <> (parse_ident('outbox.message'))[1] THEN
+        RAISE SQLSTATE 'OB003' USING MESSAGE = format(
+            'the outbox in schema %1$s was renamed or copied from %2$s: run `outbox migrate` for schema %1$s',
+            to_json(actual), to_json((parse_ident('outbox.message'))[1]));
     END IF;
-    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
-                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
+    RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
+COMMENT ON FUNCTION outbox.check_schema IS 'Raises the error OB003 if the schema was renamed or copied, so that its functions name another one. Otherwise it returns NULL.';
 
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload,
-                          CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
-                               ELSE to_jsonb(message_group) #>> '{}' END,
-                          message_id, headers, available_at, correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a message group that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
-                          correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of type json, whose text stays as it is.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
-                          correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                          correlation_id, traceparent, tracestate, encoded.content_type)
-    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
-
--- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
--- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
-DO $domain$
-BEGIN
-    CREATE DOMAIN outbox.fallback_text AS text;
-EXCEPTION WHEN duplicate_object THEN
-    NULL; -- An earlier migration has created it.
-END
-$domain$;
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
-
--- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
-CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
-    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE plpgsql
+-- A copy's function calls the original's check_caller, which must find out where its caller is. PG_ROUTINE_OID needs Postgres 16.
+CREATE OR REPLACE FUNCTION outbox.check_caller(witness anyarray) RETURNS text
+LANGUAGE plpgsql IMMUTABLE
 AS $function$
 DECLARE
-    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
-    enqueued_id bigint;
+    own_name   CONSTANT text := (parse_ident('outbox.message'))[1];
+    own        CONSTANT regnamespace := to_regnamespace(quote_ident(own_name));
+    frame      CONSTANT text := '"?(enqueue|enqueue_strict|enqueue_many|lock_groups)"?[(]"?(text|jsonb)"?[[,]';
+    caller     regnamespace;
+    stack      text COLLATE "C";
+    copy       record;
+    statements text;
+    own_call   text;
+    copys_call text;
 BEGIN
-    IF refusal IS NOT NULL THEN
-        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    -- The witness got its type when this session compiled the caller, so it shows a rename since then. Callers wrap it in
+    -- CASE WHEN false, which makes it a constant.
+    caller := to_regnamespace((pg_identify_object('pg_catalog.pg_type'::regclass, pg_typeof(witness), 0)).schema);
+
+    -- The call stack has the name that the caller had then. The words around it depend on the server's language.
+    IF caller = own THEN
+        GET DIAGNOSTICS stack = PG_CONTEXT;
+        caller := to_regnamespace((regexp_match(stack, '((("[^"]*")+|[a-z0-9_]+)[.])?' || frame, 'n'))[2]);
     END IF;
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
+
+    -- That name lacks a schema that was in the search_path. Then a copy that still names this schema counts as the caller if a
+    -- calling statement names it, or if neither those statements nor the search_path lead here.
+    IF caller IS NULL THEN
+        FOR copy IN
+            SELECT n.oid, n.nspname
+            FROM pg_catalog.pg_proc AS f
+            JOIN pg_catalog.pg_namespace AS n ON n.oid = f.pronamespace
+            WHERE f.proname = 'check_schema' AND n.oid <> own
+              AND strpos(replace(f.prosrc, '"', ''), replace('''outbox.message''', '"', '')) > 0
+        LOOP
+            -- The statements follow the caller's frame. Each text becomes lower-case words, with a space before each.
+            SELECT words[1], words[2], words[3] INTO statements, own_call, copys_call
+            FROM (SELECT array_agg(regexp_replace(' ' || lower(replace(phrase, '"', '')), E'[^a-z0-9_.\\u0080-\\U0010FFFF]+', ' ', 'g')) AS words
+                  FROM unnest(ARRAY[concat(array_to_string((regexp_split_to_array(stack, frame))[2:], ' '), ' ', current_query()),
+                                    own_name || '.enqueue', copy.nspname || '.enqueue']) AS phrase) AS plain;
+            IF strpos(statements, copys_call) > 0
+               OR NOT pg_function_is_visible('outbox.check_caller'::regproc)
+                  AND (strpos(statements, own_call) = 0 OR statements ~ ' enqueue(_strict|_many)? ')
+            THEN
+                caller := copy.oid;
+            END IF;
+        END LOOP;
     END IF;
-    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
-                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+
+    IF caller <> own THEN
+        RAISE SQLSTATE 'OB003' USING MESSAGE = format(
+            'the outbox in schema %1$s was renamed or copied from %2$s: run `outbox migrate` for schema %1$s',
+            to_json((parse_ident(caller::text))[1]), to_json(own_name));
+    END IF;
+    RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+COMMENT ON FUNCTION outbox.check_caller IS 'Raises the error OB003 if a function of a copied schema has called it. Otherwise it returns NULL.';
+-- end sql/schema/guard.sql
 
-CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
-    destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                                 correlation_id, traceparent, tracestate, encoded.content_type)
-    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
-$function$;
-COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue_strict for a payload of bytes.';
+-- begin sql/schema/version.sql
+-- What every program checks at its start. The version's number is in guard.sql.
 
--- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
-CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
-LANGUAGE plpgsql STABLE SET timezone = 'UTC'
-AS $function$
-DECLARE
-    -- As for a message group, a JSON string loses its quotes, and a char(n) its padding.
-    key_text CONSTANT text := CASE WHEN rtrim(to_jsonb(key) #>> '{}') = key::text THEN key::text ELSE to_jsonb(key) #>> '{}' END;
-    hash     bytea := substr(sha256(convert_to(message_type || E'\n' || key_text, 'UTF8')), 1, 16);
-BEGIN
-    IF hash IS NULL THEN -- For a NULL, enqueue would draw a random id, and a retry would add the message again.
-        RAISE invalid_parameter_value USING MESSAGE = 'no message id: the type or the key is NULL',
-            HINT = $$For example message_id_for('order.placed.v1', 42)$$;
-    END IF;
-    hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
-    hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
-    RETURN encode(hash, 'hex')::uuid;
-END
-$function$;
-COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key, such as an order''s id. The same arguments always give the same id.';
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.installed_version() END;
+COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
-CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
-LANGUAGE sql STABLE ROWS 1
-AS $function$
-    SELECT m.id FROM outbox.message AS m WHERE m.message_id = ids_of.message_id
-$function$;
-COMMENT ON FUNCTION outbox.ids_of IS 'The ids of the rows with this message id: one for each destination that it was enqueued to.';
--- end sql/schema/enqueue.sql
+CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
+COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
+-- end sql/schema/version.sql
 
 -- begin sql/schema/checks.sql
 -- What outbox.enqueue refuses. shared/outbox/src/check.rs has the same rules for the relay.
@@ -839,21 +780,419 @@ $function$;
 COMMENT ON FUNCTION outbox.header_value_problem IS 'Part of outbox.enqueue: why a header can''t have that value; NULL if it can.';
 -- end sql/schema/checks.sql
 
+-- begin sql/schema/insert.sql
+-- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
+
+-- It has the owner's rights, because a producer may not read a message's type.
+CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    SELECT EXISTS (
+        SELECT FROM outbox.message AS m
+        WHERE m.message_id = has_other_type.message_id
+          AND m.destination = has_other_type.destination COLLATE "C"
+          AND m.message_type <> has_other_type.message_type COLLATE "C"
+    )
+$function$;
+COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
+
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    first_id bigint;
+    problem  text;
+    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
+BEGIN
+    -- EXECUTE, because a plan kept from when the table was empty would scan it.
+    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
+    IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
+        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
+            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
+    END IF;
+
+    IF outbox.has_other_type(destination, message_id, message_type) THEN
+        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                          message_id, to_json(message_type), to_json(destination));
+        IF is_strict THEN
+            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+        END IF;
+        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+    END IF;
+    RETURN first_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
+
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+#variable_conflict use_column
+DECLARE
+    enqueued_id bigint;
+BEGIN
+    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                     correlation_id, traceparent, tracestate, content_type)
+    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+    ON CONFLICT (message_id, destination) DO NOTHING
+    RETURNING m.id INTO enqueued_id;
+
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
+    END IF;
+    RETURN enqueued_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
+
+-- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
+CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
+LANGUAGE plpgsql STABLE
+AS $function$
+BEGIN
+    IF (content_type IS NULL OR content_type ~* '^text/|[/+](json|xml) *(;|$)') AND headers -> 'content_transfer_encoding' IS NULL THEN
+        BEGIN
+            payload := convert_from(bytes, 'UTF8');
+            IF content_type IS NULL THEN -- The default is JSON, so the cast must succeed.
+                payload := payload::json::text;
+            END IF;
+            -- complete_message could take the second kind of text for hex.
+            IF outbox.character_problem(payload) IS NULL AND NOT starts_with(payload, E'\\x') THEN
+                RETURN;
+            END IF;
+        EXCEPTION WHEN data_exception OR statement_too_complex THEN
+            NULL;
+        END;
+    END IF;
+    payload := replace(encode(bytes, 'base64'), E'\n', '');
+    headers := coalesce(headers, '{}') || '{"content_transfer_encoding": "base64"}';
+    content_type := coalesce(content_type, 'application/octet-stream');
+END
+$function$;
+COMMENT ON FUNCTION outbox.encode_bytes IS 'Part of outbox.enqueue: the payload, headers and content type for bytes. Text stays text. Anything else becomes base64, with the header content_transfer_encoding.';
+-- end sql/schema/insert.sql
+
+-- begin sql/schema/enqueue.sql
+-- What producers call to enqueue one message. Postgres prefers this enqueue to those of enqueue_typed.sql for literals and untyped
+-- parameters. guard.sql explains check_schema, check_caller and the witness.
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
+    enqueued_id bigint;
+BEGIN
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
+
+-- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
+    enqueued_id bigint;
+BEGIN
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
+    END IF;
+    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
+                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                                 correlation_id, traceparent, tracestate, encoded.content_type);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue_strict for a payload of bytes.';
+
+-- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
+CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
+LANGUAGE plpgsql STABLE SET timezone = 'UTC'
+AS $function$
+DECLARE
+    -- As for a message group, a JSON string loses its quotes, and a char(n) its padding.
+    key_text CONSTANT text := CASE WHEN rtrim(to_jsonb(key) #>> '{}') = key::text THEN key::text ELSE to_jsonb(key) #>> '{}' END;
+    hash     bytea := substr(sha256(convert_to(message_type || E'\n' || key_text, 'UTF8')), 1, 16);
+BEGIN
+    IF hash IS NULL THEN -- For a NULL, enqueue would draw a random id, and a retry would add the message again.
+        RAISE invalid_parameter_value USING MESSAGE = 'no message id: the type or the key is NULL',
+            HINT = $$For example message_id_for('order.placed.v1', 42)$$;
+    END IF;
+    hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
+    hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
+    RETURN encode(hash, 'hex')::uuid;
+END
+$function$;
+COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key, such as an order''s id. The same arguments always give the same id.';
+
+CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
+LANGUAGE sql STABLE ROWS 1
+RETURN unnest(ARRAY(SELECT m.id FROM outbox.message AS m WHERE outbox.check_schema() IS NULL AND m.message_id = ids_of.message_id));
+COMMENT ON FUNCTION outbox.ids_of IS 'The ids of the rows with this message id: one for each destination that it was enqueued to.';
+-- end sql/schema/enqueue.sql
+
+-- begin sql/schema/enqueue_typed.sql
+-- outbox.enqueue for a payload, a group or a correlation id that is not text. guard.sql explains the checks.
+
+CREATE OR REPLACE FUNCTION outbox.group_text(message_group anynonarray) RETURNS text
+LANGUAGE sql STABLE
+AS $function$
+    SELECT CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
+                ELSE to_jsonb(message_group) #>> '{}' END
+$function$;
+COMMENT ON FUNCTION outbox.group_text IS 'Part of outbox.enqueue: a message group as text. A JSON string loses its quotes, and a char(n) its padding.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload, outbox.group_text(message_group), message_id, headers,
+                       available_at, correlation_id, traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a message group that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, correlation_id, traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of type json, whose text stays as it is.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, correlation_id, traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue(destination, message_type, encoded.payload, outbox.group_text(message_group), message_id, encoded.headers,
+                          available_at, correlation_id, traceparent, tracestate, encoded.content_type);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
+
+-- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
+-- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
+DO $domain$
+BEGIN
+    CREATE DOMAIN outbox.fallback_text AS text;
+EXCEPTION WHEN duplicate_object THEN
+    NULL; -- An earlier migration has created it.
+END
+$domain$;
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.enqueue(destination, message_type::text, payload, outbox.group_text(message_group), message_id, headers,
+                       available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.enqueue(destination, message_type::text, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.enqueue(destination, message_type::text, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue(destination, message_type::text, encoded.payload, outbox.group_text(message_group), message_id, encoded.headers,
+                          available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, encoded.content_type);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
+-- end sql/schema/enqueue_typed.sql
+
 -- begin sql/schema/receive.sql
 -- What consumers call.
 
-CREATE OR REPLACE FUNCTION outbox.receive(consumer text, message_id uuid) RETURNS boolean
+CREATE OR REPLACE FUNCTION outbox.do_receive(consumer text, message_id uuid) RETURNS boolean
 LANGUAGE sql
 AS $function$
     WITH taken AS (
         INSERT INTO outbox.inbox (consumer, message_id)
-        VALUES (receive.consumer, receive.message_id)
+        VALUES (do_receive.consumer, do_receive.message_id)
         ON CONFLICT DO NOTHING
         RETURNING 1
     )
     SELECT EXISTS (SELECT FROM taken)
 $function$;
-COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
+COMMENT ON FUNCTION outbox.do_receive IS 'Part of outbox.receive: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.receive(consumer text, message_id uuid) RETURNS boolean
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive(consumer, message_id) END;
 -- end sql/schema/receive.sql
 
 -- begin sql/schema/triggers.sql
@@ -863,6 +1202,8 @@ COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes
 --   UPDATE   check_update       enforces the rules, and who may change a message's state
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
+--
+-- Before a trigger uses another object, it checks that the schema has not been renamed or copied (guard.sql).
 
 -- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
 -- shorter test in complete_message, and the condition of the trigger message_updated.
@@ -928,6 +1269,9 @@ BEGIN
         AND isfinite(NEW.created_at) AND NEW.attempts = 0 AND NEW.lost_claims = 0 AND NOT NEW.holds_group
         AND num_nonnulls(NEW.first_failed_at, NEW.dead_at, NEW.dead_reason) = 0) IS NOT TRUE
     THEN
+        IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+            EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+        END IF;
         PERFORM outbox.refuse_row(rule) FROM outbox.broken_rule(NEW) AS rule WHERE rule IS NOT NULL;
     END IF;
     -- A shorter payload takes less disk in its row. storage.sql explains the padding.
@@ -946,6 +1290,9 @@ AS $function$
 DECLARE
     refusal text;
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     -- A row that got past complete_message, such as with the triggers disabled, must not fail every claim.
     IF outbox.broken_rule(NEW) <> coalesce(outbox.broken_rule(OLD), '') THEN
         PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
@@ -1017,6 +1364,9 @@ CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     IF NOT EXISTS (SELECT FROM outbox.audit AS a WHERE a.acted_at = now() AND a.db_user = session_user) THEN
         RAISE insufficient_privilege USING
             MESSAGE = 'message ' || NEW.id || ' was changed without a row in outbox.audit',
@@ -1192,6 +1542,9 @@ CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
     -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
     IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
@@ -1262,9 +1615,15 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.take_turns IS 'Part of commit order: outbox.take_turn for each destination and group.';
 
-CREATE OR REPLACE FUNCTION outbox.lock_groups(destinations text[], message_groups text[], is_partial boolean DEFAULT false) RETURNS void
+-- is_partial is false by default. guard.sql explains the checks.
+CREATE OR REPLACE FUNCTION outbox.lock_groups(
+    destinations text[], message_groups text[], is_partial boolean DEFAULT outbox.check_schema() IS NOT NULL
+) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    checked CONSTANT text := outbox.check_caller(CASE WHEN false THEN witness END);
 BEGIN
     IF cardinality(message_groups) > 0 AND coalesce(cardinality(destinations), 0) NOT IN (1, cardinality(message_groups)) THEN
         RAISE invalid_parameter_value USING
@@ -1299,11 +1658,11 @@ COMMENT ON FUNCTION outbox.lock_groups IS 'Locks the groups that this transactio
 
 CREATE OR REPLACE FUNCTION outbox.lock_destination(destination text) RETURNS void
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $function$
-    SELECT outbox.take_turns(array_agg(state.name ORDER BY state.name), array_agg(NULL::text))
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN (
+    SELECT outbox.take_turns(array_agg(state.name ORDER BY state.name), array_agg(NULL::text)) AS taken
     FROM outbox.destination AS state
-    WHERE state.commit_order AND lock_destination.destination COLLATE "C" IN (state.name, '*')
-$function$;
+    WHERE state.commit_order AND (lock_destination.destination COLLATE "C" = state.name OR lock_destination.destination = '*')
+) END;
 COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';
 -- end sql/schema/commit_order.sql
 
@@ -1358,10 +1717,12 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
 
-CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
+-- is_strict is false by default. guard.sql explains the checks.
+CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT outbox.check_schema() IS NOT NULL) RETURNS bigint[]
 LANGUAGE plpgsql
 AS $function$
 DECLARE
+    witness          outbox.message[]; -- If this fails, run `outbox migrate`.
     problem          text;
     refusal          text[];
     refused_index    bigint;
@@ -1372,7 +1733,8 @@ DECLARE
     next_new         integer := 1;
     ids              bigint[] := '{}';
 BEGIN
-    IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
+    -- jsonb_agg returns NULL for no rows.
+    IF outbox.check_caller(CASE WHEN false THEN witness END) IS NULL AND (messages IS NULL OR messages = '[]') THEN
         RETURN ids;
     END IF;
     problem := outbox.shape_problem(messages);
@@ -1395,7 +1757,7 @@ BEGIN
             USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
     END IF;
 
-    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))
+    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group), false)
     FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
     WHERE m.message_group IS NOT NULL;
 
@@ -1497,15 +1859,15 @@ COMMENT ON FUNCTION outbox.change_unclaimed IS 'Part of outbox.cancel and outbox
 
 CREATE OR REPLACE FUNCTION outbox.cancel(id bigint) RETURNS text
 LANGUAGE sql SET enable_seqscan = off
-AS $function$
-    SELECT coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL)
-                     FROM outbox.message AS m
-                     WHERE m.id = cancel.id), 'not_found')
-$function$;
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = cancel.id), 'not_found')
+END;
 COMMENT ON FUNCTION outbox.cancel(bigint) IS
     'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
 
-CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+CREATE OR REPLACE FUNCTION outbox.do_cancel(destination text, message_id uuid) RETURNS text
 LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
 DECLARE
@@ -1514,26 +1876,32 @@ DECLARE
 BEGIN
     LOOP
         SELECT m.id INTO found_id FROM outbox.message AS m
-        WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        WHERE m.message_id = do_cancel.message_id AND m.destination = do_cancel.destination COLLATE "C"
+          AND m.id IS DISTINCT FROM found_id;
         outcome := outbox.cancel(found_id);
         EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
     END LOOP;
     RETURN outcome;
 END
 $function$;
+COMMENT ON FUNCTION outbox.do_cancel IS 'Part of outbox.cancel: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_cancel(destination, message_id) END;
 COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
 
 CREATE OR REPLACE FUNCTION outbox.reschedule(id bigint, available_at timestamptz) RETURNS text
 LANGUAGE sql SET enable_seqscan = off
-AS $function$
-    SELECT coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at)
-                     FROM outbox.message AS m
-                     WHERE m.id = reschedule.id), 'not_found')
-$function$;
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = reschedule.id), 'not_found')
+END;
 COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
     'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
 
-CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+CREATE OR REPLACE FUNCTION outbox.do_reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
 LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
 DECLARE
@@ -1542,13 +1910,19 @@ DECLARE
 BEGIN
     LOOP
         SELECT m.id INTO found_id FROM outbox.message AS m
-        WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        WHERE m.message_id = do_reschedule.message_id AND m.destination = do_reschedule.destination COLLATE "C"
+          AND m.id IS DISTINCT FROM found_id;
         outcome := outbox.reschedule(found_id, available_at);
         EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
     END LOOP;
     RETURN outcome;
 END
 $function$;
+COMMENT ON FUNCTION outbox.do_reschedule IS 'Part of outbox.reschedule: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_reschedule(destination, message_id, available_at) END;
 COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';
 -- end sql/schema/cancel.sql
 
@@ -1559,112 +1933,17 @@ COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.resche
 -- number is counted from the current transaction's. created_at leaves out older rows that the transaction has only changed.
 CREATE OR REPLACE FUNCTION outbox.enqueued_in_transaction() RETURNS SETOF outbox.message
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $function$
-    SELECT m.*
+RETURN unnest(ARRAY(
+    SELECT m AS message
     FROM outbox.message AS m
     CROSS JOIN pg_current_xact_id_if_assigned() AS own (xact_id)
-    WHERE CASE WHEN m.created_at = now() THEN
+    WHERE outbox.check_schema() IS NULL AND CASE WHEN m.created_at = now() THEN
         pg_xact_status((own.xact_id::text::bigint + age(own.xact_id::xid) - age(m.xmin))::text::xid8) = 'in progress'
     END
     ORDER BY m.id
-$function$;
+));
 COMMENT ON FUNCTION outbox.enqueued_in_transaction IS 'The messages that the current transaction has enqueued, for tests whose login may not read the table. It scans the whole table.';
 -- end sql/schema/testing.sql
-
--- begin sql/schema/views.sql
--- Views for people.
-
-CREATE OR REPLACE VIEW outbox.message_status AS
-SELECT
-    id,
-    message_id,
-    destination,
-    message_type,
-    message_group,
-    CASE
-        WHEN dispatched_at IS NOT NULL THEN 'dispatched'
-        WHEN dead_at IS NOT NULL THEN 'dead'
-        WHEN locked_until > now() THEN 'claimed'
-        ELSE 'pending'
-    END AS status,
-    attempts,
-    created_at,
-    available_at,
-    locked_until,
-    claimed_by,
-    dispatched_at,
-    dead_at,
-    dead_reason,
-    last_error_code,
-    last_error,
-    correlation_id
-FROM outbox.message;
-COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claimed, dispatched or dead.';
-
-CREATE OR REPLACE VIEW outbox.dead_letter AS
-SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
-       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group
-FROM outbox.message
-WHERE dead_at IS NOT NULL;
-COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';
-
-CREATE OR REPLACE VIEW outbox.backlog AS
-SELECT
-    destination,
-    count(*) FILTER (WHERE class = 'due') AS due,
-    count(*) FILTER (WHERE class = 'retrying') AS retrying,
-    count(*) FILTER (WHERE class = 'scheduled') AS scheduled,
-    count(*) FILTER (WHERE class = 'claimed') AS claimed,
-    count(*) FILTER (WHERE class = 'dead') AS dead,
-    coalesce(extract(epoch FROM now() - min(due_since) FILTER (WHERE due_since <= now())), 0)::double precision
-        AS oldest_due_seconds,
-    EXISTS (
-        SELECT FROM outbox.destination AS state
-        WHERE state.name IN (kept.destination, '*')
-          AND state.paused_at IS NOT NULL
-    ) AS paused,
-    EXISTS (
-        SELECT FROM outbox.destination AS state
-        WHERE state.name = kept.destination
-          AND state.breaker_opened_at IS NOT NULL
-    ) AS breaker_open,
-    count(*) FILTER (WHERE holds_group) AS held_groups,
-    coalesce(sum(behind.n_messages) FILTER (WHERE holds_group), 0)::bigint AS held
-FROM (
-    SELECT destination, message_group, id, holds_group,
-           CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class,
-           created_at AS due_since
-    FROM outbox.message
-    WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
-    UNION ALL
-    SELECT destination, message_group, id, holds_group,
-           CASE
-               WHEN locked_until > now() THEN 'claimed'
-               WHEN available_at IS NULL OR available_at <= now() THEN 'due'
-               WHEN first_failed_at IS NOT NULL THEN 'retrying'
-               ELSE 'scheduled'
-           END AS class,
-           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since
-    FROM outbox.message
-    WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
-    UNION ALL
-    SELECT destination, message_group, id, holds_group, 'dead' AS class, NULL AS due_since
-    FROM outbox.message
-    WHERE dead_at IS NOT NULL
-) AS kept
-LEFT JOIN LATERAL (
-    SELECT count(*) AS n_messages
-    FROM outbox.message AS m
-    WHERE kept.holds_group
-      AND m.destination = kept.destination
-      AND m.message_group = kept.message_group
-      AND m.id > kept.id
-      AND m.dispatched_at IS NULL
-      AND m.dead_at IS NULL
-) AS behind ON true
-GROUP BY destination;
-COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
--- end sql/schema/views.sql
 
 -- begin sql/schema/operators.sql
 -- What operators and programs call. These functions have the owner's rights, and each does one narrow thing with them.
@@ -1724,8 +2003,7 @@ AS $function$
     there AS MATERIALIZED (
         SELECT locked.id
         FROM locked
-        CROSS JOIN LATERAL outbox.ids_of(locked.message_id) AS copy (id)
-        JOIN outbox.message AS m ON m.id = copy.id
+        JOIN outbox.message AS m ON m.message_id = locked.message_id
         WHERE m.destination = reroute.destination
     ),
     movable AS MATERIALIZED (
@@ -1753,8 +2031,9 @@ AS $function$
                   AND m.dispatched_at IS NULL
                   AND (m.dead_at IS NULL OR m.holds_group)
                   AND (m.id IN (SELECT id FROM movable) OR NOT EXISTS (
-                      SELECT FROM outbox.ids_of(m.message_id) AS copy (id)
-                      WHERE (SELECT c.destination FROM outbox.message AS c WHERE c.id = copy.id) = reroute.destination
+                      SELECT FROM outbox.message AS copy
+                      WHERE copy.message_id = m.message_id AND copy.destination = reroute.destination
+                      OFFSET 0 -- Keeps it a lookup in the index.
                   ))
                 ORDER BY m.destination, m.message_group, m.id
                 LIMIT of_group.n_messages
@@ -2058,6 +2337,175 @@ $function$;
 COMMENT ON FUNCTION outbox.cancel_replay IS 'Ends a replay early, with an audit row. The copies that it has inserted are still sent. Returns false if it had ended already.';
 -- end sql/schema/replay.sql
 
+-- begin sql/schema/identity.sql
+-- Whose outbox this is, and where in S3 its data went. shared/outbox-store/src/identity.rs decides what is recorded here.
+--
+-- An install writes no row, so an unused template passes nothing on. The keys are random, so rows from a data-only restore or a
+-- subscription never conflict. Programs read through views, because row security must not hide a row from them.
+
+CREATE TABLE IF NOT EXISTS outbox.identity (
+    id            uuid NOT NULL,
+    first_used_at timestamptz NOT NULL DEFAULT now(),
+    source        bytea,
+    server        text NOT NULL,
+    server_since  timestamptz NOT NULL DEFAULT pg_postmaster_start_time(),
+    database_oid  oid NOT NULL,
+    schema_name   bytea NOT NULL,
+    table_oid     oid NOT NULL,
+    created_ms    bigint,
+    names         jsonb NOT NULL,
+    unsure_ids    uuid[] NOT NULL,
+    purge         jsonb,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.identity IS 'Whose outbox this is. It gets its row at the first use. Keep it in dumps and publications.';
+COMMENT ON COLUMN outbox.identity.id IS 'Marks the objects in S3 that belong to this outbox. A copy gets a new one.';
+COMMENT ON COLUMN outbox.identity.first_used_at IS 'When the row was written. If a restore adds a second row, the older one counts.';
+COMMENT ON COLUMN outbox.identity.source IS 'The source that it serves, or NULL. It is stored as bytes, so that replacing a name in a dump leaves it alone.';
+COMMENT ON COLUMN outbox.identity.server IS 'The server''s own address when it was last used.';
+COMMENT ON COLUMN outbox.identity.server_since IS 'When that server had started. It identifies a server that has several addresses.';
+COMMENT ON COLUMN outbox.identity.database_oid IS 'Its database when it was last used.';
+COMMENT ON COLUMN outbox.identity.schema_name IS 'Its schema when it was last used, as bytes.';
+COMMENT ON COLUMN outbox.identity.table_oid IS 'This table when it was last used.';
+COMMENT ON COLUMN outbox.identity.created_ms IS 'Its first sign of use, in milliseconds since 1970. NULL if it was purged before it got an id.';
+COMMENT ON COLUMN outbox.identity.names IS 'Each source name that it has had, and since when.';
+COMMENT ON COLUMN outbox.identity.unsure_ids IS 'Earlier ids. Each is either its own or that of an outbox that it was copied from.';
+COMMENT ON COLUMN outbox.identity.purge IS 'The settings of the deployed purge. They name the id, so a copy does not follow them.';
+
+CREATE TABLE IF NOT EXISTS outbox.place (
+    id      uuid NOT NULL DEFAULT gen_random_uuid(),
+    kind    text NOT NULL,
+    address text NOT NULL,
+    is_own  boolean NOT NULL DEFAULT true,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.place IS 'Every place in S3 that this outbox has used. Delete a row only when its place is gone for good.';
+COMMENT ON COLUMN outbox.place.id IS 'A random key. A place may have several rows.';
+COMMENT ON COLUMN outbox.place.kind IS 'What is there: archive or bodies.';
+COMMENT ON COLUMN outbox.place.address IS 'The bucket and the prefix, with the source''s folder.';
+COMMENT ON COLUMN outbox.place.is_own IS 'False if the place may belong to an outbox that this one was copied from.';
+
+-- A view finds its functions by oid. Calling schema_version by name is slow in a new session among many schemas.
+CREATE OR REPLACE VIEW outbox.identity_state AS
+SELECT i.id, i.first_used_at, i.source, i.server, i.server_since, i.database_oid, i.schema_name, i.table_oid, pg_is_in_recovery() AS is_standby,
+       inet_server_addr() AS live_address, current_setting('port') AS live_port, pg_postmaster_start_time() AS live_since,
+       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version
+FROM pg_catalog.pg_database AS d
+LEFT JOIN outbox.identity AS i ON true
+WHERE d.datname = current_database();
+COMMENT ON VIEW outbox.identity_state IS 'Where the outbox was last used, where it is now, and its version.';
+
+CREATE OR REPLACE VIEW outbox.identity_history AS
+SELECT i.id, i.created_ms, i.names, i.unsure_ids, i.purge,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND p.is_own) AS archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND p.is_own) AS bodies,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND NOT p.is_own) AS unsure_archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND NOT p.is_own) AS unsure_bodies,
+       EXISTS (SELECT FROM outbox.run AS r WHERE r.function = 'purge') AS was_purged,
+       least(now(), (SELECT m.created_at FROM outbox.message AS m ORDER BY m.id LIMIT 1),
+             (SELECT r.started_at FROM outbox.run AS r ORDER BY r.id LIMIT 1)) AS first_sign_at
+FROM (SELECT) AS one_row
+LEFT JOIN outbox.identity AS i ON true
+ORDER BY i.first_used_at
+LIMIT 1;
+COMMENT ON VIEW outbox.identity_history IS 'The names, ids and places in S3 that the outbox has had.';
+
+CREATE OR REPLACE FUNCTION outbox.record_identity(
+    old_id uuid, old_source bytea, id uuid, source bytea, server text, database_oid oid, schema_name bytea, table_oid oid,
+    created_ms bigint, names jsonb, unsure_ids uuid[], disowned text[], unsure text[]
+) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+#variable_conflict use_variable
+DECLARE
+    recorded record;
+BEGIN
+    LOCK TABLE outbox.identity IN SHARE ROW EXCLUSIVE MODE;
+    SELECT i.id, i.source INTO recorded FROM outbox.identity AS i ORDER BY i.first_used_at LIMIT 1;
+    IF (recorded.id, recorded.source, 'outbox.identity'::regclass::oid) IS DISTINCT FROM (old_id, old_source, table_oid) THEN
+        RETURN false;
+    END IF;
+
+    IF old_id IS NULL THEN
+        INSERT INTO outbox.identity (id, source, server, database_oid, schema_name, table_oid, created_ms, names, unsure_ids)
+        VALUES (id, source, server, database_oid, schema_name, table_oid, created_ms, names, unsure_ids);
+    ELSE
+        UPDATE outbox.identity AS i
+        SET id = id, source = source, server = server, database_oid = database_oid, schema_name = schema_name, table_oid = table_oid,
+            server_since = DEFAULT, created_ms = created_ms, names = names, unsure_ids = unsure_ids
+        WHERE i.id = old_id;
+    END IF;
+
+    IF id <> old_id THEN
+        UPDATE outbox.replay AS r SET is_cancelled = true, ended_at = now() WHERE r.ended_at IS NULL;
+    END IF;
+    IF disowned <> '{}' THEN
+        DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);
+        UPDATE outbox.place AS p SET is_own = false WHERE p.address = ANY (disowned);
+        -- Earlier releases look for places here.
+        UPDATE outbox.destination AS d SET claim_check = NULL WHERE d.claim_check = ANY (disowned);
+        UPDATE outbox.run AS r SET report = r.report - 'archive' WHERE r.function = 'purge' AND r.report ->> 'archive' = ANY (disowned);
+    END IF;
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.record_identity IS 'Records a first use, a move, a new name or a copy. Returns false if the identity has changed since the caller read it.';
+
+CREATE OR REPLACE FUNCTION outbox.record_place(kind text, address text) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    INSERT INTO outbox.place (kind, address)
+    SELECT record_place.kind, record_place.address
+    WHERE NOT EXISTS (SELECT FROM outbox.place AS p WHERE p.kind = record_place.kind AND p.address = record_place.address AND p.is_own)
+$function$;
+COMMENT ON FUNCTION outbox.record_place IS 'Records an archive or a place for large bodies, before an object goes there.';
+
+CREATE OR REPLACE FUNCTION outbox.record_purge(settings jsonb) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    UPDATE outbox.identity SET purge = settings WHERE purge IS DISTINCT FROM settings
+$function$;
+COMMENT ON FUNCTION outbox.record_purge IS 'Records the settings of the deployed purge.';
+
+CREATE OR REPLACE FUNCTION outbox.refuse_source(problem text, is_transient boolean) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RAISE USING MESSAGE = problem, ERRCODE = CASE WHEN is_transient THEN 'OB011' ELSE 'OB010' END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
+
+-- It takes the schema from its table, so it also works in a schema that was renamed or copied.
+CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    address text;
+BEGIN
+    IF TG_ARGV[0] = 'archive' THEN
+        address := NEW.report ->> 'archive';
+    ELSE
+        address := nullif(NEW.claim_check, OLD.claim_check);
+    END IF;
+    IF address IS NOT NULL THEN
+        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
+                       'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+        USING TG_ARGV[0], address;
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_place IS 'Keeps the places that programs of earlier releases record only in a run or a destination.';
+
+CREATE OR REPLACE TRIGGER run_names_place AFTER INSERT ON outbox.run
+    FOR EACH ROW WHEN (NEW.function = 'purge') EXECUTE FUNCTION outbox.note_place('archive');
+CREATE OR REPLACE TRIGGER destination_names_place AFTER INSERT OR UPDATE OF claim_check ON outbox.destination
+    FOR EACH ROW WHEN (NEW.claim_check IS NOT NULL) EXECUTE FUNCTION outbox.note_place('bodies');
+ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
+ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
+-- end sql/schema/identity.sql
+
 -- begin sql/schema/probe.sql
 -- `outbox verify` sends one message through a deployed stack. Operators may not enqueue, so this function does it for them.
 
@@ -2100,6 +2548,143 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dispatched and dead messages among these, with an audit row. Returns the ids of those that it changed.';
+
+-- The digest lets a later erasure find the message again. A dead message that holds its group needs the group's name to do so.
+CREATE OR REPLACE FUNCTION outbox.erase_keys(ids bigint[]) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    digested CONSTANT text := '^erased:[0-9a-f]{64}$';
+BEGIN
+    UPDATE outbox.message AS m
+    SET traceparent = NULL, tracestate = NULL,
+        message_group = CASE WHEN m.message_group ~ digested OR m.holds_group THEN m.message_group
+                             ELSE 'erased:' || encode(sha256(convert_to(m.message_group, 'UTF8')), 'hex') END,
+        correlation_id = CASE WHEN m.correlation_id ~ digested THEN m.correlation_id
+                              ELSE 'erased:' || encode(sha256(convert_to(m.correlation_id, 'UTF8')), 'hex') END
+    WHERE m.id = ANY (ids) AND m.erased_at IS NOT NULL
+      AND (num_nonnulls(m.traceparent, m.tracestate) > 0 OR m.message_group !~ digested OR m.correlation_id !~ digested);
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase_keys IS 'Removes the trace context of the erased messages among these, and replaces their group and correlation id by digests.';
+
+-- A key of only letters or only digits may be an ordinary word or a ticket number. So it is replaced only in the reasons of commands that
+-- selected it. An unfinished replay still needs its key.
+CREATE OR REPLACE FUNCTION outbox.erase_mentions(key text) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
+AS $function$
+DECLARE
+    digest      CONSTANT text := encode(sha256(convert_to(key, 'UTF8')), 'hex');
+    stand_in    CONSTANT text := 'erased:' || digest;
+    is_ordinary CONSTANT boolean := key ~ '^([A-Za-z]+|[0-9]+)$';
+    as_word     CONSTANT text := '(?<![0-9A-Za-z])' || regexp_replace(key, '([!-/:-@[-`{-~])', E'\\\\\\1', 'g') || '(?![0-9A-Za-z])';
+    field       text;
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM outbox.audit AS a
+        WHERE a.action = 'erase' AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256') = digest
+    ) THEN
+        RAISE insufficient_privilege USING MESSAGE = 'the audit has no erasure of this key', HINT = 'Use the command outbox erase.';
+    END IF;
+
+    FOREACH field IN ARRAY ARRAY['message_group', 'correlation_id'] LOOP
+        UPDATE outbox.replay AS r
+        SET request = jsonb_set(r.request, ARRAY[field], to_jsonb(stand_in)),
+            plan = jsonb_set(r.plan, ARRAY['selection', field], to_jsonb(stand_in))
+        WHERE r.request ->> field = key AND r.ended_at IS NOT NULL;
+        UPDATE outbox.audit AS a SET selection = jsonb_set(a.selection, ARRAY[field], to_jsonb(stand_in)) WHERE a.selection ->> field = key;
+    END LOOP;
+    UPDATE outbox.audit AS a SET reason = regexp_replace(a.reason, as_word, stand_in, 'g')
+    WHERE CASE WHEN strpos(a.reason, key) > 0 THEN a.reason ~ as_word AND (NOT is_ordinary OR strpos(a.selection::text, digest) > 0) END;
+    UPDATE outbox.destination AS d SET pause_reason = regexp_replace(d.pause_reason, as_word, stand_in, 'g')
+    WHERE strpos(d.pause_reason, key) > 0 AND NOT is_ordinary;
+
+    -- The bookmark names groups. The lock waits for a move that is under way.
+    PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
+    DELETE FROM outbox.relay_bookmark AS b WHERE strpos(b.bounds::text, to_jsonb(key)::text) > 0;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase_mentions IS 'Replaces an erased group or correlation id by its digest in the audit, in ended replays and in reasons. It drops a bookmark that names it.';
+
+-- ANALYZE keeps sample values in pg_stats, and only another ANALYZE replaces them. This one reads at most 6,000 pages of a table.
+CREATE OR REPLACE FUNCTION outbox.erase_samples(key text) RETURNS SETOF text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET default_statistics_target = 20 SET lock_timeout = '5s'
+SET enable_seqscan = on SET jit = off
+AS $function$
+DECLARE
+    messages  CONSTANT regclass := 'outbox.message';
+    sampled   regclass;
+    samples   text;
+    filler_id bigint;
+BEGIN
+    FOREACH sampled IN ARRAY ARRAY[messages, 'outbox.audit', 'outbox.replay', 'outbox.destination', 'outbox.relay_bookmark'] LOOP
+        BEGIN
+            -- An ANALYZE that is under way may have read the rows before they were erased. The lock blocks no producer or relay.
+            EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', sampled);
+            SELECT string_agg(concat(s.most_common_vals, s.histogram_bounds), '') INTO samples
+            FROM pg_class AS c
+            JOIN pg_namespace AS n ON n.oid = c.relnamespace
+            CROSS JOIN LATERAL (SELECT * FROM pg_stats WHERE schemaname = n.nspname AND tablename = c.relname OFFSET 0) AS s
+            WHERE c.oid = sampled;
+            -- Only messages have other erased text than the key. JSON and arrays escape with backslashes.
+            CONTINUE WHEN (
+                sampled = messages AND samples <> ''
+                OR strpos(replace(samples, chr(92), ''), replace(btrim(to_jsonb(key)::text, '"'), chr(92), '')) > 0
+                OR row_security_active(sampled) -- It hides the table from pg_stats.
+            ) IS NOT TRUE;
+
+            -- ANALYZE keeps the old samples if it finds no row. No other session sees this one.
+            EXECUTE format('ANALYZE %s', sampled);
+            IF sampled = messages AND (SELECT c.reltuples <= 0 FROM pg_class AS c WHERE c.oid = sampled) THEN
+                INSERT INTO outbox.message (destination, message_type, payload, dispatched_at, erased_at)
+                VALUES ('erased', 'erased', '', now(), now())
+                RETURNING id INTO filler_id;
+                ANALYZE outbox.message;
+                DELETE FROM outbox.message AS m WHERE m.id = filler_id;
+            END IF;
+            IF (SELECT c.reltuples <= 0 FROM pg_class AS c WHERE c.oid = sampled) AND samples <> '' THEN
+                RETURN NEXT format('%s: ANALYZE found no row to replace them with', sampled);
+            END IF;
+        EXCEPTION WHEN lock_not_available THEN
+            RETURN NEXT format('%s: a vacuum or another command has locked the table', sampled);
+        END;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase_samples IS 'Replaces the planner''s samples after an erasure of this group or correlation id. Returns each table that keeps its old ones, with the cause.';
+
+-- An erasure's first audit row has the field "unfinished" in its selection, until it or a later erasure has left nothing behind.
+CREATE INDEX IF NOT EXISTS audit_unfinished_idx ON outbox.audit (id) WHERE action = 'erase' AND selection -> 'unfinished' IS NOT NULL;
+COMMENT ON INDEX outbox.audit_unfinished_idx IS 'Lets outbox status find the erasures that stopped half-way or left something.';
+
+CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    UPDATE outbox.audit AS a SET selection = a.selection - 'unfinished'
+    FROM (
+        SELECT o.id, o.selection - 'operation' - 'unfinished' AS selection
+        FROM outbox.audit AS o
+        WHERE o.action = 'erase' AND o.selection -> 'unfinished' IS NOT NULL AND o.selection ->> 'operation' = operation::text
+        ORDER BY o.id
+        LIMIT 1
+    ) AS finished
+    WHERE a.action = 'erase' AND a.selection -> 'unfinished' IS NOT NULL AND a.selection @> finished.selection
+      AND (a.id < finished.id OR a.selection ->> 'operation' = operation::text);
+END
+$function$;
+COMMENT ON FUNCTION outbox.finish_erasure IS 'Records that this erasure has left nothing behind. That also finishes the earlier erasures that it covers.';
+
+-- On a logical subscriber, the table may exist already.
+CREATE TABLE IF NOT EXISTS outbox.archive_upload (
+    id         uuid NOT NULL,
+    expires_at timestamptz NOT NULL,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.archive_upload IS 'The objects that purges are writing to the archive now. An erasure waits for them, because they may have text that it has just erased.';
+COMMENT ON COLUMN outbox.archive_upload.id IS 'Random.';
+COMMENT ON COLUMN outbox.archive_upload.expires_at IS 'By this time the purge has stored the object or given up, even if it could not delete this row.';
 -- end sql/schema/erase.sql
 
 -- begin sql/schema/bookmark.sql
@@ -2168,13 +2753,17 @@ SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, fa
        coalesce(sum(pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i) - pg_stat_get_xact_tuples_fetched(i) / 10), 0)::bigint
            AS extra_pages
 FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
-                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i;
+                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i
+WHERE outbox.check_schema() IS NULL;
 COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
     -- a login that may not read it gets no error.
     IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN
@@ -2798,30 +3387,8 @@ $function$;
 COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is wrong or no longer needed. Returns whether there was one.';
 -- end sql/schema/bookmark_move.sql
 
--- begin sql/schema/version.sql
--- What every program checks at its start.
-
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
-COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
-
-CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
-COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
--- end sql/schema/version.sql
-
 -- begin sql/schema/compatibility.sql
--- Names that earlier releases offered. Today's programs use none of them.
-
-CREATE OR REPLACE VIEW outbox.message_with_payload AS
-SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate,
-       headers, payload, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
-       claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, message_id_generated
-FROM outbox.message;
-COMMENT ON VIEW outbox.message_with_payload IS 'Kept for queries written for schema version 15. Read outbox.message instead.';
-
--- The subquery makes the view read-only. Otherwise a DELETE that was written for the old table would delete messages.
-CREATE OR REPLACE VIEW outbox.payload AS
-SELECT id, payload FROM (SELECT id, payload FROM outbox.message) AS read_only;
-COMMENT ON VIEW outbox.payload IS 'Kept for queries and programs written for schema version 15. Read outbox.message instead.';
+-- Functions that earlier releases offered. Today's programs use none of them.
 
 CREATE OR REPLACE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
 LANGUAGE sql
@@ -2854,6 +3421,8 @@ LANGUAGE sql IMMUTABLE RETURN false;
 COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
 -- end sql/schema/compatibility.sql
 
+IF is_new THEN
+
 -- begin sql/schema/grants.sql
 -- What each role may do. shared/outbox-store/src/schema/rights.rs lists the same rights for doctor and migrate.
 --
@@ -2884,7 +3453,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
     FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
+GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.installed_version, outbox.check_schema, outbox.serves_since, outbox.next_ids
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.broken_rule, outbox.refuse_row TO outbox_producer, outbox_relay, outbox_admin;
 
@@ -2910,12 +3479,15 @@ GRANT EXECUTE ON FUNCTION
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
-    outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination
+    outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination, outbox.check_caller, outbox.group_text,
+    outbox.do_cancel, outbox.do_reschedule
     TO outbox_producer;
 
 -- A consumer records what it has handled.
 GRANT INSERT ON outbox.inbox TO outbox_consumer;
-GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive TO outbox_consumer;
+-- Only a new install gets the last sentence. Without it, `outbox migrate` restores the right that producers had in version 8.
+COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
 GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
@@ -2953,8 +3525,23 @@ GRANT SELECT ON outbox.relay_bookmark, outbox.late_message, outbox.bookmark_stat
 GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads, outbox.unfinished_ids
     TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
+
+-- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
+REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
+GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;
+
+-- An erasure also removes traces outside the payload, and waits for the purge's uploads.
+REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure TO outbox_admin;
+GRANT SELECT, INSERT, DELETE ON outbox.archive_upload TO outbox_admin;
 -- end sql/schema/grants.sql
 
-PERFORM set_config('client_min_messages', messages_before, true);
+END IF;
+
+PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);
 END
 $install$;

@@ -40,6 +40,7 @@ $start$;
 -- Later migrations take their own locks. If one stops with a warning, those after it are skipped.
 SELECT outbox.schema_version() = 15 AS is_next \gset
 \if :is_next
+    \ir upgrade/own_payloads.sql
     \ir migrations/V16__one_table.sql
 \endif
 SELECT outbox.schema_version() = 15 AS is_subscriber \gset

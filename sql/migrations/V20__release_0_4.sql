@@ -30,7 +30,9 @@ IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgr
 END IF;
 
 SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass;
-old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema);
+-- A logical subscriber may have the new tables already.
+old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class
+                       WHERE relnamespace = outbox_schema AND relname NOT IN ('identity', 'place', 'archive_upload'));
 old_functions := ARRAY(SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = outbox_schema);
 
 -- A session that waits for the message table may hold a view or a sequence that this migration changes. The migration then lets it
@@ -179,6 +181,130 @@ $samples$;
 DROP FUNCTION IF EXISTS outbox.narrow_long_transaction;
 
 COMMENT ON TABLE outbox.run IS 'The runs of the last seven days, but at most 50,000 of relays. Each function''s latest run stays. A run that was killed, or could not reach the database, has no row. Idle runs of a relay share a row, which shows the latest. Its report has idle_since.';
+
+-- These functions change their language, which would fail a statement that waits for this migration and then calls one again. So each
+-- becomes its own do_ function, and a new one takes its name and its grants. One that a user's object depends on is replaced in place.
+FOR statement IN
+    SELECT format('ALTER FUNCTION %s RENAME TO %I', f.oid::regprocedure, 'do_' || f.proname)
+    FROM pg_catalog.pg_proc AS f
+    WHERE f.oid IN (to_regprocedure('outbox.cancel(text, uuid)'), to_regprocedure('outbox.reschedule(text, uuid, timestamptz)'))
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend AS d WHERE (d.refclassid, d.refobjid) = (f.tableoid, f.oid))
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_proc AS p WHERE (p.proname, p.pronamespace) = ('do_' || f.proname, outbox_schema))
+LOOP
+    EXECUTE statement;
+END LOOP;
+
+-- Every function is recreated, because the schema may have been renamed or copied.
+
+-- begin sql/schema/guard.sql
+-- Stops a schema that was renamed or copied from acting on the original, until `outbox migrate` has recreated its functions.
+--
+-- A function body in quotes names its schema as text, which a rename doesn't change. But Postgres binds a RETURN body, a parameter's
+-- default and a view to the objects themselves. Each way into the schema has one of these checks:
+--
+--   Most public functions   A RETURN body calls check_schema. What doesn't fit in one expression is in a function do_NAME.
+--   enqueue, lock_groups    A RETURN body allows no parameter of any type, and slows an unprepared call by 15%. So one default calls
+--                           check_schema, and the body calls check_caller in case that argument is given.
+--   Triggers                They compare TG_TABLE_SCHEMA.
+--   Programs                They call schema_version before any internal function.
+--
+-- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
+
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
+COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
+
+CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text
+LANGUAGE plpgsql IMMUTABLE
+AS $function$
+DECLARE
+    actual text;
+BEGIN
+    -- The quick test fails if the schema is in the search_path.
+    IF neighbour::text = quote_ident((parse_ident('outbox.message'))[1]) || '.installed_version()' THEN
+        RETURN actual; -- NULL. Returning a variable needs no expression.
+    END IF;
+    actual := (pg_identify_object_as_address('pg_catalog.pg_proc'::regclass, neighbour, 0)).object_names[1];
+    IF actual <> (parse_ident('outbox.message'))[1] THEN
+        RAISE SQLSTATE 'OB003' USING MESSAGE = format(
+            'the outbox in schema %1$s was renamed or copied from %2$s: run `outbox migrate` for schema %1$s',
+            to_json(actual), to_json((parse_ident('outbox.message'))[1]));
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_schema IS 'Raises the error OB003 if the schema was renamed or copied, so that its functions name another one. Otherwise it returns NULL.';
+
+-- A copy's function calls the original's check_caller, which must find out where its caller is. PG_ROUTINE_OID needs Postgres 16.
+CREATE OR REPLACE FUNCTION outbox.check_caller(witness anyarray) RETURNS text
+LANGUAGE plpgsql IMMUTABLE
+AS $function$
+DECLARE
+    own_name   CONSTANT text := (parse_ident('outbox.message'))[1];
+    own        CONSTANT regnamespace := to_regnamespace(quote_ident(own_name));
+    frame      CONSTANT text := '"?(enqueue|enqueue_strict|enqueue_many|lock_groups)"?[(]"?(text|jsonb)"?[[,]';
+    caller     regnamespace;
+    stack      text COLLATE "C";
+    copy       record;
+    statements text;
+    own_call   text;
+    copys_call text;
+BEGIN
+    -- The witness got its type when this session compiled the caller, so it shows a rename since then. Callers wrap it in
+    -- CASE WHEN false, which makes it a constant.
+    caller := to_regnamespace((pg_identify_object('pg_catalog.pg_type'::regclass, pg_typeof(witness), 0)).schema);
+
+    -- The call stack has the name that the caller had then. The words around it depend on the server's language.
+    IF caller = own THEN
+        GET DIAGNOSTICS stack = PG_CONTEXT;
+        caller := to_regnamespace((regexp_match(stack, '((("[^"]*")+|[a-z0-9_]+)[.])?' || frame, 'n'))[2]);
+    END IF;
+
+    -- That name lacks a schema that was in the search_path. Then a copy that still names this schema counts as the caller if a
+    -- calling statement names it, or if neither those statements nor the search_path lead here.
+    IF caller IS NULL THEN
+        FOR copy IN
+            SELECT n.oid, n.nspname
+            FROM pg_catalog.pg_proc AS f
+            JOIN pg_catalog.pg_namespace AS n ON n.oid = f.pronamespace
+            WHERE f.proname = 'check_schema' AND n.oid <> own
+              AND strpos(replace(f.prosrc, '"', ''), replace('''outbox.message''', '"', '')) > 0
+        LOOP
+            -- The statements follow the caller's frame. Each text becomes lower-case words, with a space before each.
+            SELECT words[1], words[2], words[3] INTO statements, own_call, copys_call
+            FROM (SELECT array_agg(regexp_replace(' ' || lower(replace(phrase, '"', '')), E'[^a-z0-9_.\\u0080-\\U0010FFFF]+', ' ', 'g')) AS words
+                  FROM unnest(ARRAY[concat(array_to_string((regexp_split_to_array(stack, frame))[2:], ' '), ' ', current_query()),
+                                    own_name || '.enqueue', copy.nspname || '.enqueue']) AS phrase) AS plain;
+            IF strpos(statements, copys_call) > 0
+               OR NOT pg_function_is_visible('outbox.check_caller'::regproc)
+                  AND (strpos(statements, own_call) = 0 OR statements ~ ' enqueue(_strict|_many)? ')
+            THEN
+                caller := copy.oid;
+            END IF;
+        END LOOP;
+    END IF;
+
+    IF caller <> own THEN
+        RAISE SQLSTATE 'OB003' USING MESSAGE = format(
+            'the outbox in schema %1$s was renamed or copied from %2$s: run `outbox migrate` for schema %1$s',
+            to_json((parse_ident(caller::text))[1]), to_json(own_name));
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.check_caller IS 'Raises the error OB003 if a function of a copied schema has called it. Otherwise it returns NULL.';
+-- end sql/schema/guard.sql
+
+-- begin sql/schema/version.sql
+-- What every program checks at its start. The version's number is in guard.sql.
+
+CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.installed_version() END;
+COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
+
+CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
+COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
+-- end sql/schema/version.sql
 
 -- begin sql/schema/checks.sql
 -- What outbox.enqueue refuses. shared/outbox/src/check.rs has the same rules for the relay.
@@ -488,18 +614,22 @@ COMMENT ON FUNCTION outbox.encode_bytes IS 'Part of outbox.enqueue: the payload,
 -- end sql/schema/insert.sql
 
 -- begin sql/schema/enqueue.sql
--- What producers call to enqueue one message. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+-- What producers call to enqueue one message. Postgres prefers this enqueue to those of enqueue_typed.sql for literals and untyped
+-- parameters. guard.sql explains check_schema, check_caller and the witness.
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
     enqueued_id bigint;
 BEGIN
     IF refusal IS NOT NULL THEN
@@ -521,134 +651,20 @@ $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
     'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
 
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload,
-                          CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
-                               ELSE to_jsonb(message_group) #>> '{}' END,
-                          message_id, headers, available_at, correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a message group that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
-                          correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of type json, whose text stays as it is.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
-                          correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                          correlation_id, traceparent, tracestate, encoded.content_type)
-    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
-
--- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
--- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
-DO $domain$
-BEGIN
-    CREATE DOMAIN outbox.fallback_text AS text;
-EXCEPTION WHEN duplicate_object THEN
-    NULL; -- An earlier migration has created it.
-END
-$domain$;
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
-
 -- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
     enqueued_id bigint;
 BEGIN
     IF refusal IS NOT NULL THEN
@@ -673,13 +689,20 @@ COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, t
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
 ) RETURNS bigint
-LANGUAGE sql
+LANGUAGE plpgsql
 AS $function$
-    SELECT outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                                 correlation_id, traceparent, tracestate, encoded.content_type)
-    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                                 correlation_id, traceparent, tracestate, encoded.content_type);
+END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
     'outbox.enqueue_strict for a payload of bytes.';
@@ -706,136 +729,208 @@ COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this
 
 CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
 LANGUAGE sql STABLE ROWS 1
-AS $function$
-    SELECT m.id FROM outbox.message AS m WHERE m.message_id = ids_of.message_id
-$function$;
+RETURN unnest(ARRAY(SELECT m.id FROM outbox.message AS m WHERE outbox.check_schema() IS NULL AND m.message_id = ids_of.message_id));
 COMMENT ON FUNCTION outbox.ids_of IS 'The ids of the rows with this message id: one for each destination that it was enqueued to.';
 -- end sql/schema/enqueue.sql
 
--- begin sql/schema/enqueue_many.sql
--- Many messages in one call. One INSERT writes them all, which is several times faster than a call of outbox.enqueue for each.
+-- begin sql/schema/enqueue_typed.sql
+-- outbox.enqueue for a payload, a group or a correlation id that is not text. guard.sql explains the checks.
 
-CREATE OR REPLACE FUNCTION outbox.encode_payloads(messages jsonb) RETURNS jsonb
+CREATE OR REPLACE FUNCTION outbox.group_text(message_group anynonarray) RETURNS text
 LANGUAGE sql STABLE
 AS $function$
-    SELECT jsonb_agg(
-        CASE WHEN message ->> 'payload_base64' IS NULL THEN message
-             ELSE message || to_jsonb(outbox.encode_bytes(decode(message ->> 'payload_base64', 'base64'),
-                                                          nullif(message -> 'headers', 'null'), message ->> 'content_type'))
-        END ORDER BY number)
-    FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+    SELECT CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
+                ELSE to_jsonb(message_group) #>> '{}' END
 $function$;
-COMMENT ON FUNCTION outbox.encode_payloads IS 'Part of outbox.enqueue_many: gives each message with payload_base64 the result of outbox.encode_bytes.';
+COMMENT ON FUNCTION outbox.group_text IS 'Part of outbox.enqueue: a message group as text. A JSON string loses its quotes, and a char(n) its padding.';
 
-CREATE OR REPLACE FUNCTION outbox.shape_problem(messages jsonb) RETURNS text
-LANGUAGE plpgsql STABLE
-AS $function$
-DECLARE
-    known_keys CONSTANT text[] := '{destination, message_type, payload, payload_base64, message_group, message_id, headers,
-                                    available_at, correlation_id, traceparent, tracestate, content_type}';
-BEGIN
-    IF jsonb_typeof(messages) <> 'array' THEN
-        RETURN format('messages is a JSON %s; allowed: a JSON array', jsonb_typeof(messages));
-    END IF;
-    RETURN (
-        SELECT format('messages[%s]%s', number - 1, problem)
-        FROM (
-            SELECT number, CASE
-                WHEN jsonb_typeof(message) <> 'object' THEN
-                    format(' is a JSON %s; allowed: a JSON object', jsonb_typeof(message))
-                WHEN message - known_keys <> '{}' THEN
-                    format(' has the unknown key %s; allowed: %s',
-                           (SELECT to_json(left(min(key), 64)) FROM jsonb_object_keys(message - known_keys) AS key),
-                           array_to_string(known_keys, ', '))
-                WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
-                    ' has both payload and payload_base64; allowed: one of them'
-                WHEN starts_with(message ->> 'payload_base64', E'\\x')
-                     OR (starts_with(message ->> 'payload', E'\\x') AND substr(message ->> 'payload', 3) ~ '^[0-9a-f]+$'
-                         AND coalesce(message ->> 'content_type', '') NOT ILIKE 'text/%') THEN
-                    $$ has bytes that Postgres wrote in hex; allowed: the key payload_base64 with encode(bytes, 'base64')$$
-            END AS problem
-            FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
-        ) AS checked
-        WHERE problem IS NOT NULL
-        LIMIT 1
-    );
-END
-$function$;
-COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    problem          text;
-    refusal          text[];
-    refused_index    bigint;
-    given            record;
-    new_ids          bigint[];
-    new_message_ids  uuid[];
-    new_destinations text[];
-    next_new         integer := 1;
-    ids              bigint[] := '{}';
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
 BEGIN
-    IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
-        RETURN ids;
-    END IF;
-    problem := outbox.shape_problem(messages);
-    IF problem IS NOT NULL THEN
-        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
-            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
-    END IF;
-    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
-        messages := outbox.encode_payloads(messages);
-    END IF;
-
-    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
-    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
-    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
-                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
-    WHERE checked.refusal IS NOT NULL
-    LIMIT 1;
-    IF FOUND THEN
-        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
-            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
-    END IF;
-
-    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))
-    FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
-    WHERE m.message_group IS NOT NULL;
-
-    -- Rows are inserted in the order given, so their ids ascend in that order.
-    WITH inserted AS (
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        SELECT destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
-               correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json')
-        FROM jsonb_populate_recordset(NULL::outbox.message, messages)
-        ON CONFLICT (message_id, destination) DO NOTHING
-        RETURNING m.id, m.message_id, m.destination
-    )
-    SELECT array_agg(id), array_agg(message_id), array_agg(destination) INTO new_ids, new_message_ids, new_destinations
-    FROM (SELECT * FROM inserted ORDER BY id) AS in_order;
-    IF cardinality(new_ids) = jsonb_array_length(messages) THEN
-        RETURN new_ids;
-    END IF;
-
-    -- Some message ids were known. Each message is either the next new row, or a repeat.
-    FOR given IN SELECT * FROM jsonb_to_recordset(messages) AS m (destination text, message_id uuid, message_type text) LOOP
-        IF nullif(given.message_id, '00000000-0000-0000-0000-000000000000') IS NULL
-           OR (given.message_id = new_message_ids[next_new] AND given.destination = new_destinations[next_new])
-        THEN
-            ids := array_append(ids, new_ids[next_new]);
-            next_new := next_new + 1;
-        ELSE
-            ids := array_append(ids, outbox.repeated_id(given.destination, given.message_id, given.message_type, is_strict));
-        END IF;
-    END LOOP;
-    RETURN ids;
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload, outbox.group_text(message_group), message_id, headers,
+                       available_at, correlation_id, traceparent, tracestate, content_type)
+    END;
 END
 $function$;
-COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
--- end sql/schema/enqueue_many.sql
+COMMENT ON FUNCTION outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a message group that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, correlation_id, traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of type json, whose text stays as it is.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, correlation_id, traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
+    traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue(destination, message_type, encoded.payload, outbox.group_text(message_group), message_id, encoded.headers,
+                          available_at, correlation_id, traceparent, tracestate, encoded.content_type);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
+
+-- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
+-- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
+DO $domain$
+BEGIN
+    CREATE DOMAIN outbox.fallback_text AS text;
+EXCEPTION WHEN duplicate_object THEN
+    NULL; -- An earlier migration has created it.
+END
+$domain$;
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.enqueue(destination, message_type::text, payload, outbox.group_text(message_group), message_id, headers,
+                       available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.enqueue(destination, message_type::text, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.enqueue(destination, message_type::text, payload::text, outbox.group_text(message_group), message_id, headers,
+                       available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
+
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
+    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
+    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN ARRAY[message_type] END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue(destination, message_type::text, encoded.payload, outbox.group_text(message_group), message_id, encoded.headers,
+                          available_at, to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, encoded.content_type);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
+    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
+-- end sql/schema/enqueue_typed.sql
+
+-- begin sql/schema/receive.sql
+-- What consumers call.
+
+CREATE OR REPLACE FUNCTION outbox.do_receive(consumer text, message_id uuid) RETURNS boolean
+LANGUAGE sql
+AS $function$
+    WITH taken AS (
+        INSERT INTO outbox.inbox (consumer, message_id)
+        VALUES (do_receive.consumer, do_receive.message_id)
+        ON CONFLICT DO NOTHING
+        RETURNING 1
+    )
+    SELECT EXISTS (SELECT FROM taken)
+$function$;
+COMMENT ON FUNCTION outbox.do_receive IS 'Part of outbox.receive: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.receive(consumer text, message_id uuid) RETURNS boolean
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive(consumer, message_id) END;
+-- end sql/schema/receive.sql
 
 -- begin sql/schema/triggers.sql
 -- The triggers of the message table, one for each event.
@@ -844,6 +939,8 @@ COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects who
 --   UPDATE   check_update       enforces the rules, and who may change a message's state
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
+--
+-- Before a trigger uses another object, it checks that the schema has not been renamed or copied (guard.sql).
 
 -- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
 -- shorter test in complete_message, and the condition of the trigger message_updated.
@@ -909,6 +1006,9 @@ BEGIN
         AND isfinite(NEW.created_at) AND NEW.attempts = 0 AND NEW.lost_claims = 0 AND NOT NEW.holds_group
         AND num_nonnulls(NEW.first_failed_at, NEW.dead_at, NEW.dead_reason) = 0) IS NOT TRUE
     THEN
+        IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+            EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+        END IF;
         PERFORM outbox.refuse_row(rule) FROM outbox.broken_rule(NEW) AS rule WHERE rule IS NOT NULL;
     END IF;
     -- A shorter payload takes less disk in its row. storage.sql explains the padding.
@@ -927,6 +1027,9 @@ AS $function$
 DECLARE
     refusal text;
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     -- A row that got past complete_message, such as with the triggers disabled, must not fail every claim.
     IF outbox.broken_rule(NEW) <> coalesce(outbox.broken_rule(OLD), '') THEN
         PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
@@ -998,6 +1101,9 @@ CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     IF NOT EXISTS (SELECT FROM outbox.audit AS a WHERE a.acted_at = now() AND a.db_user = session_user) THEN
         RAISE insufficient_privilege USING
             MESSAGE = 'message ' || NEW.id || ' was changed without a row in outbox.audit',
@@ -1039,14 +1145,542 @@ ALTER TABLE outbox.message
     ENABLE ALWAYS TRIGGER message_deleted, ENABLE ALWAYS TRIGGER message_audited;
 -- end sql/schema/triggers.sql
 
--- From sql/schema/compatibility.sql. A copy of that file would reset the options of its views.
--- An enqueue_many of version 18 or 19 that waits for the upgrade's lock calls this after the upgrade has committed.
-CREATE OR REPLACE FUNCTION outbox.is_plain_message(
-    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
-    correlation_id text, traceparent text, content_type text
-) RETURNS boolean
-LANGUAGE sql IMMUTABLE RETURN false;
-COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
+-- begin sql/schema/commit_order.sql
+-- Commit order: where a destination has it, transactions that write to the same group take turns. docs/decisions.md gives the reasons.
+--
+-- A transaction holds up to three kinds of advisory lock until it ends. Their keys are 64-bit hashes that include the message table's oid.
+--
+--   destination   Shared by every transaction that writes to a group. One that announces too many groups takes it exclusively.
+--   group         Exclusive. A transaction holds at most 32, so that it can't fill Postgres's lock table.
+--   gate          Exclusive, one for each destination. It stands in for the group locks after the 32nd. Other transactions only wait
+--                 until it is free and never keep it, so two that both reach their 33rd group don't deadlock over it.
+--
+-- The setting outbox_locks.groups lists the group locks that the transaction holds. A rollback to a savepoint undoes both together.
+
+-- The key of the destination's gate is the complement of this one.
+CREATE OR REPLACE FUNCTION outbox.destination_key(destination text) RETURNS bigint
+LANGUAGE sql STABLE
+AS $function$
+    SELECT hashtextextended(destination COLLATE "C", 'outbox.message'::regclass::bigint)
+$function$;
+COMMENT ON FUNCTION outbox.destination_key IS 'Part of commit order: the key of a destination''s advisory lock.';
+
+CREATE OR REPLACE FUNCTION outbox.group_key(destination text, message_group text) RETURNS bigint
+LANGUAGE sql STABLE
+AS $function$
+    SELECT hashtextextended(message_group COLLATE "C", outbox.destination_key(destination))
+$function$;
+COMMENT ON FUNCTION outbox.group_key IS 'Part of commit order: the key of a group''s advisory lock.';
+
+-- Only a rollback releases a transaction's advisory locks. This error rolls back the block that catches it.
+CREATE OR REPLACE FUNCTION outbox.undo_block() RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RAISE SQLSTATE 'OB001';
+END
+$function$;
+COMMENT ON FUNCTION outbox.undo_block IS 'Part of commit order: raises the error OB001, so that the block that catches it releases its locks.';
+
+CREATE OR REPLACE FUNCTION outbox.wait_for_lock(key bigint) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    PERFORM pg_advisory_xact_lock_shared(key);
+    PERFORM outbox.undo_block();
+EXCEPTION WHEN SQLSTATE 'OB001' THEN
+    NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.wait_for_lock IS 'Part of commit order: waits until no other transaction holds this advisory lock.';
+
+-- The session's lock lasts only for this one expression, so it is safe behind a transaction pooler.
+CREATE OR REPLACE FUNCTION outbox.is_unlocked(key bigint) RETURNS boolean
+LANGUAGE sql
+AS $function$
+    SELECT CASE WHEN pg_try_advisory_lock_shared(key) THEN pg_advisory_unlock_shared(key) ELSE false END
+$function$;
+COMMENT ON FUNCTION outbox.is_unlocked IS 'Part of commit order: whether no other transaction holds this advisory lock.';
+
+CREATE OR REPLACE FUNCTION outbox.take_turn(destination text, message_group text) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    destination_key CONSTANT bigint := outbox.destination_key(destination);
+    gate_key        CONSTANT bigint := ~destination_key;
+    group_key       CONSTANT bigint := outbox.group_key(destination, message_group);
+    held            CONSTANT bigint[] := coalesce(string_to_array(current_setting('outbox_locks.groups', true), ','), '{}');
+BEGIN
+    IF group_key = ANY (held) THEN
+        RETURN;
+    ELSIF message_group IS NULL AND held = '{}' THEN -- A transaction that holds a group would have to upgrade this lock, and uses the gate.
+        PERFORM pg_advisory_xact_lock(destination_key);
+        RETURN;
+    END IF;
+    PERFORM pg_advisory_xact_lock_shared(destination_key);
+
+    -- While the gate is closed, nobody else gets a new group. But a transaction may have locked this one before.
+    IF message_group IS NULL OR cardinality(held) >= 32 THEN
+        PERFORM pg_advisory_xact_lock(gate_key);
+        IF message_group IS NOT NULL AND NOT outbox.is_unlocked(group_key) THEN
+            PERFORM outbox.wait_for_lock(group_key);
+        END IF;
+        RETURN;
+    END IF;
+
+    -- The gate is checked after the group is locked, so a transaction that closes it later finds that lock. If the gate is closed, the group is
+    -- released for the wait, because the gate's holder may need it.
+    LOOP
+        BEGIN
+            PERFORM pg_advisory_xact_lock(group_key);
+            EXIT WHEN outbox.is_unlocked(gate_key);
+            PERFORM outbox.undo_block();
+        EXCEPTION WHEN SQLSTATE 'OB001' THEN
+            PERFORM outbox.wait_for_lock(gate_key);
+        END;
+    END LOOP;
+    PERFORM set_config('outbox_locks.groups', array_to_string(held || group_key, ','), true);
+END
+$function$;
+COMMENT ON FUNCTION outbox.take_turn IS 'Part of commit order: waits until this transaction has the group to itself. A NULL group stands for the whole destination.';
+
+-- The steps of take_turn for the usual case: the transaction's first group, and no wait. Postgres prepares each expression anew in every
+-- transaction, and inlines this function, so keep it one expression.
+CREATE OR REPLACE FUNCTION outbox.try_first_turn(destination text, message_group text) RETURNS boolean
+LANGUAGE sql
+AS $function$
+    SELECT CASE
+        WHEN current_setting('outbox_locks.groups', true) <> '' THEN false
+        WHEN NOT pg_try_advisory_xact_lock_shared(outbox.destination_key(destination)) THEN false
+        WHEN NOT pg_try_advisory_xact_lock(outbox.group_key(destination, message_group)) THEN false
+        WHEN NOT outbox.is_unlocked(~outbox.destination_key(destination)) THEN outbox.undo_block()
+        ELSE set_config('outbox_locks.groups', outbox.group_key(destination, message_group)::text, true) IS NOT NULL
+    END
+$function$;
+COMMENT ON FUNCTION outbox.try_first_turn IS 'Part of commit order: takes the turn of a transaction''s first group if that needs no wait, and returns whether it did.';
+
+-- Postgres draws a row's id before any trigger runs. So once a row has its turn, the id is drawn again unless it is still the latest.
+-- An id that the statement gave stays, as in a restore or an upsert. Such an id is not the session's latest, or its previous row has
+-- used it. A setting for each outbox holds that row's id. This function is inlined too.
+CREATE OR REPLACE FUNCTION outbox.id_in_turn(id bigint) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT CASE
+        WHEN id <> currval('outbox.message_id_seq') THEN id
+        WHEN id::text = current_setting('outbox_locks.previous_id_' || 'outbox.message'::regclass::oid::text, true) THEN id
+        ELSE set_config('outbox_locks.previous_id_' || 'outbox.message'::regclass::oid::text,
+                        CASE WHEN id = pg_sequence_last_value('outbox.message_id_seq') THEN id ELSE nextval('outbox.message_id_seq') END::text,
+                        false)::bigint
+    END
+$function$;
+COMMENT ON FUNCTION outbox.id_in_turn IS 'Part of commit order: the id for a new row that has just got its turn.';
+
+CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
+    PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
+    -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
+    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
+        RETURN NEW;
+    END IF;
+    LOOP
+        BEGIN
+            IF NOT outbox.try_first_turn(NEW.destination, NEW.message_group) THEN
+                PERFORM outbox.take_turn(NEW.destination, NEW.message_group);
+            END IF;
+            NEW.id := outbox.id_in_turn(NEW.id);
+            RETURN NEW;
+        EXCEPTION
+            WHEN SQLSTATE 'OB001' THEN -- The gate is closed.
+                PERFORM outbox.wait_for_lock(~outbox.destination_key(NEW.destination));
+            WHEN object_not_in_prerequisite_state THEN
+                IF SQLSTATE <> '55000' THEN -- The condition matches its whole class, which includes a lock timeout.
+                    RAISE;
+                END IF;
+                RETURN NEW; -- The session has drawn no id, so the statement gave this one.
+        END;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a grouped message for a destination with commit order, waits for the group''s turn, and draws the id again if it is no longer the latest.';
+
+DROP TRIGGER IF EXISTS message_ordered ON outbox.message;
+CREATE TRIGGER message_ordered BEFORE INSERT ON outbox.message FOR EACH ROW
+    WHEN (NEW.message_group IS NOT NULL)
+    EXECUTE FUNCTION outbox.order_message();
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_ordered;
+
+-- Callers pass the pairs sorted, so they can't deadlock with each other. A transaction that locks message by message may go in another
+-- order. So if a later pair is not free soon, this releases all its locks and waits for that one. The last try just waits, so it can't starve.
+CREATE OR REPLACE FUNCTION outbox.take_turns(destinations text[], message_groups text[]) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    callers_timeout CONSTANT text := current_setting('lock_timeout');
+    n_tries         CONSTANT integer := 4;
+    n_taken         integer;
+BEGIN
+    FOR try IN 1..n_tries LOOP
+        n_taken := 0;
+        BEGIN
+            WHILE n_taken < cardinality(destinations) LOOP
+                PERFORM outbox.take_turn(destinations[n_taken + 1], message_groups[n_taken + 1]);
+                n_taken := n_taken + 1;
+                IF n_taken = 1 AND try < n_tries THEN
+                    SET LOCAL lock_timeout = '100ms';
+                END IF;
+            END LOOP;
+            PERFORM set_config('lock_timeout', callers_timeout, true);
+            RETURN;
+        EXCEPTION WHEN lock_not_available THEN
+            IF n_taken = 0 OR try = n_tries THEN -- The caller's own lock_timeout has run out.
+                RAISE;
+            END IF;
+        END;
+        BEGIN
+            PERFORM outbox.take_turn(destinations[n_taken + 1], message_groups[n_taken + 1]);
+            PERFORM outbox.undo_block();
+        EXCEPTION WHEN SQLSTATE 'OB001' THEN
+            NULL;
+        END;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.take_turns IS 'Part of commit order: outbox.take_turn for each destination and group.';
+
+-- is_partial is false by default. guard.sql explains the checks.
+CREATE OR REPLACE FUNCTION outbox.lock_groups(
+    destinations text[], message_groups text[], is_partial boolean DEFAULT outbox.check_schema() IS NOT NULL
+) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    checked CONSTANT text := outbox.check_caller(CASE WHEN false THEN witness END);
+BEGIN
+    IF cardinality(message_groups) > 0 AND coalesce(cardinality(destinations), 0) NOT IN (1, cardinality(message_groups)) THEN
+        RAISE invalid_parameter_value USING
+            MESSAGE = format('got %s destinations for %s groups; allowed: one destination for all groups, or one for each',
+                             coalesce(cardinality(destinations), 0), cardinality(message_groups)),
+            HINT = $$For example outbox.lock_groups(ARRAY['orders'], ARRAY['customer-7', 'customer-8'])$$;
+    ELSIF cardinality(destinations) = 1 THEN
+        destinations := array_fill((SELECT unnest(destinations)), ARRAY[coalesce(cardinality(message_groups), 0)]);
+    END IF;
+
+    -- More groups than a transaction may hold are replaced by their destinations.
+    SELECT array_agg(name ORDER BY name, message_group), array_agg(message_group ORDER BY name, message_group)
+    INTO destinations, message_groups
+    FROM (
+        SELECT DISTINCT state.name, CASE WHEN count(*) OVER () <= 32 THEN given.message_group END COLLATE "C" AS message_group
+        FROM unnest(destinations, message_groups) AS given (destination, message_group)
+        JOIN outbox.destination AS state ON state.name = given.destination COLLATE "C" AND state.commit_order
+        WHERE given.message_group IS NOT NULL
+        GROUP BY state.name, given.message_group
+    ) AS wanted;
+
+    IF destinations IS NULL THEN
+        RETURN;
+    ELSIF is_partial THEN
+        PERFORM outbox.lock_destination('*');
+    ELSE
+        PERFORM outbox.take_turns(destinations, message_groups);
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.lock_groups IS 'Locks the groups that this transaction will enqueue to, in an order that avoids deadlocks. Pass one destination for all groups, or one for each. It skips NULL groups and destinations without commit order. With is_partial, unknown groups may follow, so it locks every destination with commit order if it locks anything.';
+
+CREATE OR REPLACE FUNCTION outbox.lock_destination(destination text) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN (
+    SELECT outbox.take_turns(array_agg(state.name ORDER BY state.name), array_agg(NULL::text)) AS taken
+    FROM outbox.destination AS state
+    WHERE state.commit_order AND (lock_destination.destination COLLATE "C" = state.name OR lock_destination.destination = '*')
+) END;
+COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';
+-- end sql/schema/commit_order.sql
+
+-- begin sql/schema/enqueue_many.sql
+-- Many messages in one call. One INSERT writes them all, which is several times faster than a call of outbox.enqueue for each.
+
+CREATE OR REPLACE FUNCTION outbox.encode_payloads(messages jsonb) RETURNS jsonb
+LANGUAGE sql STABLE
+AS $function$
+    SELECT jsonb_agg(
+        CASE WHEN message ->> 'payload_base64' IS NULL THEN message
+             ELSE message || to_jsonb(outbox.encode_bytes(decode(message ->> 'payload_base64', 'base64'),
+                                                          nullif(message -> 'headers', 'null'), message ->> 'content_type'))
+        END ORDER BY number)
+    FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+$function$;
+COMMENT ON FUNCTION outbox.encode_payloads IS 'Part of outbox.enqueue_many: gives each message with payload_base64 the result of outbox.encode_bytes.';
+
+CREATE OR REPLACE FUNCTION outbox.shape_problem(messages jsonb) RETURNS text
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    known_keys CONSTANT text[] := '{destination, message_type, payload, payload_base64, message_group, message_id, headers,
+                                    available_at, correlation_id, traceparent, tracestate, content_type}';
+BEGIN
+    IF jsonb_typeof(messages) <> 'array' THEN
+        RETURN format('messages is a JSON %s; allowed: a JSON array', jsonb_typeof(messages));
+    END IF;
+    RETURN (
+        SELECT format('messages[%s]%s', number - 1, problem)
+        FROM (
+            SELECT number, CASE
+                WHEN jsonb_typeof(message) <> 'object' THEN
+                    format(' is a JSON %s; allowed: a JSON object', jsonb_typeof(message))
+                WHEN message - known_keys <> '{}' THEN
+                    format(' has the unknown key %s; allowed: %s',
+                           (SELECT to_json(left(min(key), 64)) FROM jsonb_object_keys(message - known_keys) AS key),
+                           array_to_string(known_keys, ', '))
+                WHEN message ->> 'payload_base64' IS NOT NULL AND message ->> 'payload' IS NOT NULL THEN
+                    ' has both payload and payload_base64; allowed: one of them'
+                WHEN starts_with(message ->> 'payload_base64', E'\\x')
+                     OR (starts_with(message ->> 'payload', E'\\x') AND substr(message ->> 'payload', 3) ~ '^[0-9a-f]+$'
+                         AND coalesce(message ->> 'content_type', '') NOT ILIKE 'text/%') THEN
+                    $$ has bytes that Postgres wrote in hex; allowed: the key payload_base64 with encode(bytes, 'base64')$$
+            END AS problem
+            FROM jsonb_array_elements(messages) WITH ORDINALITY AS given (message, number)
+        ) AS checked
+        WHERE problem IS NOT NULL
+        LIMIT 1
+    );
+END
+$function$;
+COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
+
+-- is_strict is false by default. guard.sql explains the checks.
+CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT outbox.check_schema() IS NOT NULL) RETURNS bigint[]
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness          outbox.message[]; -- If this fails, run `outbox migrate`.
+    problem          text;
+    refusal          text[];
+    refused_index    bigint;
+    given            record;
+    new_ids          bigint[];
+    new_message_ids  uuid[];
+    new_destinations text[];
+    next_new         integer := 1;
+    ids              bigint[] := '{}';
+BEGIN
+    -- jsonb_agg returns NULL for no rows.
+    IF outbox.check_caller(CASE WHEN false THEN witness END) IS NULL AND (messages IS NULL OR messages = '[]') THEN
+        RETURN ids;
+    END IF;
+    problem := outbox.shape_problem(messages);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
+            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
+    END IF;
+    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
+        messages := outbox.encode_payloads(messages);
+    END IF;
+
+    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
+    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
+    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
+    WHERE checked.refusal IS NOT NULL
+    LIMIT 1;
+    IF FOUND THEN
+        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+
+    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group), false)
+    FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
+    WHERE m.message_group IS NOT NULL;
+
+    -- Rows are inserted in the order given, so their ids ascend in that order.
+    WITH inserted AS (
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        SELECT destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+               correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json')
+        FROM jsonb_populate_recordset(NULL::outbox.message, messages)
+        ON CONFLICT (message_id, destination) DO NOTHING
+        RETURNING m.id, m.message_id, m.destination
+    )
+    SELECT array_agg(id), array_agg(message_id), array_agg(destination) INTO new_ids, new_message_ids, new_destinations
+    FROM (SELECT * FROM inserted ORDER BY id) AS in_order;
+    IF cardinality(new_ids) = jsonb_array_length(messages) THEN
+        RETURN new_ids;
+    END IF;
+
+    -- Some message ids were known. Each message is either the next new row, or a repeat.
+    FOR given IN SELECT * FROM jsonb_to_recordset(messages) AS m (destination text, message_id uuid, message_type text) LOOP
+        IF nullif(given.message_id, '00000000-0000-0000-0000-000000000000') IS NULL
+           OR (given.message_id = new_message_ids[next_new] AND given.destination = new_destinations[next_new])
+        THEN
+            ids := array_append(ids, new_ids[next_new]);
+            next_new := next_new + 1;
+        ELSE
+            ids := array_append(ids, outbox.repeated_id(given.destination, given.message_id, given.message_type, is_strict));
+        END IF;
+    END LOOP;
+    RETURN ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
+-- end sql/schema/enqueue_many.sql
+
+-- begin sql/schema/backdate.sql
+-- Keeps an event's original time when `outbox enqueue` reads it from an export.
+--
+-- A producer may not write created_at itself, because a message's age counts from greatest(created_at, available_at). A future time
+-- would hide the message from the alarms, and a past one would make it overdue at once.
+
+CREATE OR REPLACE FUNCTION outbox.backdate(ids bigint[], created_ats timestamptz[]) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    UPDATE outbox.message AS m
+    SET created_at = created_ats[array_position(ids, m.id)], available_at = greatest(m.available_at, now())
+    WHERE m.id = ANY (ids)
+      AND m.created_at = now() -- The current transaction has enqueued it.
+      AND m.claimed_by IS NULL
+      AND created_ats[array_position(ids, m.id)] BETWEEN timestamptz 'epoch' AND now()
+$function$;
+COMMENT ON FUNCTION outbox.backdate IS 'Gives messages that the current transaction has enqueued an earlier created_at. Their age still counts from now. It ignores other messages, and times in the future or before 1970.';
+-- end sql/schema/backdate.sql
+
+-- begin sql/schema/cancel.sql
+-- Cancelling and rescheduling, in the producer's transaction.
+--
+-- The row's lock decides a race with a relay. A claim skips a locked row and the rest of its group. If the claim was first, the
+-- producer waits for that one statement and is too late. A message stays too late for good, because its target may have it after
+-- an expired lease or a failed request. So nothing may clear claimed_by, not even a redrive.
+--
+-- The functions for producers look the row up with the caller's rights, so row security applies. Only change_unclaimed has the owner's
+-- rights, and it needs both of the row's ids.
+--
+-- A call with a message id looks again after not_found. The transaction that it waited for may have replaced the message.
+
+CREATE OR REPLACE FUNCTION outbox.change_unclaimed(id bigint, message_id uuid, is_cancel boolean, available_at timestamptz) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+#variable_conflict use_variable
+BEGIN
+    IF NOT isfinite(available_at) THEN
+        RAISE invalid_parameter_value USING MESSAGE = format('not rescheduled: available_at is %s; allowed: a finite time', available_at),
+            COLUMN = 'available_at', HINT = $$For example available_at => now() + interval '1 hour'$$;
+    END IF;
+
+    PERFORM FROM outbox.message AS m
+    WHERE m.id = id AND m.message_id = message_id
+      AND m.attempts = 0 AND num_nonnulls(m.claimed_by, m.claim_token, m.locked_until, m.first_failed_at, m.dispatched_at, m.dead_at) = 0
+    FOR UPDATE;
+
+    IF FOUND AND is_cancel THEN
+        DELETE FROM outbox.message AS m WHERE m.id = id;
+    ELSIF FOUND THEN -- With a past time, the message would count as overdue.
+        UPDATE outbox.message AS m SET available_at = greatest(available_at, now()) WHERE m.id = id;
+    END IF;
+    -- Postgres keeps the lock on a row that a claim changed during the wait. That would block the relay's mark until the caller commits.
+    IF NOT FOUND THEN
+        PERFORM outbox.undo_block();
+    END IF;
+    RETURN CASE WHEN is_cancel THEN 'cancelled' ELSE 'rescheduled' END;
+EXCEPTION WHEN SQLSTATE 'OB001' THEN
+    PERFORM FROM outbox.message AS m WHERE m.id = id AND m.message_id = message_id;
+    RETURN CASE WHEN FOUND THEN 'too_late' ELSE 'not_found' END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.change_unclaimed IS 'Part of outbox.cancel and outbox.reschedule: deletes or reschedules a message that no relay has ever claimed.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel(id bigint) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = cancel.id), 'not_found')
+END;
+COMMENT ON FUNCTION outbox.cancel(bigint) IS
+    'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
+
+CREATE OR REPLACE FUNCTION outbox.do_cancel(destination text, message_id uuid) RETURNS text
+LANGUAGE plpgsql SET enable_seqscan = off
+AS $function$
+DECLARE
+    found_id bigint;
+    outcome  text;
+BEGIN
+    LOOP
+        SELECT m.id INTO found_id FROM outbox.message AS m
+        WHERE m.message_id = do_cancel.message_id AND m.destination = do_cancel.destination COLLATE "C"
+          AND m.id IS DISTINCT FROM found_id;
+        outcome := outbox.cancel(found_id);
+        EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
+    END LOOP;
+    RETURN outcome;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_cancel IS 'Part of outbox.cancel: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_cancel(destination, message_id) END;
+COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
+
+CREATE OR REPLACE FUNCTION outbox.reschedule(id bigint, available_at timestamptz) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = reschedule.id), 'not_found')
+END;
+COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
+    'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
+
+CREATE OR REPLACE FUNCTION outbox.do_reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+LANGUAGE plpgsql SET enable_seqscan = off
+AS $function$
+DECLARE
+    found_id bigint;
+    outcome  text;
+BEGIN
+    LOOP
+        SELECT m.id INTO found_id FROM outbox.message AS m
+        WHERE m.message_id = do_reschedule.message_id AND m.destination = do_reschedule.destination COLLATE "C"
+          AND m.id IS DISTINCT FROM found_id;
+        outcome := outbox.reschedule(found_id, available_at);
+        EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
+    END LOOP;
+    RETURN outcome;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_reschedule IS 'Part of outbox.reschedule: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_reschedule(destination, message_id, available_at) END;
+COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';
+-- end sql/schema/cancel.sql
+
+-- begin sql/schema/testing.sql
+-- What an application's tests call.
+
+-- A visible row whose transaction is in progress is the caller's own, perhaps from a savepoint. xmin has only 32 bits, so its full
+-- number is counted from the current transaction's. created_at leaves out older rows that the transaction has only changed.
+CREATE OR REPLACE FUNCTION outbox.enqueued_in_transaction() RETURNS SETOF outbox.message
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN unnest(ARRAY(
+    SELECT m AS message
+    FROM outbox.message AS m
+    CROSS JOIN pg_current_xact_id_if_assigned() AS own (xact_id)
+    WHERE outbox.check_schema() IS NULL AND CASE WHEN m.created_at = now() THEN
+        pg_xact_status((own.xact_id::text::bigint + age(own.xact_id::xid) - age(m.xmin))::text::xid8) = 'in progress'
+    END
+    ORDER BY m.id
+));
+COMMENT ON FUNCTION outbox.enqueued_in_transaction IS 'The messages that the current transaction has enqueued, for tests whose login may not read the table. It scans the whole table.';
+-- end sql/schema/testing.sql
 
 -- begin sql/schema/operators.sql
 -- What operators and programs call. These functions have the owner's rights, and each does one narrow thing with them.
@@ -1106,8 +1740,7 @@ AS $function$
     there AS MATERIALIZED (
         SELECT locked.id
         FROM locked
-        CROSS JOIN LATERAL outbox.ids_of(locked.message_id) AS copy (id)
-        JOIN outbox.message AS m ON m.id = copy.id
+        JOIN outbox.message AS m ON m.message_id = locked.message_id
         WHERE m.destination = reroute.destination
     ),
     movable AS MATERIALIZED (
@@ -1135,8 +1768,9 @@ AS $function$
                   AND m.dispatched_at IS NULL
                   AND (m.dead_at IS NULL OR m.holds_group)
                   AND (m.id IN (SELECT id FROM movable) OR NOT EXISTS (
-                      SELECT FROM outbox.ids_of(m.message_id) AS copy (id)
-                      WHERE (SELECT c.destination FROM outbox.message AS c WHERE c.id = copy.id) = reroute.destination
+                      SELECT FROM outbox.message AS copy
+                      WHERE copy.message_id = m.message_id AND copy.destination = reroute.destination
+                      OFFSET 0 -- Keeps it a lookup in the index.
                   ))
                 ORDER BY m.destination, m.message_group, m.id
                 LIMIT of_group.n_messages
@@ -1293,6 +1927,511 @@ $function$;
 COMMENT ON FUNCTION outbox.record_run IS 'Records a run of the relay or the purge that has just ended, and deletes old ones. Idle runs of a relay share a row. Returns false where the database takes no writes.';
 -- end sql/schema/operators.sql
 
+-- begin sql/schema/replay.sql
+-- A replay sends dispatched messages again. It inserts a copy of each, and never changes the original.
+--
+-- The program outbox finds the messages and decides the pace. Each step inserts some copies and moves the replay's position in one
+-- transaction, so an interrupted replay goes on without copying a message twice.
+
+-- On a logical subscriber, migration 16 has created the table already.
+CREATE TABLE IF NOT EXISTS outbox.replay (
+    id           bigint NOT NULL,
+    request      jsonb NOT NULL,
+    plan         jsonb NOT NULL,
+    rate         integer NOT NULL,
+    position     bigint NOT NULL,
+    n_messages   bigint NOT NULL DEFAULT 0,
+    unsent       bigint[] NOT NULL DEFAULT '{}',
+    next_copy_at timestamptz NOT NULL DEFAULT now(),
+    stepped_at   timestamptz NOT NULL DEFAULT now(),
+    ended_at     timestamptz,
+    is_cancelled boolean NOT NULL DEFAULT false,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.replay IS 'One row for each `outbox replay`, with how far it has come. Deleting the row of an ended replay is safe.';
+COMMENT ON COLUMN outbox.replay.id IS 'The id of its row in outbox.audit, which says who started it, when and why.';
+COMMENT ON COLUMN outbox.replay.request IS 'What the operator asked for. The same request continues the replay instead of starting another.';
+COMMENT ON COLUMN outbox.replay.plan IS 'The request with its ages turned into times, and the range of ids to search.';
+COMMENT ON COLUMN outbox.replay.rate IS 'Most copies a second.';
+COMMENT ON COLUMN outbox.replay.position IS 'Every original up to this id is copied, or was not selected.';
+COMMENT ON COLUMN outbox.replay.n_messages IS 'How many copies it has inserted.';
+COMMENT ON COLUMN outbox.replay.unsent IS 'The ids of its copies that were still pending at its latest step.';
+COMMENT ON COLUMN outbox.replay.next_copy_at IS 'When the rate allows the next copy.';
+COMMENT ON COLUMN outbox.replay.stepped_at IS 'When its latest step ran.';
+COMMENT ON COLUMN outbox.replay.ended_at IS 'When it inserted its last copy, or was cancelled.';
+COMMENT ON COLUMN outbox.replay.is_cancelled IS 'Whether an operator ended it early.';
+
+CREATE OR REPLACE FUNCTION outbox.start_replay(request jsonb, plan jsonb, rate integer, after_id bigint, actor text, reason text) RETURNS bigint
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    replay_id bigint;
+BEGIN
+    -- Two programs that start the same request at once get the same replay.
+    PERFORM pg_advisory_xact_lock(hashtextextended('start', 'outbox.replay'::regclass::oid::bigint));
+    SELECT r.id INTO replay_id FROM outbox.replay AS r WHERE r.request = start_replay.request AND r.ended_at IS NULL;
+    IF NOT FOUND THEN
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+        VALUES (actor, 'replay', plan -> 'selection', 0, reason)
+        RETURNING id INTO replay_id;
+        INSERT INTO outbox.replay (id, request, plan, rate, position) VALUES (replay_id, request, plan, rate, after_id);
+    END IF;
+    RETURN replay_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.start_replay IS 'Starts a replay with its audit row, unless the same request has an unfinished one. Returns its id.';
+
+-- The originals are the dispatched rows with these ids, or else the archive's lines, as a JSON array.
+CREATE OR REPLACE FUNCTION outbox.step_replay(
+    replay_id bigint, from_position bigint, to_position bigint, is_last boolean, rate integer, ids bigint[], lines jsonb, still_unsent bigint[]
+) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_saved CONSTANT interval := '500 milliseconds'; -- A replay that had to wait does not catch up in a burst.
+    selection  jsonb;
+    copies     bigint[];
+BEGIN
+    -- An erasure writes its first audit row under this lock, before it searches. So it sees this step's copies, or this step sees that row.
+    PERFORM pg_advisory_xact_lock_shared(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint));
+    SELECT r.plan -> 'selection' INTO selection
+    FROM outbox.replay AS r
+    WHERE r.id = replay_id AND r.position = from_position AND r.ended_at IS NULL
+    FOR UPDATE;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+
+    WITH original AS (
+        SELECT m.id, m.message_id, m.created_at, m.destination, m.message_group, m.message_type, m.content_type, m.correlation_id,
+               m.traceparent, m.tracestate, m.headers, m.payload
+        FROM outbox.message AS m
+        WHERE m.id = ANY (ids) AND m.dispatched_at IS NOT NULL AND m.erased_at IS NULL
+        UNION ALL
+        SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id,
+               traceparent, tracestate, headers::jsonb, payload
+        FROM jsonb_to_recordset(lines) AS line (
+            id bigint, message_id uuid, created_at timestamptz, destination text, message_group text, message_type text, content_type text,
+            correlation_id text, traceparent text, tracestate text, headers text, payload text
+        )
+    ),
+    -- A copy keeps created_at, which is the event's time. Its age counts from available_at.
+    copy AS (
+        INSERT INTO outbox.message (replay_id, sent_as, destination, available_at, created_at, message_group, message_type, content_type,
+                                    correlation_id, traceparent, tracestate, headers, payload)
+        SELECT step_replay.replay_id, CASE WHEN selection ->> 'ids' = 'same' THEN o.message_id END, coalesce(selection ->> 'to', o.destination),
+               now(), least(o.created_at, now()), o.message_group, o.message_type, o.content_type,
+               o.correlation_id, o.traceparent, o.tracestate, o.headers, o.payload
+        FROM original AS o
+        -- An erasure may not have reached the original yet, and the archive may have been read before it.
+        WHERE NOT EXISTS (
+            SELECT FROM (VALUES ('message_group_sha256', o.message_group), ('correlation_id_sha256', o.correlation_id)) AS key (name, value)
+            CROSS JOIN LATERAL (
+                SELECT FROM outbox.audit AS a
+                WHERE a.action = 'erase'
+                  AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256')
+                      = encode(sha256(convert_to(key.value, 'UTF8')), 'hex')
+                  AND a.selection ? key.name
+                  AND coalesce(a.selection ->> 'destination', o.destination) = o.destination
+                  AND a.acted_at >= o.created_at
+                LIMIT 1
+            ) AS erasure
+        )
+        ORDER BY o.id
+        RETURNING id
+    )
+    SELECT ARRAY(SELECT id FROM copy) INTO copies;
+
+    UPDATE outbox.replay AS r
+    SET position = to_position,
+        rate = step_replay.rate,
+        n_messages = r.n_messages + cardinality(copies),
+        unsent = CASE WHEN is_last THEN '{}' ELSE still_unsent || copies END,
+        next_copy_at = greatest(r.next_copy_at, now() - most_saved) + cardinality(copies) * interval '1 second' / step_replay.rate,
+        stepped_at = now(),
+        ended_at = CASE WHEN is_last THEN now() END
+    WHERE r.id = replay_id;
+    UPDATE outbox.audit AS a SET n_messages = a.n_messages + cardinality(copies) WHERE a.id = replay_id AND copies <> '{}';
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.step_replay IS 'Inserts the next copies of a replay, and counts them in its audit row. Returns false and does nothing if the replay has ended, or is no longer at from_position.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel_replay(replay_id bigint, actor text, reason text) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    UPDATE outbox.replay AS r SET ended_at = now(), is_cancelled = true, unsent = '{}' WHERE r.id = replay_id AND r.ended_at IS NULL;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+    VALUES (actor, 'cancel_replay', jsonb_build_object('replay', replay_id), 0, reason);
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.cancel_replay IS 'Ends a replay early, with an audit row. The copies that it has inserted are still sent. Returns false if it had ended already.';
+-- end sql/schema/replay.sql
+
+-- begin sql/schema/identity.sql
+-- Whose outbox this is, and where in S3 its data went. shared/outbox-store/src/identity.rs decides what is recorded here.
+--
+-- An install writes no row, so an unused template passes nothing on. The keys are random, so rows from a data-only restore or a
+-- subscription never conflict. Programs read through views, because row security must not hide a row from them.
+
+CREATE TABLE IF NOT EXISTS outbox.identity (
+    id            uuid NOT NULL,
+    first_used_at timestamptz NOT NULL DEFAULT now(),
+    source        bytea,
+    server        text NOT NULL,
+    server_since  timestamptz NOT NULL DEFAULT pg_postmaster_start_time(),
+    database_oid  oid NOT NULL,
+    schema_name   bytea NOT NULL,
+    table_oid     oid NOT NULL,
+    created_ms    bigint,
+    names         jsonb NOT NULL,
+    unsure_ids    uuid[] NOT NULL,
+    purge         jsonb,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.identity IS 'Whose outbox this is. It gets its row at the first use. Keep it in dumps and publications.';
+COMMENT ON COLUMN outbox.identity.id IS 'Marks the objects in S3 that belong to this outbox. A copy gets a new one.';
+COMMENT ON COLUMN outbox.identity.first_used_at IS 'When the row was written. If a restore adds a second row, the older one counts.';
+COMMENT ON COLUMN outbox.identity.source IS 'The source that it serves, or NULL. It is stored as bytes, so that replacing a name in a dump leaves it alone.';
+COMMENT ON COLUMN outbox.identity.server IS 'The server''s own address when it was last used.';
+COMMENT ON COLUMN outbox.identity.server_since IS 'When that server had started. It identifies a server that has several addresses.';
+COMMENT ON COLUMN outbox.identity.database_oid IS 'Its database when it was last used.';
+COMMENT ON COLUMN outbox.identity.schema_name IS 'Its schema when it was last used, as bytes.';
+COMMENT ON COLUMN outbox.identity.table_oid IS 'This table when it was last used.';
+COMMENT ON COLUMN outbox.identity.created_ms IS 'Its first sign of use, in milliseconds since 1970. NULL if it was purged before it got an id.';
+COMMENT ON COLUMN outbox.identity.names IS 'Each source name that it has had, and since when.';
+COMMENT ON COLUMN outbox.identity.unsure_ids IS 'Earlier ids. Each is either its own or that of an outbox that it was copied from.';
+COMMENT ON COLUMN outbox.identity.purge IS 'The settings of the deployed purge. They name the id, so a copy does not follow them.';
+
+CREATE TABLE IF NOT EXISTS outbox.place (
+    id      uuid NOT NULL DEFAULT gen_random_uuid(),
+    kind    text NOT NULL,
+    address text NOT NULL,
+    is_own  boolean NOT NULL DEFAULT true,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.place IS 'Every place in S3 that this outbox has used. Delete a row only when its place is gone for good.';
+COMMENT ON COLUMN outbox.place.id IS 'A random key. A place may have several rows.';
+COMMENT ON COLUMN outbox.place.kind IS 'What is there: archive or bodies.';
+COMMENT ON COLUMN outbox.place.address IS 'The bucket and the prefix, with the source''s folder.';
+COMMENT ON COLUMN outbox.place.is_own IS 'False if the place may belong to an outbox that this one was copied from.';
+
+-- A view finds its functions by oid. Calling schema_version by name is slow in a new session among many schemas.
+CREATE OR REPLACE VIEW outbox.identity_state AS
+SELECT i.id, i.first_used_at, i.source, i.server, i.server_since, i.database_oid, i.schema_name, i.table_oid, pg_is_in_recovery() AS is_standby,
+       inet_server_addr() AS live_address, current_setting('port') AS live_port, pg_postmaster_start_time() AS live_since,
+       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version
+FROM pg_catalog.pg_database AS d
+LEFT JOIN outbox.identity AS i ON true
+WHERE d.datname = current_database();
+COMMENT ON VIEW outbox.identity_state IS 'Where the outbox was last used, where it is now, and its version.';
+
+CREATE OR REPLACE VIEW outbox.identity_history AS
+SELECT i.id, i.created_ms, i.names, i.unsure_ids, i.purge,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND p.is_own) AS archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND p.is_own) AS bodies,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND NOT p.is_own) AS unsure_archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND NOT p.is_own) AS unsure_bodies,
+       EXISTS (SELECT FROM outbox.run AS r WHERE r.function = 'purge') AS was_purged,
+       least(now(), (SELECT m.created_at FROM outbox.message AS m ORDER BY m.id LIMIT 1),
+             (SELECT r.started_at FROM outbox.run AS r ORDER BY r.id LIMIT 1)) AS first_sign_at
+FROM (SELECT) AS one_row
+LEFT JOIN outbox.identity AS i ON true
+ORDER BY i.first_used_at
+LIMIT 1;
+COMMENT ON VIEW outbox.identity_history IS 'The names, ids and places in S3 that the outbox has had.';
+
+CREATE OR REPLACE FUNCTION outbox.record_identity(
+    old_id uuid, old_source bytea, id uuid, source bytea, server text, database_oid oid, schema_name bytea, table_oid oid,
+    created_ms bigint, names jsonb, unsure_ids uuid[], disowned text[], unsure text[]
+) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+#variable_conflict use_variable
+DECLARE
+    recorded record;
+BEGIN
+    LOCK TABLE outbox.identity IN SHARE ROW EXCLUSIVE MODE;
+    SELECT i.id, i.source INTO recorded FROM outbox.identity AS i ORDER BY i.first_used_at LIMIT 1;
+    IF (recorded.id, recorded.source, 'outbox.identity'::regclass::oid) IS DISTINCT FROM (old_id, old_source, table_oid) THEN
+        RETURN false;
+    END IF;
+
+    IF old_id IS NULL THEN
+        INSERT INTO outbox.identity (id, source, server, database_oid, schema_name, table_oid, created_ms, names, unsure_ids)
+        VALUES (id, source, server, database_oid, schema_name, table_oid, created_ms, names, unsure_ids);
+    ELSE
+        UPDATE outbox.identity AS i
+        SET id = id, source = source, server = server, database_oid = database_oid, schema_name = schema_name, table_oid = table_oid,
+            server_since = DEFAULT, created_ms = created_ms, names = names, unsure_ids = unsure_ids
+        WHERE i.id = old_id;
+    END IF;
+
+    IF id <> old_id THEN
+        UPDATE outbox.replay AS r SET is_cancelled = true, ended_at = now() WHERE r.ended_at IS NULL;
+    END IF;
+    IF disowned <> '{}' THEN
+        DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);
+        UPDATE outbox.place AS p SET is_own = false WHERE p.address = ANY (disowned);
+        -- Earlier releases look for places here.
+        UPDATE outbox.destination AS d SET claim_check = NULL WHERE d.claim_check = ANY (disowned);
+        UPDATE outbox.run AS r SET report = r.report - 'archive' WHERE r.function = 'purge' AND r.report ->> 'archive' = ANY (disowned);
+    END IF;
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.record_identity IS 'Records a first use, a move, a new name or a copy. Returns false if the identity has changed since the caller read it.';
+
+CREATE OR REPLACE FUNCTION outbox.record_place(kind text, address text) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    INSERT INTO outbox.place (kind, address)
+    SELECT record_place.kind, record_place.address
+    WHERE NOT EXISTS (SELECT FROM outbox.place AS p WHERE p.kind = record_place.kind AND p.address = record_place.address AND p.is_own)
+$function$;
+COMMENT ON FUNCTION outbox.record_place IS 'Records an archive or a place for large bodies, before an object goes there.';
+
+CREATE OR REPLACE FUNCTION outbox.record_purge(settings jsonb) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    UPDATE outbox.identity SET purge = settings WHERE purge IS DISTINCT FROM settings
+$function$;
+COMMENT ON FUNCTION outbox.record_purge IS 'Records the settings of the deployed purge.';
+
+CREATE OR REPLACE FUNCTION outbox.refuse_source(problem text, is_transient boolean) RETURNS void
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RAISE USING MESSAGE = problem, ERRCODE = CASE WHEN is_transient THEN 'OB011' ELSE 'OB010' END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
+
+-- It takes the schema from its table, so it also works in a schema that was renamed or copied.
+CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    address text;
+BEGIN
+    IF TG_ARGV[0] = 'archive' THEN
+        address := NEW.report ->> 'archive';
+    ELSE
+        address := nullif(NEW.claim_check, OLD.claim_check);
+    END IF;
+    IF address IS NOT NULL THEN
+        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
+                       'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+        USING TG_ARGV[0], address;
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_place IS 'Keeps the places that programs of earlier releases record only in a run or a destination.';
+
+CREATE OR REPLACE TRIGGER run_names_place AFTER INSERT ON outbox.run
+    FOR EACH ROW WHEN (NEW.function = 'purge') EXECUTE FUNCTION outbox.note_place('archive');
+CREATE OR REPLACE TRIGGER destination_names_place AFTER INSERT OR UPDATE OF claim_check ON outbox.destination
+    FOR EACH ROW WHEN (NEW.claim_check IS NOT NULL) EXECUTE FUNCTION outbox.note_place('bodies');
+ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
+ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
+-- end sql/schema/identity.sql
+
+-- begin sql/upgrade/places.sql
+-- Keeps the places in S3 that version 19 still knows.
+INSERT INTO outbox.place (kind, address)
+SELECT 'archive', r.report ->> 'archive' FROM outbox.run AS r WHERE r.function = 'purge' AND r.report ->> 'archive' IS NOT NULL
+UNION
+SELECT 'bodies', d.claim_check FROM outbox.destination AS d WHERE d.claim_check IS NOT NULL;
+-- end sql/upgrade/places.sql
+
+-- begin sql/schema/probe.sql
+-- `outbox verify` sends one message through a deployed stack. Operators may not enqueue, so this function does it for them.
+
+CREATE OR REPLACE FUNCTION outbox.enqueue_probe() RETURNS TABLE (id bigint, payload text, created_at timestamptz)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    INSERT INTO outbox.message AS m (destination, message_type, payload)
+    VALUES ('_outbox_verify', 'probe', jsonb_build_object('probe', gen_random_uuid())::text)
+    RETURNING m.id, m.payload, m.created_at
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_probe IS 'Enqueues a message that the relay function sends to its stack''s own probe queue.';
+-- end sql/schema/probe.sql
+
+-- begin sql/schema/erase.sql
+-- Erasure. The program outbox finds the messages, and calls this function for each batch.
+
+-- A broker's error text is removed too, in case it quotes the message. An erased dead message gets a code of its own, because it can
+-- only be discarded. An erasure first calls it with no ids, because its audit row stops replays from copying these messages.
+CREATE OR REPLACE FUNCTION outbox.erase(ids bigint[], actor text, selection jsonb, reason text) RETURNS bigint[]
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    erased_ids  bigint[];
+    message_ids jsonb;
+BEGIN
+    PERFORM pg_advisory_xact_lock(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint)); -- See outbox.step_replay.
+    WITH erased AS (
+        UPDATE outbox.message AS m
+        SET erased_at = now(), payload = '', payload_bytes = 0, padding = NULL, headers = '{}', last_error = NULL,
+            last_error_code = CASE WHEN m.dead_at IS NULL THEN m.last_error_code ELSE 'erased' END
+        WHERE m.id = ANY (ids) AND m.erased_at IS NULL AND coalesce(m.dispatched_at, m.dead_at) IS NOT NULL
+        RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id
+    )
+    SELECT coalesce(array_agg(id), '{}'), coalesce(jsonb_object_agg(id, message_id), '{}') INTO erased_ids, message_ids FROM erased;
+    -- The ids name the large bodies. So a later erasure can still delete those after the purge has deleted the rows.
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
+    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason, message_ids);
+    RETURN erased_ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dispatched and dead messages among these, with an audit row. Returns the ids of those that it changed.';
+
+-- The digest lets a later erasure find the message again. A dead message that holds its group needs the group's name to do so.
+CREATE OR REPLACE FUNCTION outbox.erase_keys(ids bigint[]) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    digested CONSTANT text := '^erased:[0-9a-f]{64}$';
+BEGIN
+    UPDATE outbox.message AS m
+    SET traceparent = NULL, tracestate = NULL,
+        message_group = CASE WHEN m.message_group ~ digested OR m.holds_group THEN m.message_group
+                             ELSE 'erased:' || encode(sha256(convert_to(m.message_group, 'UTF8')), 'hex') END,
+        correlation_id = CASE WHEN m.correlation_id ~ digested THEN m.correlation_id
+                              ELSE 'erased:' || encode(sha256(convert_to(m.correlation_id, 'UTF8')), 'hex') END
+    WHERE m.id = ANY (ids) AND m.erased_at IS NOT NULL
+      AND (num_nonnulls(m.traceparent, m.tracestate) > 0 OR m.message_group !~ digested OR m.correlation_id !~ digested);
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase_keys IS 'Removes the trace context of the erased messages among these, and replaces their group and correlation id by digests.';
+
+-- A key of only letters or only digits may be an ordinary word or a ticket number. So it is replaced only in the reasons of commands that
+-- selected it. An unfinished replay still needs its key.
+CREATE OR REPLACE FUNCTION outbox.erase_mentions(key text) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
+AS $function$
+DECLARE
+    digest      CONSTANT text := encode(sha256(convert_to(key, 'UTF8')), 'hex');
+    stand_in    CONSTANT text := 'erased:' || digest;
+    is_ordinary CONSTANT boolean := key ~ '^([A-Za-z]+|[0-9]+)$';
+    as_word     CONSTANT text := '(?<![0-9A-Za-z])' || regexp_replace(key, '([!-/:-@[-`{-~])', E'\\\\\\1', 'g') || '(?![0-9A-Za-z])';
+    field       text;
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM outbox.audit AS a
+        WHERE a.action = 'erase' AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256') = digest
+    ) THEN
+        RAISE insufficient_privilege USING MESSAGE = 'the audit has no erasure of this key', HINT = 'Use the command outbox erase.';
+    END IF;
+
+    FOREACH field IN ARRAY ARRAY['message_group', 'correlation_id'] LOOP
+        UPDATE outbox.replay AS r
+        SET request = jsonb_set(r.request, ARRAY[field], to_jsonb(stand_in)),
+            plan = jsonb_set(r.plan, ARRAY['selection', field], to_jsonb(stand_in))
+        WHERE r.request ->> field = key AND r.ended_at IS NOT NULL;
+        UPDATE outbox.audit AS a SET selection = jsonb_set(a.selection, ARRAY[field], to_jsonb(stand_in)) WHERE a.selection ->> field = key;
+    END LOOP;
+    UPDATE outbox.audit AS a SET reason = regexp_replace(a.reason, as_word, stand_in, 'g')
+    WHERE CASE WHEN strpos(a.reason, key) > 0 THEN a.reason ~ as_word AND (NOT is_ordinary OR strpos(a.selection::text, digest) > 0) END;
+    UPDATE outbox.destination AS d SET pause_reason = regexp_replace(d.pause_reason, as_word, stand_in, 'g')
+    WHERE strpos(d.pause_reason, key) > 0 AND NOT is_ordinary;
+
+    -- The bookmark names groups. The lock waits for a move that is under way.
+    PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmark'::regclass::oid::bigint));
+    DELETE FROM outbox.relay_bookmark AS b WHERE strpos(b.bounds::text, to_jsonb(key)::text) > 0;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase_mentions IS 'Replaces an erased group or correlation id by its digest in the audit, in ended replays and in reasons. It drops a bookmark that names it.';
+
+-- ANALYZE keeps sample values in pg_stats, and only another ANALYZE replaces them. This one reads at most 6,000 pages of a table.
+CREATE OR REPLACE FUNCTION outbox.erase_samples(key text) RETURNS SETOF text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET default_statistics_target = 20 SET lock_timeout = '5s'
+SET enable_seqscan = on SET jit = off
+AS $function$
+DECLARE
+    messages  CONSTANT regclass := 'outbox.message';
+    sampled   regclass;
+    samples   text;
+    filler_id bigint;
+BEGIN
+    FOREACH sampled IN ARRAY ARRAY[messages, 'outbox.audit', 'outbox.replay', 'outbox.destination', 'outbox.relay_bookmark'] LOOP
+        BEGIN
+            -- An ANALYZE that is under way may have read the rows before they were erased. The lock blocks no producer or relay.
+            EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', sampled);
+            SELECT string_agg(concat(s.most_common_vals, s.histogram_bounds), '') INTO samples
+            FROM pg_class AS c
+            JOIN pg_namespace AS n ON n.oid = c.relnamespace
+            CROSS JOIN LATERAL (SELECT * FROM pg_stats WHERE schemaname = n.nspname AND tablename = c.relname OFFSET 0) AS s
+            WHERE c.oid = sampled;
+            -- Only messages have other erased text than the key. JSON and arrays escape with backslashes.
+            CONTINUE WHEN (
+                sampled = messages AND samples <> ''
+                OR strpos(replace(samples, chr(92), ''), replace(btrim(to_jsonb(key)::text, '"'), chr(92), '')) > 0
+                OR row_security_active(sampled) -- It hides the table from pg_stats.
+            ) IS NOT TRUE;
+
+            -- ANALYZE keeps the old samples if it finds no row. No other session sees this one.
+            EXECUTE format('ANALYZE %s', sampled);
+            IF sampled = messages AND (SELECT c.reltuples <= 0 FROM pg_class AS c WHERE c.oid = sampled) THEN
+                INSERT INTO outbox.message (destination, message_type, payload, dispatched_at, erased_at)
+                VALUES ('erased', 'erased', '', now(), now())
+                RETURNING id INTO filler_id;
+                ANALYZE outbox.message;
+                DELETE FROM outbox.message AS m WHERE m.id = filler_id;
+            END IF;
+            IF (SELECT c.reltuples <= 0 FROM pg_class AS c WHERE c.oid = sampled) AND samples <> '' THEN
+                RETURN NEXT format('%s: ANALYZE found no row to replace them with', sampled);
+            END IF;
+        EXCEPTION WHEN lock_not_available THEN
+            RETURN NEXT format('%s: a vacuum or another command has locked the table', sampled);
+        END;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase_samples IS 'Replaces the planner''s samples after an erasure of this group or correlation id. Returns each table that keeps its old ones, with the cause.';
+
+-- An erasure's first audit row has the field "unfinished" in its selection, until it or a later erasure has left nothing behind.
+CREATE INDEX IF NOT EXISTS audit_unfinished_idx ON outbox.audit (id) WHERE action = 'erase' AND selection -> 'unfinished' IS NOT NULL;
+COMMENT ON INDEX outbox.audit_unfinished_idx IS 'Lets outbox status find the erasures that stopped half-way or left something.';
+
+CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    UPDATE outbox.audit AS a SET selection = a.selection - 'unfinished'
+    FROM (
+        SELECT o.id, o.selection - 'operation' - 'unfinished' AS selection
+        FROM outbox.audit AS o
+        WHERE o.action = 'erase' AND o.selection -> 'unfinished' IS NOT NULL AND o.selection ->> 'operation' = operation::text
+        ORDER BY o.id
+        LIMIT 1
+    ) AS finished
+    WHERE a.action = 'erase' AND a.selection -> 'unfinished' IS NOT NULL AND a.selection @> finished.selection
+      AND (a.id < finished.id OR a.selection ->> 'operation' = operation::text);
+END
+$function$;
+COMMENT ON FUNCTION outbox.finish_erasure IS 'Records that this erasure has left nothing behind. That also finishes the earlier erasures that it covers.';
+
+-- On a logical subscriber, the table may exist already.
+CREATE TABLE IF NOT EXISTS outbox.archive_upload (
+    id         uuid NOT NULL,
+    expires_at timestamptz NOT NULL,
+    PRIMARY KEY (id)
+);
+COMMENT ON TABLE outbox.archive_upload IS 'The objects that purges are writing to the archive now. An erasure waits for them, because they may have text that it has just erased.';
+COMMENT ON COLUMN outbox.archive_upload.id IS 'Random.';
+COMMENT ON COLUMN outbox.archive_upload.expires_at IS 'By this time the purge has stored the object or given up, even if it could not delete this row.';
+-- end sql/schema/erase.sql
+
 -- begin sql/schema/bookmark.sql
 -- The bookmark tells queries where the unfinished messages are, so that a long transaction elsewhere does not slow them.
 --
@@ -1359,13 +2498,17 @@ SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, fa
        coalesce(sum(pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i) - pg_stat_get_xact_tuples_fetched(i) / 10), 0)::bigint
            AS extra_pages
 FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
-                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i;
+                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i
+WHERE outbox.check_schema() IS NULL;
 COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
     -- a login that may not read it gets no error.
     IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN
@@ -1989,6 +3132,40 @@ $function$;
 COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is wrong or no longer needed. Returns whether there was one.';
 -- end sql/schema/bookmark_move.sql
 
+-- begin sql/schema/compatibility.sql
+-- Functions that earlier releases offered. Today's programs use none of them.
+
+CREATE OR REPLACE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
+LANGUAGE sql
+AS $function$
+    SELECT NULL::text WHERE false
+$function$;
+COMMENT ON FUNCTION outbox.finish_upgrade IS 'Kept for scripts written for schema version 15. It returns no obstacles, because an upgrade has no second step.';
+
+-- An enqueue of version 8 that waits for the upgrade's lock calls these two after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.holds_row_id(message_id uuid, id bigint) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $function$
+    SELECT starts_with(encode(uuid_send(message_id), 'hex'), lpad(to_hex(id), 12, '0') || '8')
+$function$;
+COMMENT ON FUNCTION outbox.holds_row_id IS 'Kept for the enqueue of schema version 8. Whether that version generated this message id for this row.';
+
+CREATE OR REPLACE FUNCTION outbox.chosen_for(message_id uuid, destination text) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT m.id FROM outbox.message AS m WHERE m.message_id = chosen_for.message_id AND m.destination = chosen_for.destination
+$function$;
+COMMENT ON FUNCTION outbox.chosen_for IS 'Kept for the enqueue of schema version 8. The id of the row with this message id and destination.';
+
+-- An enqueue_many of version 18 or 19 that waits for the upgrade's lock calls this after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.is_plain_message(
+    destination text, message_type text, payload text, message_group text, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, content_type text
+) RETURNS boolean
+LANGUAGE sql IMMUTABLE RETURN false;
+COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
+-- end sql/schema/compatibility.sql
+
 EXIT;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     IF NOT has_tables OR attempt = 10 THEN
@@ -2033,6 +3210,13 @@ END LOOP;
 GRANT SELECT ON outbox.bookmark_state TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.unfinished_ids TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.drop_bookmark TO outbox_relay;
+GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure TO outbox_admin;
+GRANT SELECT, INSERT, DELETE ON outbox.archive_upload TO outbox_admin;
 
 -- A login with its own grant on a function gets what now goes with that function.
 FOR statement IN
@@ -2040,24 +3224,58 @@ FOR statement IN
     FROM (VALUES
         ('bounds', 'SELECT ON outbox.bookmark_state'),
         ('bounds', 'EXECUTE ON FUNCTION outbox.unfinished_ids'),
-        ('move_bookmark', 'EXECUTE ON FUNCTION outbox.drop_bookmark')
+        ('move_bookmark', 'EXECUTE ON FUNCTION outbox.drop_bookmark'),
+        ('check_message', 'EXECUTE ON FUNCTION outbox.check_caller, outbox.group_text'),
+        ('schema_version', 'EXECUTE ON FUNCTION outbox.installed_version, outbox.refuse_source'),
+        ('record_run', 'EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place'),
+        ('erase', 'EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure'),
+        ('erase', 'SELECT ON outbox.archive_upload'),
+        ('%', 'EXECUTE ON FUNCTION outbox.check_schema')
     ) AS needs (old_function, new_right)
-    JOIN pg_catalog.pg_proc AS f ON f.pronamespace = outbox_schema AND f.proname = needs.old_function
+    JOIN pg_catalog.pg_proc AS f ON f.pronamespace = outbox_schema AND f.proname LIKE needs.old_function
     CROSS JOIN aclexplode(f.proacl) AS a
     WHERE a.grantee NOT IN (0, f.proowner)
 LOOP
     EXECUTE statement;
 END LOOP;
 
--- begin sql/schema/version.sql
--- What every program checks at its start.
+-- The same goes for a login that may use the schema, read the messages or purge them.
+FOR statement IN
+    SELECT format('GRANT %s TO %s', needs.new_right, coalesce(nullif(a.grantee, 0)::regrole::text, 'PUBLIC'))
+    FROM (VALUES
+        ('USAGE', 'SELECT ON outbox.identity_state'),
+        ('SELECT', 'SELECT ON outbox.identity_history'),
+        ('DELETE', 'SELECT, INSERT, DELETE ON outbox.archive_upload'),
+        ('DELETE', 'EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge')
+    ) AS needs (old_right, new_right)
+    JOIN aclexplode((SELECT nspacl FROM pg_catalog.pg_namespace WHERE oid = outbox_schema)
+                    || (SELECT relacl FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass)) AS a
+        ON a.privilege_type = needs.old_right
+    WHERE a.grantee <> outbox_owner AND (a.grantee <> 0 OR needs.old_right <> 'DELETE')
+LOOP
+    EXECUTE statement;
+END LOOP;
 
-CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
-COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
+-- Of a function and its do_ function, the new one gets the grants of the old one.
+FOR statement IN
+    SELECT format('GRANT EXECUTE ON FUNCTION %s TO %s %s', added.oid::regprocedure,
+                  coalesce(nullif(a.grantee, 0)::regrole::text, 'PUBLIC'), CASE WHEN a.is_grantable THEN 'WITH GRANT OPTION' END)
+    FROM pg_catalog.pg_proc AS kept
+    JOIN pg_catalog.pg_proc AS added ON (added.pronamespace, added.proargtypes) = (kept.pronamespace, kept.proargtypes)
+        AND added.proname = ANY (ARRAY['do_' || kept.proname, substring(kept.proname, '^do_(.*)')]::name[])
+    CROSS JOIN aclexplode(coalesce(kept.proacl, acldefault('f', kept.proowner))) AS a
+    WHERE kept.oid = ANY (old_functions) AND added.oid <> ALL (old_functions) AND a.grantee <> kept.proowner
+LOOP
+    EXECUTE statement;
+END LOOP;
 
-CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
-COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
--- end sql/schema/version.sql
+-- These run with their caller's rights. As in a new install, they are open unless the team has closed functions to PUBLIC.
+IF has_function_privilege('public', 'outbox.schema_version()', 'EXECUTE') THEN
+    GRANT EXECUTE ON FUNCTION
+        outbox.installed_version, outbox.check_schema, outbox.check_caller, outbox.group_text,
+        outbox.do_cancel, outbox.do_reschedule, outbox.do_receive, outbox.refuse_source
+        TO PUBLIC;
+END IF;
 
 PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);
 END

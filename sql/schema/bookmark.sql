@@ -63,13 +63,17 @@ SELECT coalesce(pg_sequence_last_value(to_regclass('outbox.late_below')) > 0, fa
        coalesce(sum(pg_stat_get_xact_blocks_fetched(i) - 4 * pg_stat_get_xact_numscans(i) - pg_stat_get_xact_tuples_fetched(i) / 10), 0)::bigint
            AS extra_pages
 FROM unnest(ARRAY[to_regclass('outbox.message_fresh_idx'), to_regclass('outbox.message_scheduled_idx'),
-                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i;
+                  to_regclass('outbox.message_group_idx'), to_regclass('outbox.message_age_idx')]) AS i
+WHERE outbox.check_schema() IS NULL;
 COMMENT ON VIEW outbox.bookmark_state IS 'Whether queries use the bookmark, and how much the recent scans of this session have read in vain.';
 
 CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
     -- a login that may not read it gets no error.
     IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN

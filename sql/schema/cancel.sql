@@ -43,15 +43,15 @@ COMMENT ON FUNCTION outbox.change_unclaimed IS 'Part of outbox.cancel and outbox
 
 CREATE OR REPLACE FUNCTION outbox.cancel(id bigint) RETURNS text
 LANGUAGE sql SET enable_seqscan = off
-AS $function$
-    SELECT coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL)
-                     FROM outbox.message AS m
-                     WHERE m.id = cancel.id), 'not_found')
-$function$;
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = cancel.id), 'not_found')
+END;
 COMMENT ON FUNCTION outbox.cancel(bigint) IS
     'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
 
-CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+CREATE OR REPLACE FUNCTION outbox.do_cancel(destination text, message_id uuid) RETURNS text
 LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
 DECLARE
@@ -60,26 +60,32 @@ DECLARE
 BEGIN
     LOOP
         SELECT m.id INTO found_id FROM outbox.message AS m
-        WHERE m.message_id = cancel.message_id AND m.destination = cancel.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        WHERE m.message_id = do_cancel.message_id AND m.destination = do_cancel.destination COLLATE "C"
+          AND m.id IS DISTINCT FROM found_id;
         outcome := outbox.cancel(found_id);
         EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
     END LOOP;
     RETURN outcome;
 END
 $function$;
+COMMENT ON FUNCTION outbox.do_cancel IS 'Part of outbox.cancel: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_cancel(destination, message_id) END;
 COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
 
 CREATE OR REPLACE FUNCTION outbox.reschedule(id bigint, available_at timestamptz) RETURNS text
 LANGUAGE sql SET enable_seqscan = off
-AS $function$
-    SELECT coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at)
-                     FROM outbox.message AS m
-                     WHERE m.id = reschedule.id), 'not_found')
-$function$;
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = reschedule.id), 'not_found')
+END;
 COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
     'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
 
-CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+CREATE OR REPLACE FUNCTION outbox.do_reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
 LANGUAGE plpgsql SET enable_seqscan = off
 AS $function$
 DECLARE
@@ -88,11 +94,17 @@ DECLARE
 BEGIN
     LOOP
         SELECT m.id INTO found_id FROM outbox.message AS m
-        WHERE m.message_id = reschedule.message_id AND m.destination = reschedule.destination COLLATE "C" AND m.id IS DISTINCT FROM found_id;
+        WHERE m.message_id = do_reschedule.message_id AND m.destination = do_reschedule.destination COLLATE "C"
+          AND m.id IS DISTINCT FROM found_id;
         outcome := outbox.reschedule(found_id, available_at);
         EXIT WHEN outcome <> 'not_found' OR found_id IS NULL;
     END LOOP;
     RETURN outcome;
 END
 $function$;
+COMMENT ON FUNCTION outbox.do_reschedule IS 'Part of outbox.reschedule: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_reschedule(destination, message_id, available_at) END;
 COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';

@@ -131,6 +131,9 @@ CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
     -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
     IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
@@ -201,9 +204,15 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.take_turns IS 'Part of commit order: outbox.take_turn for each destination and group.';
 
-CREATE OR REPLACE FUNCTION outbox.lock_groups(destinations text[], message_groups text[], is_partial boolean DEFAULT false) RETURNS void
+-- is_partial is false by default. guard.sql explains the checks.
+CREATE OR REPLACE FUNCTION outbox.lock_groups(
+    destinations text[], message_groups text[], is_partial boolean DEFAULT outbox.check_schema() IS NOT NULL
+) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    checked CONSTANT text := outbox.check_caller(CASE WHEN false THEN witness END);
 BEGIN
     IF cardinality(message_groups) > 0 AND coalesce(cardinality(destinations), 0) NOT IN (1, cardinality(message_groups)) THEN
         RAISE invalid_parameter_value USING
@@ -238,9 +247,9 @@ COMMENT ON FUNCTION outbox.lock_groups IS 'Locks the groups that this transactio
 
 CREATE OR REPLACE FUNCTION outbox.lock_destination(destination text) RETURNS void
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $function$
-    SELECT outbox.take_turns(array_agg(state.name ORDER BY state.name), array_agg(NULL::text))
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN (
+    SELECT outbox.take_turns(array_agg(state.name ORDER BY state.name), array_agg(NULL::text)) AS taken
     FROM outbox.destination AS state
-    WHERE state.commit_order AND lock_destination.destination COLLATE "C" IN (state.name, '*')
-$function$;
+    WHERE state.commit_order AND (lock_destination.destination COLLATE "C" = state.name OR lock_destination.destination = '*')
+) END;
 COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';

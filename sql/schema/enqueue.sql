@@ -1,15 +1,19 @@
--- What producers call to enqueue one message. Postgres prefers the first function, which takes text, for literals and untyped parameters.
+-- What producers call to enqueue one message. Postgres prefers this enqueue to those of enqueue_typed.sql for literals and untyped
+-- parameters. guard.sql explains check_schema, check_caller and the witness.
 
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
     enqueued_id bigint;
 BEGIN
     IF refusal IS NOT NULL THEN
@@ -31,134 +35,20 @@ $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
     'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
 
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload text, message_group anycompatiblenonarray, message_id uuid DEFAULT NULL,
-    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload,
-                          CASE WHEN rtrim(to_jsonb(message_group) #>> '{}') = message_group::text THEN message_group::text
-                               ELSE to_jsonb(message_group) #>> '{}' END,
-                          message_id, headers, available_at, correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a message group that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
-                          correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of type json, whose text stays as it is.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, payload::text, message_group, message_id, headers, available_at,
-                          correlation_id, traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of type jsonb, which is sent as Postgres prints it.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL,
-    traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                          correlation_id, traceparent, tracestate, encoded.content_type)
-    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue for a payload of bytes. JSON and other text is sent as it is, and anything else as base64.';
-
--- The next four take a correlation id of any type, but not an untyped literal. Postgres prefers text to a domain, so it chooses one of
--- them only if no function above fits. With message_type as text, every call without a correlation id would be ambiguous.
-DO $domain$
-BEGIN
-    CREATE DOMAIN outbox.fallback_text AS text;
-EXCEPTION WHEN duplicate_object THEN
-    NULL; -- An earlier migration has created it.
-END
-$domain$;
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload text, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, text, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type text, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload json, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, json, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type json, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload jsonb, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, jsonb, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type jsonb, and a correlation id that is a number or a UUID.';
-
-CREATE OR REPLACE FUNCTION outbox.enqueue(
-    destination text, message_type outbox.fallback_text, payload bytea, message_group anycompatiblenonarray DEFAULT NULL::text,
-    message_id uuid DEFAULT NULL, headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL,
-    correlation_id anynonarray DEFAULT NULL::text, traceparent text DEFAULT NULL, tracestate text DEFAULT NULL, content_type text DEFAULT NULL
-) RETURNS bigint
-LANGUAGE sql
-AS $function$
-    SELECT outbox.enqueue(destination, message_type::text, payload, message_group, message_id, headers, available_at,
-                          to_jsonb(correlation_id) #>> '{}', traceparent, tracestate, content_type)
-$function$;
-COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompatiblenonarray, uuid, jsonb, timestamptz, anynonarray, text, text, text) IS
-    'outbox.enqueue for a payload of type bytea, and a correlation id that is a number or a UUID.';
-
 -- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
-    refusal CONSTANT text[] := outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                                                    correlation_id, traceparent, coalesce(content_type, 'application/json'));
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
     enqueued_id bigint;
 BEGIN
     IF refusal IS NOT NULL THEN
@@ -183,13 +73,20 @@ COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, t
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
-    tracestate text DEFAULT NULL, content_type text DEFAULT NULL
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
 ) RETURNS bigint
-LANGUAGE sql
+LANGUAGE plpgsql
 AS $function$
-    SELECT outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                                 correlation_id, traceparent, tracestate, encoded.content_type)
-    FROM outbox.encode_bytes(payload, headers, content_type) AS encoded
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                                 correlation_id, traceparent, tracestate, encoded.content_type);
+END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
     'outbox.enqueue_strict for a payload of bytes.';
@@ -216,7 +113,5 @@ COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this
 
 CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
 LANGUAGE sql STABLE ROWS 1
-AS $function$
-    SELECT m.id FROM outbox.message AS m WHERE m.message_id = ids_of.message_id
-$function$;
+RETURN unnest(ARRAY(SELECT m.id FROM outbox.message AS m WHERE outbox.check_schema() IS NULL AND m.message_id = ids_of.message_id));
 COMMENT ON FUNCTION outbox.ids_of IS 'The ids of the rows with this message id: one for each destination that it was enqueued to.';

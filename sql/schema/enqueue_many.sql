@@ -48,10 +48,12 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
 
-CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT false) RETURNS bigint[]
+-- is_strict is false by default. guard.sql explains the checks.
+CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT outbox.check_schema() IS NOT NULL) RETURNS bigint[]
 LANGUAGE plpgsql
 AS $function$
 DECLARE
+    witness          outbox.message[]; -- If this fails, run `outbox migrate`.
     problem          text;
     refusal          text[];
     refused_index    bigint;
@@ -62,7 +64,8 @@ DECLARE
     next_new         integer := 1;
     ids              bigint[] := '{}';
 BEGIN
-    IF messages IS NULL OR messages = '[]' THEN -- jsonb_agg returns NULL for no rows.
+    -- jsonb_agg returns NULL for no rows.
+    IF outbox.check_caller(CASE WHEN false THEN witness END) IS NULL AND (messages IS NULL OR messages = '[]') THEN
         RETURN ids;
     END IF;
     problem := outbox.shape_problem(messages);
@@ -85,7 +88,7 @@ BEGIN
             USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
     END IF;
 
-    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group))
+    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group), false)
     FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
     WHERE m.message_group IS NOT NULL;
 

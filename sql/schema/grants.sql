@@ -27,7 +27,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
     FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.next_ids
+GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.installed_version, outbox.check_schema, outbox.serves_since, outbox.next_ids
     TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.broken_rule, outbox.refuse_row TO outbox_producer, outbox_relay, outbox_admin;
 
@@ -53,12 +53,15 @@ GRANT EXECUTE ON FUNCTION
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
-    outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination
+    outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination, outbox.check_caller, outbox.group_text,
+    outbox.do_cancel, outbox.do_reschedule
     TO outbox_producer;
 
 -- A consumer records what it has handled.
 GRANT INSERT ON outbox.inbox TO outbox_consumer;
-GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive TO outbox_consumer;
+-- Only a new install gets the last sentence. Without it, `outbox migrate` restores the right that producers had in version 8.
+COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
 GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
@@ -96,3 +99,16 @@ GRANT SELECT ON outbox.relay_bookmark, outbox.late_message, outbox.bookmark_stat
 GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads, outbox.unfinished_ids
     TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
+
+-- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
+REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
+GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;
+
+-- An erasure also removes traces outside the payload, and waits for the purge's uploads.
+REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure TO outbox_admin;
+GRANT SELECT, INSERT, DELETE ON outbox.archive_upload TO outbox_admin;

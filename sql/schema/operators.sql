@@ -55,8 +55,7 @@ AS $function$
     there AS MATERIALIZED (
         SELECT locked.id
         FROM locked
-        CROSS JOIN LATERAL outbox.ids_of(locked.message_id) AS copy (id)
-        JOIN outbox.message AS m ON m.id = copy.id
+        JOIN outbox.message AS m ON m.message_id = locked.message_id
         WHERE m.destination = reroute.destination
     ),
     movable AS MATERIALIZED (
@@ -84,8 +83,9 @@ AS $function$
                   AND m.dispatched_at IS NULL
                   AND (m.dead_at IS NULL OR m.holds_group)
                   AND (m.id IN (SELECT id FROM movable) OR NOT EXISTS (
-                      SELECT FROM outbox.ids_of(m.message_id) AS copy (id)
-                      WHERE (SELECT c.destination FROM outbox.message AS c WHERE c.id = copy.id) = reroute.destination
+                      SELECT FROM outbox.message AS copy
+                      WHERE copy.message_id = m.message_id AND copy.destination = reroute.destination
+                      OFFSET 0 -- Keeps it a lookup in the index.
                   ))
                 ORDER BY m.destination, m.message_group, m.id
                 LIMIT of_group.n_messages

@@ -4,6 +4,8 @@
 --   UPDATE   check_update       enforces the rules, and who may change a message's state
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
+--
+-- Before a trigger uses another object, it checks that the schema has not been renamed or copied (guard.sql).
 
 -- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
 -- shorter test in complete_message, and the condition of the trigger message_updated.
@@ -69,6 +71,9 @@ BEGIN
         AND isfinite(NEW.created_at) AND NEW.attempts = 0 AND NEW.lost_claims = 0 AND NOT NEW.holds_group
         AND num_nonnulls(NEW.first_failed_at, NEW.dead_at, NEW.dead_reason) = 0) IS NOT TRUE
     THEN
+        IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+            EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+        END IF;
         PERFORM outbox.refuse_row(rule) FROM outbox.broken_rule(NEW) AS rule WHERE rule IS NOT NULL;
     END IF;
     -- A shorter payload takes less disk in its row. storage.sql explains the padding.
@@ -87,6 +92,9 @@ AS $function$
 DECLARE
     refusal text;
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     -- A row that got past complete_message, such as with the triggers disabled, must not fail every claim.
     IF outbox.broken_rule(NEW) <> coalesce(outbox.broken_rule(OLD), '') THEN
         PERFORM outbox.refuse_row(outbox.broken_rule(NEW));
@@ -158,6 +166,9 @@ CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
     IF NOT EXISTS (SELECT FROM outbox.audit AS a WHERE a.acted_at = now() AND a.db_user = session_user) THEN
         RAISE insufficient_privilege USING
             MESSAGE = 'message ' || NEW.id || ' was changed without a row in outbox.audit',

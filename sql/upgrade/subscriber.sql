@@ -1,4 +1,29 @@
 -- For a logical subscriber that waits at version 15 while its publisher upgrades. Its subscription would stop at the first row for a
 -- table or column that it lacks. Migration 16 creates those of versions 16 to 19, and later ones belong here, with IF NOT EXISTS.
---
--- Version 20 has none.
+CREATE TABLE IF NOT EXISTS outbox.identity (
+    id            uuid NOT NULL,
+    first_used_at timestamptz NOT NULL DEFAULT now(),
+    source        bytea,
+    server        text NOT NULL,
+    server_since  timestamptz NOT NULL DEFAULT pg_postmaster_start_time(),
+    database_oid  oid NOT NULL,
+    schema_name   bytea NOT NULL,
+    table_oid     oid NOT NULL,
+    created_ms    bigint,
+    names         jsonb NOT NULL,
+    unsure_ids    uuid[] NOT NULL,
+    purge         jsonb,
+    PRIMARY KEY (id)
+);
+CREATE TABLE IF NOT EXISTS outbox.place (
+    id      uuid NOT NULL DEFAULT gen_random_uuid(),
+    kind    text NOT NULL,
+    address text NOT NULL,
+    is_own  boolean NOT NULL DEFAULT true,
+    PRIMARY KEY (id)
+);
+CREATE TABLE IF NOT EXISTS outbox.archive_upload (
+    id         uuid NOT NULL,
+    expires_at timestamptz NOT NULL,
+    PRIMARY KEY (id)
+);

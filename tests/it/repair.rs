@@ -33,6 +33,7 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
         ),
         ("DROP DOMAIN outbox.fallback_text CASCADE", "domain fallback_text is missing"),
         ("DROP SEQUENCE outbox.late_below CASCADE", "sequence late_below is missing"),
+        ("DROP VIEW outbox.identity_state", "view identity_state is missing"),
         ("DROP VIEW outbox.dead_letter", "view dead_letter is missing"),
         (
             "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'outbox.message_group_idx'::regclass",
@@ -68,8 +69,8 @@ async fn migrate_rebuilds_everything_around_the_tables_in_a_schema_of_any_name()
         );
         let before = dump(&db).await;
         let drops = "WITH place AS (SELECT oid FROM pg_namespace WHERE nspname = $1)
-                     SELECT format('DROP FUNCTION %s CASCADE', f.oid::regprocedure) FROM pg_proc AS f, place
-                     WHERE pronamespace = place.oid AND proname NOT IN ('schema_version', 'receive')
+                     SELECT format('DROP FUNCTION IF EXISTS %s CASCADE', f.oid::regprocedure) FROM pg_proc AS f, place
+                     WHERE pronamespace = place.oid AND proname NOT IN ('schema_version', 'installed_version', 'check_schema')
                      UNION ALL
                      SELECT format('DROP %s %s', CASE relkind WHEN 'v' THEN 'VIEW' ELSE 'INDEX' END, c.oid::regclass)
                      FROM pg_class AS c, place

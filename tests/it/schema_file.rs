@@ -77,7 +77,7 @@ pub(crate) async fn assert_same_as_a_new_install(upgraded: &Database) {
     installed
         .run(
             "GRANT INSERT ON outbox.inbox TO outbox_producer;
-             GRANT EXECUTE ON FUNCTION outbox.receive TO outbox_producer",
+             GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive TO outbox_producer",
         )
         .await;
     let installed = dump(&installed).await.replace(" Not for producers.", "");

@@ -3,9 +3,10 @@
 import sys
 from typing import Any
 
+import psycopg
 import pytest
 
-from outbox_client import SCHEMA_VERSION, Outbox, install_sql, upgrade_sql
+from outbox_client import SCHEMA_VERSION, Outbox, SetupError, install_sql, upgrade_sql
 from outbox_client._schema import render
 
 from .cases import each_case
@@ -38,3 +39,17 @@ def test_an_empty_name_is_refused_but_an_empty_variable_counts_as_unset(monkeypa
         Outbox(schema="")
     with pytest.raises(ValueError, match="schema's name"):
         Outbox().for_source("acme", schema="")
+
+
+def test_a_renamed_schema_is_explained_and_the_install_repairs_it(empty_url: str) -> None:
+    outbox = Outbox(schema="renamed")
+    with psycopg.connect(empty_url, autocommit=True) as connection:
+        connection.execute(install_sql().encode())
+        for step in ("ALTER SCHEMA outbox RENAME TO renamed", install_sql()):
+            connection.execute(step.encode())
+            with pytest.raises(SetupError, match=r"renamed or copied.*outbox migrate"), connection.transaction():
+                outbox.enqueue(connection, "orders", "t", {})
+        connection.execute(install_sql(schema="renamed").encode())
+        with connection.transaction():
+            outbox.enqueue(connection, "orders", "t", {})
+        assert connection.execute("SELECT count(*) FROM renamed.message").fetchall() == [(1,)]

@@ -25,10 +25,13 @@ export function translate(error: unknown, schema: string): unknown {
   if (typeof code === "string" && code.startsWith("22")) {
     return new MessageRefusedError(refusal ?? `Postgres can't read one of the values (SQLSTATE ${code})`, field);
   }
+  if (code === "OB003") {
+    return new SetupError(`the outbox's schema ${JSON.stringify(schema)} was renamed or copied: run \`outbox migrate\` for it`);
+  }
   if (code === "42883" || code === "3F000" || code === "42P01") {
     return new SetupError(
       `the outbox's schema ${JSON.stringify(schema)} is missing or too old (SQLSTATE ${code}): ` +
-        "run your migrations, or correct the option schema or OUTBOX_SCHEMA",
+        "run your migrations, or correct the option schema or OUTBOX_SCHEMA. If it was renamed or copied, run `outbox migrate`",
     );
   }
   if (code === "42501") {

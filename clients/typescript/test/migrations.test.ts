@@ -82,6 +82,20 @@ test("every library enqueues into a schema with an odd name", async (t) => {
   );
 });
 
+test("every library names the cure for a renamed schema", async (t) => {
+  const database = await emptyDatabase(t);
+  await database.owner.query(installSql());
+  for (const step of ["ALTER SCHEMA outbox RENAME TO renamed", installSql()]) {
+    await database.owner.query(step);
+    for (const connect of Object.values(libraries)) {
+      const library = await connect(database.ownerUrl, false);
+      const outbox = library.createOutbox({ schema: "renamed" });
+      const enqueued = outbox.transaction((tx) => outbox.enqueue(tx, messageOf())).finally(library.close);
+      await assert.rejects(enqueued, { name: "SetupError", message: /renamed or copied.*outbox migrate/ });
+    }
+  }
+});
+
 test("--prisma writes only what the folder lacks, after its other migrations", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "outbox-migrations-"));
   t.after(() => rmSync(folder, { recursive: true }));

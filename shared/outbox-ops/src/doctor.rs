@@ -87,16 +87,17 @@ impl Doctor {
         let version = store.check_version().await;
         // After a restore without privileges the login may not even ask for the version.
         let is_closed = version.as_ref().is_err_and(outbox_store::Error::is_forbidden);
+        // The check reads a view. If that is gone, the differences say so.
+        let lacks_view = version.as_ref().is_err_and(|error| error.code() == "42P01");
         let version = or_finding(version, &mut findings)?;
         let mut backlog = Vec::new();
         let mut allowed_bytes = None;
         if version.is_some() {
             findings.push(server::outbox_is_there());
-            if let Some(differences) =
-                or_finding(store.differences().await, &mut findings)?.flatten()
-            {
-                findings.extend(schema::judge(&differences));
-            }
+        }
+        if version.is_some() || lacks_view {
+            let differences = or_finding(store.differences().await, &mut findings)?.flatten();
+            findings.extend(differences.as_deref().map(schema::judge).unwrap_or_default());
         }
         if version.is_some() || is_closed {
             let lacking = store.lacking(role).await?;

@@ -1,5 +1,7 @@
 //! Separates an invalid message from a failing database.
 
+use tokio_postgres::error::SqlState;
+
 use crate::sql::{describe, in_brackets};
 
 /// A failed call. The transaction is aborted, as after any failed statement.
@@ -26,7 +28,7 @@ pub enum Error {
         reason: String,
     },
     /// Any other failure, such as a lost connection, a missing grant or a missing schema.
-    #[error("database error{}", describe(.0))]
+    #[error("database error{}{}", describe(.0), in_brackets(advice(.0)))]
     Database(#[from] tokio_postgres::Error),
 }
 
@@ -46,4 +48,10 @@ impl Error {
             _ => Self::Database(error),
         }
     }
+}
+
+/// A renamed schema's functions fail with this code if nothing has the old name.
+fn advice(error: &tokio_postgres::Error) -> Option<&'static str> {
+    (error.code() == Some(&SqlState::INVALID_SCHEMA_NAME))
+        .then_some("run `outbox migrate` if the schema is new, or was renamed or copied")
 }

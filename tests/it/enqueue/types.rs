@@ -132,7 +132,13 @@ async fn a_producer_may_use_every_type_and_is_refused_in_one_sentence() {
             let error = error.as_db_error().unwrap();
             assert_eq!((error.code().code(), error.column()), ("22023", Some("destination")));
             assert_eq!(error.message().lines().count(), 1, "{error:?}");
-            assert_eq!(error.where_().unwrap_or_default().lines().count(), 1, "{error:?}");
+            // The context has one line for each function, and quotes no statement.
+            let n_functions = if (payload, group) == ("'{}'", "'g'") { 1 } else { 2 };
+            assert_eq!(
+                error.where_().unwrap_or_default().lines().count(),
+                n_functions,
+                "{error:?}"
+            );
         }
     }
 }

@@ -35,7 +35,11 @@ async fn every_tool_removes_the_bookmark_and_the_samples() {
 #[tokio::test]
 async fn producers_that_wait_for_the_upgrade_succeed() {
     let many = r#"SELECT outbox.enqueue_many('[{"destination": "orders", "message_type": "t", "payload": "p"}]')"#;
-    let of_19 = [ENQUEUE, USUAL_ENQUEUE, many, "SELECT outbox.reschedule(1, now())"];
+    let typed =
+        "SELECT outbox.enqueue('orders', 't', to_jsonb(n), n) FROM generate_series(1, 2) AS n";
+    let cancels = "SELECT outbox.cancel('orders', gen_random_uuid()) FROM generate_series(1, 2)";
+    let of_19 =
+        [ENQUEUE, USUAL_ENQUEUE, many, "SELECT outbox.reschedule(1, now())", typed, cancels];
     for (version, calls) in [(15_u8, &of_19[..2]), (19, &of_19[..])] {
         let db = at_version(version.into()).await;
         let mut producers = Vec::new();

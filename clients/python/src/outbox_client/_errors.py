@@ -61,8 +61,11 @@ def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
         raise MessageIdConflict(text, "message_id") from None
     if sqlstate.startswith("22"):
         raise MessageRefused(text, column) from None
+    if sqlstate == "OB003":
+        raise SetupError(text) from None
     if sqlstate in ("3F000", "42883", "42P01"):
-        raise SetupError(f"the outbox's schema is missing or too old, so {how_to_install} ({text})") from None
+        renamed = "If it was renamed or copied, run `outbox migrate`"
+        raise SetupError(f"the outbox's schema is missing or too old, so {how_to_install} ({text}). {renamed}") from None
     if sqlstate == "42501":
         raise SetupError(f"{text}; the login needs: GRANT {role} TO your_login") from None
 

@@ -23,14 +23,20 @@ def schema_name(given: str | None) -> str:
     return name
 
 
+def quoted(schema: str) -> str:
+    return '"' + schema.replace('"', '""') + '"'
+
+
 def render(sql: str, schema: str) -> str:
     """Puts the schema's quoted name in place of `outbox`."""
-    quoted = '"' + schema.replace('"', '""') + '"'
-    return _SCHEMA_IN_SQL.sub(lambda _: quoted, sql)
+    return _SCHEMA_IN_SQL.sub(lambda _: quoted(schema), sql)
 
 
 def install_sql(*, schema: str | None = None) -> str:
-    """Returns one statement that installs the outbox. It does nothing if the outbox is up to date. Run it without parameters."""
+    """Returns one statement that installs the outbox. Run it without parameters.
+
+    It does nothing if the outbox is up to date, and repairs a schema that was renamed or copied.
+    """
     return render((_FOLDER / "install.sql").read_text("utf-8"), schema_name(schema))
 
 

@@ -50,7 +50,8 @@ WITH place AS (
     UNION ALL
     -- Producers could receive, unless the function has the comment that a new install gives it.
     SELECT 0, 'outbox_producer', to_regrole('outbox_producer')::oid,
-           unnest(ARRAY[f.grant_text, format('INSERT ON %I.inbox', place.nspname)])
+           unnest(ARRAY[f.grant_text, format('EXECUTE ON FUNCTION %I.do_receive', place.nspname),
+                        format('INSERT ON %I.inbox', place.nspname)])
     FROM place
     JOIN functions AS f ON f.proname = 'receive'
     WHERE place.is_restored AND NOT $7 AND obj_description(f.oid, 'pg_proc') NOT LIKE '%Not for producers.'

@@ -12,7 +12,8 @@ use crate::schema::installed::version;
 use crate::schema::name::Schema;
 use crate::schema::repair::{self, Repairs};
 use crate::schema::script::{
-    FILES, INDEX_STATEMENTS, LOCK_TABLES, PREPARE_SUBSCRIBER, install_sql, upgrade_sql,
+    FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, PREPARE_SUBSCRIBER, USE_OWN_PAYLOADS,
+    install_sql, upgrade_sql,
 };
 
 /// Keeps two programs from migrating at once. The number is arbitrary.
@@ -121,6 +122,9 @@ async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), toki
     let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
     for row in client.query(&statements, &[]).await? {
         client.batch_execute(row.get("statement")).await?;
+    }
+    if number == MOVES_PAYLOADS {
+        client.batch_execute(&schema.render(USE_OWN_PAYLOADS)).await?;
     }
     client.batch_execute(&upgrade_sql(schema, number - 1, number)).await
 }

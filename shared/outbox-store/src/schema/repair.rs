@@ -9,9 +9,10 @@ use tokio_postgres::{Client, Row};
 
 use crate::error::Error;
 use crate::schema::catalog::{self, Cure, Difference};
-use crate::schema::installed::version;
+use crate::schema::installed::{is_misplaced, version};
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::schema::rights::Wanted;
+use crate::schema::script::install_sql;
 use crate::store::Store;
 
 /// Something that is missing.
@@ -68,6 +69,10 @@ impl Store {
 
 /// Everything that [`repair`] would do or leave.
 pub(crate) async fn needed(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
+    // The other checks would read the original.
+    if is_misplaced(client, schema).await? {
+        return Ok(Repairs { objects: vec![all_functions(schema)], ..Repairs::default() });
+    }
     let mut repairs = rights_and_ids(client, schema).await?;
     for Difference { subject, text, is_harmful, cure } in differences(client, schema).await? {
         match cure {
@@ -84,8 +89,13 @@ pub(crate) async fn needed(client: &Client, schema: &Schema) -> Result<Repairs, 
 /// Carries the repairs out, each by itself.
 pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
     let mut done = Repairs::default();
-    // What the first round creates may belong to the wrong role, which the second one changes.
-    for _ in 0..2 {
+    // The install is one statement, so the schema's check passes only once every function is right.
+    if is_misplaced(client, schema).await? {
+        client.batch_execute(&install_sql(schema)).await?;
+        done.objects.push(all_functions(schema));
+    }
+    // An object may need one that is created later in the round. A new one may have the wrong owner, which the next round changes.
+    for _ in 0..4 {
         if !repair_objects(client, schema, &mut done).await? {
             break;
         }
@@ -99,6 +109,14 @@ pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, 
         }
     }
     Ok(Repairs { rights, ids, ..done })
+}
+
+fn all_functions(schema: &Schema) -> Repair {
+    let statement = format!(
+        "CREATE OR REPLACE FUNCTION {}.*, because the schema was renamed or copied",
+        schema.quoted()
+    );
+    Repair { of: "functions".to_owned(), statement }
 }
 
 /// Returns whether it repaired anything. A repair that the server refuses is left, so that the others are still made.

@@ -35,6 +35,9 @@ pub type Right = (&'static str, &'static str, &'static str);
 const USAGE: Right = ("USAGE", "", "");
 const VERSION: Right = ("EXECUTE", "schema_version", "");
 const SERVES_SINCE: Right = ("EXECUTE", "serves_since", "");
+const CHECK_SCHEMA: Right = ("EXECUTE", "check_schema", "");
+const INSTALLED_VERSION: Right = ("EXECUTE", "installed_version", "");
+const IDENTITY_STATE: Right = ("SELECT", "identity_state", "");
 
 /// The triggers call these two with the rights of the login that writes a message.
 const BROKEN_RULE: Right = ("EXECUTE", "broken_rule", "");
@@ -48,6 +51,9 @@ const RELAY: &[Right] = &[
     USAGE,
     VERSION,
     SERVES_SINCE,
+    CHECK_SCHEMA,
+    INSTALLED_VERSION,
+    IDENTITY_STATE,
     ("SELECT", "message", ""),
     ("SELECT", "payload", ""),
     ("UPDATE", "message",
@@ -81,6 +87,10 @@ const RELAY: &[Right] = &[
     ("EXECUTE", "drop_bookmark", ""),
     ("EXECUTE", "record_run", ""),
     ("EXECUTE", "next_ids", ""),
+    ("EXECUTE", "refuse_source", ""),
+    ("SELECT", "identity_history", ""),
+    ("EXECUTE", "record_identity", ""),
+    ("EXECUTE", "record_place", ""),
 ];
 
 /// Of the admin's rights those that a purge uses. To lock a row before it is deleted takes UPDATE of any column.
@@ -89,10 +99,20 @@ const PURGE: &[Right] = &[
     USAGE,
     VERSION,
     SERVES_SINCE,
+    CHECK_SCHEMA,
+    INSTALLED_VERSION,
+    IDENTITY_STATE,
     ("SELECT", "message", ""),
     ("UPDATE", "message", "locked_until"),
     ("DELETE", "message", ""),
     ("EXECUTE", "record_run", ""),
+    ("SELECT", "identity_history", ""),
+    ("EXECUTE", "record_identity", ""),
+    ("EXECUTE", "record_place", ""),
+    ("EXECUTE", "record_purge", ""),
+    ("SELECT", "archive_upload", ""),
+    ("INSERT", "archive_upload", ""),
+    ("DELETE", "archive_upload", ""),
 ];
 
 #[rustfmt::skip]
@@ -100,6 +120,9 @@ const ADMIN: &[Right] = &[
     USAGE,
     VERSION,
     SERVES_SINCE,
+    CHECK_SCHEMA,
+    INSTALLED_VERSION,
+    IDENTITY_STATE,
     ("SELECT", "message", ""),
     ("SELECT", "payload", ""),
     ("UPDATE", "message",
@@ -143,6 +166,18 @@ const ADMIN: &[Right] = &[
     ("EXECUTE", "cancel_replay", ""),
     ("EXECUTE", "enqueue_probe", ""),
     ("EXECUTE", "erase", ""),
+    ("EXECUTE", "erase_keys", ""),
+    ("EXECUTE", "erase_mentions", ""),
+    ("EXECUTE", "erase_samples", ""),
+    ("EXECUTE", "finish_erasure", ""),
+    ("EXECUTE", "refuse_source", ""),
+    ("SELECT", "identity_history", ""),
+    ("EXECUTE", "record_identity", ""),
+    ("EXECUTE", "record_place", ""),
+    ("EXECUTE", "record_purge", ""),
+    ("SELECT", "archive_upload", ""),
+    ("INSERT", "archive_upload", ""),
+    ("DELETE", "archive_upload", ""),
 ];
 
 #[rustfmt::skip]
@@ -150,6 +185,9 @@ const PRODUCER: &[Right] = &[
     USAGE,
     VERSION,
     SERVES_SINCE,
+    CHECK_SCHEMA,
+    INSTALLED_VERSION,
+    IDENTITY_STATE,
     ("INSERT", "message",
      "destination, message_type, payload, message_group, message_id, headers, available_at, correlation_id, \
       traceparent, tracestate, content_type"),
@@ -183,6 +221,11 @@ const PRODUCER: &[Right] = &[
     ("EXECUTE", "change_unclaimed", ""),
     ("EXECUTE", "enqueued_in_transaction", ""),
     ("EXECUTE", "backdate", ""),
+    ("EXECUTE", "check_caller", ""),
+    ("EXECUTE", "group_text", ""),
+    ("EXECUTE", "do_cancel", ""),
+    ("EXECUTE", "do_reschedule", ""),
+    ("EXECUTE", "refuse_source", ""),
 ];
 
 #[rustfmt::skip]
@@ -190,13 +233,32 @@ const CONSUMER: &[Right] = &[
     USAGE,
     VERSION,
     SERVES_SINCE,
+    CHECK_SCHEMA,
+    INSTALLED_VERSION,
+    IDENTITY_STATE,
     ("INSERT", "inbox", ""),
     ("EXECUTE", "receive", ""),
     ("EXECUTE", "next_ids", ""),
+    ("EXECUTE", "do_receive", ""),
+    ("EXECUTE", "refuse_source", ""),
 ];
 
 /// Functions of the tables above that everybody may call.
-const OPEN: &[&str] = &["ids_of", "schema_version", "serves_since", "broken_rule", "refuse_row"];
+const OPEN: &[&str] = &[
+    "ids_of",
+    "schema_version",
+    "installed_version",
+    "serves_since",
+    "check_schema",
+    "check_caller",
+    "broken_rule",
+    "refuse_row",
+    "refuse_source",
+    "group_text",
+    "do_cancel",
+    "do_reschedule",
+    "do_receive",
+];
 
 /// Functions that only the owner may use.
 const PRIVATE: &[&str] = &[
@@ -218,6 +280,7 @@ const PRIVATE: &[&str] = &[
     "destination_key",
     "group_key",
     "id_in_turn",
+    "note_place",
 ];
 
 /// The logins that the database has a role for.

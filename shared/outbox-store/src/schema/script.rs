@@ -49,6 +49,10 @@ const SUBSCRIBER_WAITS_AT: i32 = 15;
 /// This migration needs an index that is built beforehand.
 const NEEDS_INDEX: i32 = 12;
 
+/// This migration needs `USE_OWN_PAYLOADS` beforehand.
+pub(crate) const MOVES_PAYLOADS: i32 = 16;
+
+pub(crate) const USE_OWN_PAYLOADS: &str = sql!("upgrade/own_payloads");
 pub(crate) const LOCK_TABLES: &str = sql!("upgrade/lock");
 pub(crate) const RESTORE_LATE_BELOW: &str = sql!("upgrade/late_below");
 pub(crate) const PREPARE_SUBSCRIBER: &str = sql!("upgrade/subscriber");
@@ -107,7 +111,8 @@ fn step(schema: &Schema, number: i32, Migration { name, sql }: &Migration) -> St
     if number >= FIRST_SELF_CONTAINED {
         // The version is read again, because the migration before may have stopped with a warning.
         let is_next = schema.render(&format!("outbox.schema_version() = {}", number - 1));
-        return format!("-- {name}\nIF {is_next} THEN\n{}END IF;\n", block_of(sql));
+        let before = schema.render(if number == MOVES_PAYLOADS { USE_OWN_PAYLOADS } else { "" });
+        return format!("-- {name}\nIF {is_next} THEN\n{before}{}END IF;\n", block_of(sql));
     }
     let mut parts = vec![format!("-- {name}\nIF version < {number} THEN\n")];
     if sql.contains("CREATE ROLE") {
