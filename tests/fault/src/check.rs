@@ -3,8 +3,11 @@
 mod cancels;
 mod copies;
 mod delivery;
+mod erasures;
+mod expiry;
 mod journal;
 mod order;
+mod replays;
 mod requests;
 mod sources;
 #[cfg(test)]
@@ -15,6 +18,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use anyhow::ensure;
 use serde::Serialize;
 
+use self::replays::Replayed;
 use crate::history::{
     CancelOutcome, Change, ChangeKind, Ended, History, Message, Receipt, Request, Transaction,
 };
@@ -89,6 +93,20 @@ pub struct Findings {
     pub cancelled_too_late: usize,
     /// Cancels whose answer was false, such as "cancelled" for a message that was sent.
     pub wrong_cancels: usize,
+    /// Messages that a successful replay copied.
+    pub replayed: usize,
+    /// Messages that a replay copied twice, or that a successful one left out.
+    pub wrong_replays: usize,
+    /// Messages that expired.
+    pub expired: usize,
+    /// Messages with a `max_age` that arrived.
+    pub sent_in_time: usize,
+    /// Messages that expired too early, or were sent too late.
+    pub wrong_expiries: usize,
+    /// Messages that a successful erasure emptied.
+    pub erased: usize,
+    /// Messages that a successful erasure left, or that were erased without being selected.
+    pub wrong_erasures: usize,
     /// How often the machine stood still for longer than a lease.
     pub standstills: usize,
     /// Some of the messages behind the counts.
@@ -102,7 +120,7 @@ impl Findings {
     }
 
     /// What must be 0, by the name that it has in summary.json.
-    pub fn violations(&self) -> [(&'static str, usize); 15] {
+    pub fn violations(&self) -> [(&'static str, usize); 18] {
         [
             ("lost", self.lost),
             ("phantom", self.phantom),
@@ -119,6 +137,9 @@ impl Findings {
             ("purged_undispatched", self.purged_undispatched),
             ("dead_without_cause", self.dead_without_cause),
             ("wrong_cancels", self.wrong_cancels),
+            ("wrong_replays", self.wrong_replays),
+            ("wrong_expiries", self.wrong_expiries),
+            ("wrong_erasures", self.wrong_erasures),
         ]
     }
 
@@ -133,6 +154,8 @@ impl Findings {
 /// What belongs to one message.
 struct Traces<'a> {
     message: &'a Message,
+    /// The message that it is a replay's copy of.
+    original: Option<&'a Message>,
     is_committed: bool,
     /// Whether a cancel was told "cancelled", and committed.
     is_cancelled: bool,
@@ -149,6 +172,10 @@ impl Traces<'_> {
         self.changes.iter().any(|change| change.kind == kind)
     }
 
+    fn had(&self, kind: ChangeKind, by: i64) -> bool {
+        self.changes.iter().any(|change| change.kind == kind && change.at <= by)
+    }
+
     fn first_receipt(&self) -> Option<usize> {
         self.receipts.first().map(|(place, _)| *place)
     }
@@ -160,7 +187,8 @@ impl Traces<'_> {
 /// If the history contradicts itself: a transaction whose COMMIT was answered and whose business row is missing, or one that
 /// was rolled back and left its row.
 pub fn check(history: &History) -> anyhow::Result<Findings> {
-    let traces = traces(history)?;
+    let replayed = replays::with_originals(history);
+    let traces = traces(history, &replayed)?;
     let mut findings = Findings { faults: history.faults.len(), ..Findings::default() };
     for fault in &history.faults {
         *findings.faults_by_kind.entry(fault.kind.clone()).or_default() += 1;
@@ -182,6 +210,9 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
     delivery::check(history, &traces, &mut findings);
     sources::check(history, &traces, &mut findings);
     cancels::check(history, &traces, &mut findings);
+    replays::check(history, &traces, &mut findings);
+    expiry::check(history, &traces, &mut findings);
+    erasures::check(history, &traces, &mut findings);
     order::check(history, &traces, &mut findings);
     requests::check(history, &traces, &mut findings);
     journal::check(&traces, &mut findings);
@@ -190,7 +221,10 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
 }
 
 /// The traces of each message, by its id.
-fn traces(history: &History) -> anyhow::Result<HashMap<&str, Traces<'_>>> {
+fn traces<'a>(
+    history: &'a History,
+    replayed: &'a [Replayed<'a>],
+) -> anyhow::Result<HashMap<&'a str, Traces<'a>>> {
     for (number, transaction) in &history.transactions {
         let is_booked = history.bookings.contains_key(number);
         let is_possible = match transaction.ended {
@@ -205,11 +239,13 @@ fn traces(history: &History) -> anyhow::Result<HashMap<&str, Traces<'_>>> {
         );
     }
     let mut traces: HashMap<&str, Traces<'_>> = HashMap::with_capacity(history.messages.len());
-    for message in &history.messages {
-        let is_committed = history.bookings.contains_key(&message.transaction);
+    let copies = replayed.iter().map(|it| (&it.copy, Some(it.original)));
+    for (message, original) in history.messages.iter().map(|it| (it, None)).chain(copies) {
+        let is_committed = history.bookings.contains_key(&original.unwrap_or(message).transaction);
         let (receipts, requests, changes) = (Vec::new(), Vec::new(), Vec::new());
         let of_it = Traces {
             message,
+            original,
             is_committed,
             is_cancelled: false,
             receipts,

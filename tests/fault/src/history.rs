@@ -83,6 +83,51 @@ pub enum CancelOutcome {
     NotFound,
 }
 
+/// A replay that exited with 0. `replays.tsv`: its fields in their order.
+#[derive(Clone, Debug)]
+pub struct Replay {
+    /// When it had ended.
+    pub until: i64,
+    /// The ids of the selected messages that were dispatched before it started.
+    pub originals: Vec<String>,
+}
+
+/// A row that a replay inserted, as a trigger saw it. `replayed.tsv`: its fields in their order.
+#[derive(Clone, Debug)]
+pub struct ReplayedRow {
+    /// When the replay's step began.
+    pub at: i64,
+    /// Its new message id.
+    pub message_id: String,
+    /// The transaction that its payload names.
+    pub transaction: u64,
+    /// The place that its payload names.
+    pub place: u32,
+}
+
+/// A run of `outbox erase`. `erasures.tsv`: its fields in their order.
+#[derive(Clone, Debug)]
+pub struct Erasure {
+    /// The group or correlation id, with its source in front.
+    pub whose: String,
+    /// When it started.
+    pub from: i64,
+    /// When it had ended.
+    pub until: i64,
+    /// Whether it exited with 0.
+    pub is_done: bool,
+}
+
+impl Erasure {
+    /// Whether it applies to a producer's message, whose correlation id is `transaction-NUMBER`.
+    pub fn selects(&self, message: &Message) -> bool {
+        let (source, whose) = split_source(&self.whose);
+        let transaction = whose.strip_prefix("transaction-").and_then(|it| it.parse().ok());
+        (whose == message.group || transaction == Some(message.transaction))
+            && source == split_source(&message.message_id).0
+    }
+}
+
 /// An entry that the endpoint accepted. `receipts.tsv`, in order of acceptance: moment, message id, target, group id,
 /// deduplication id, digest, sender, the broker's id, what became of the answer, the source that it names.
 #[derive(Clone, Debug)]
@@ -176,6 +221,10 @@ pub enum ChangeKind {
     Dispatched,
     /// It became dead.
     Dead,
+    /// It became dead because of its age.
+    Expired,
+    /// Its payload and headers were removed.
+    Erased,
     /// It became pending out of dead.
     Redriven,
     /// It was dispatched, and is no longer.
@@ -208,6 +257,12 @@ pub struct History {
     pub messages: Vec<Message>,
     /// In no order.
     pub cancels: Vec<Cancel>,
+    /// In no order.
+    pub replays: Vec<Replay>,
+    /// In no order.
+    pub replayed: Vec<ReplayedRow>,
+    /// In no order.
+    pub erasures: Vec<Erasure>,
     /// In order of acceptance.
     pub receipts: Vec<Receipt>,
     /// In order of arrival.
@@ -244,6 +299,8 @@ pub struct Destination {
     pub has_commit_order: bool,
     /// Whether it is a Custom Event Bus, whose requests take a hundred entries.
     pub is_bus: bool,
+    /// The option `max_age`, in microseconds. The file has 0 for none.
+    pub max_age: Option<i64>,
 }
 
 impl Destination {

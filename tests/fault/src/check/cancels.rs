@@ -39,7 +39,9 @@ fn problem_of(
             Some("cancelled, but a relay had it")
         }
         CancelOutcome::Cancelled if is_in_table => Some("cancelled, but still in the table"),
-        CancelOutcome::TooLate if !was_claimed => Some("too late, but never claimed"),
+        CancelOutcome::TooLate if !was_claimed && !of_it.has(ChangeKind::Expired) => {
+            Some("too late, but never claimed")
+        }
         CancelOutcome::NotFound if is_in_table => Some("not found, but still in the table"),
         _ => None,
     }

@@ -47,6 +47,7 @@ fn problem_of(of_it: &Traces<'_>, change: &Change, holder: Option<&str>) -> Opti
             Some("marked dispatched though not accepted")
         }
         ChangeKind::Dead if !is_holder => Some("marked dead though not held"),
+        ChangeKind::Expired if change.was_leased && !is_holder => Some("expired though held"),
         ChangeKind::Changed if !is_holder => Some("changed though not held"),
         ChangeKind::Undispatched => Some("no longer dispatched"),
         _ => None,

@@ -7,9 +7,9 @@
 //! - those whose transaction had the lock on the aggregate's row before, if producers take that lock;
 //! - those that Postgres committed before it, if the destination has commit order.
 //!
-//! That holds for FIFO targets, and for destinations that hold a group at a dead message. There are two exceptions. A message
+//! That holds for FIFO targets, and for destinations that hold a group at a dead message. There are three exceptions. A message
 //! that was ever dead may be late, unless its group is held. With `batch_groups`, a message may pass one that stood before it
-//! in the same request and was refused there.
+//! in the same request and was refused there. A message that expired never holds its group, so its delayed request may be late.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -34,6 +34,7 @@ pub(super) fn check(
             continue;
         };
         members.retain(|of_it| destination.holds_group || !of_it.has(ChangeKind::Dead));
+        members.retain(|of_it| !of_it.has(ChangeKind::Expired));
         members.sort_by_key(|of_it| of_it.first_receipt());
         let early = Early::in_group(history, destination, &members);
         findings.overtaking += early.allowed.len();

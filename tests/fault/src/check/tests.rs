@@ -1,8 +1,10 @@
 //! Each promise, broken by hand in a history that is whole otherwise: the checker finds it, and nothing else.
 
 mod cancels;
+mod expiry;
 mod groups;
 mod sources;
+mod support;
 
 use std::collections::HashMap;
 
@@ -27,6 +29,7 @@ fn whole() -> History {
         deadlines: HashMap::new(),
         pulse: Vec::new(),
         destinations: HashMap::from([("orders".to_owned(), destination)]),
+        ..History::default()
     }
 }
 

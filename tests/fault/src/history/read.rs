@@ -7,8 +7,8 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 
 use super::{
-    Cancel, CancelOutcome, Change, ChangeKind, Destination, Ended, Fault, History, Message,
-    Receipt, Request, Row, Transaction,
+    Cancel, CancelOutcome, Change, ChangeKind, Destination, Ended, Erasure, Fault, History,
+    Message, Receipt, Replay, ReplayedRow, Request, Row, Transaction,
 };
 
 /// The fields of a line.
@@ -62,6 +62,7 @@ impl<'a> Fields<'a> {
 pub fn read(directory: &Path) -> anyhow::Result<History> {
     let mut history = History::default();
     read_producers(directory, &mut history)?;
+    read_support(directory, &mut history)?;
     read_endpoint(directory, &mut history)?;
     read_machine(directory, &mut history)?;
     read_database(directory, &mut history)?;
@@ -78,6 +79,7 @@ fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()>
             has_batch_groups: f.flag()?,
             has_commit_order: f.flag()?,
             is_bus: f.flag()?,
+            max_age: Some(f.number::<i64>()?).filter(|&age| age > 0),
         };
         history.destinations.insert(name, destination);
         Ok(())
@@ -120,6 +122,27 @@ fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()>
             is_poison: f.flag()?,
             digest: f.owned()?,
         });
+        Ok(())
+    })
+}
+
+fn read_support(directory: &Path, history: &mut History) -> anyhow::Result<()> {
+    each(directory, "replays.tsv", |f| {
+        history.replays.push(Replay { until: f.number()?, originals: f.list()? });
+        Ok(())
+    })?;
+    each(directory, "replayed.tsv", |f| {
+        history.replayed.push(ReplayedRow {
+            at: f.number()?,
+            message_id: f.owned()?,
+            transaction: f.number()?,
+            place: f.number()?,
+        });
+        Ok(())
+    })?;
+    each(directory, "erasures.tsv", |f| {
+        let (whose, from, until) = (f.owned()?, f.number()?, f.number()?);
+        history.erasures.push(Erasure { whose, from, until, is_done: f.flag()? });
         Ok(())
     })
 }
@@ -202,6 +225,8 @@ fn change_kind(text: &str) -> anyhow::Result<ChangeKind> {
         "claimed" => ChangeKind::Claimed,
         "dispatched" => ChangeKind::Dispatched,
         "dead" => ChangeKind::Dead,
+        "expired" => ChangeKind::Expired,
+        "erased" => ChangeKind::Erased,
         "redriven" => ChangeKind::Redriven,
         "undispatched" => ChangeKind::Undispatched,
         "changed" => ChangeKind::Changed,

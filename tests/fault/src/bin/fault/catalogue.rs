@@ -9,6 +9,7 @@ use fastrand::Rng;
 use tokio::task::JoinSet;
 
 use crate::log::now;
+use crate::operator::UNSETTLED;
 use crate::outbox::Outbox;
 use crate::world::World;
 
@@ -66,14 +67,14 @@ async fn add(world: &World, outbox: Outbox) -> bool {
     false
 }
 
-/// As docs/sources.md says: it waits for the producers, and until nothing is left to send.
+/// As docs/tenants.md says: it waits for the producers, and until nothing is left to send.
 async fn remove(world: Arc<World>, outbox: Arc<Outbox>) {
     let from = now();
     outbox.unused().await;
-    let unsent = "SELECT 1 FROM outbox.message WHERE dispatched_at IS NULL LIMIT 1";
+    let unsent = format!("SELECT 1 FROM outbox.message WHERE {UNSETTLED} LIMIT 1");
     loop {
         let was_over = world.over.is_cancelled();
-        if outbox.query(&world.cluster, unsent).await.is_ok_and(|rows| rows.is_empty()) {
+        if outbox.query(&world.cluster, &unsent).await.is_ok_and(|rows| rows.is_empty()) {
             unlist(&world, &outbox).await;
             world.log.fault(REMOVED, &outbox.source, from, now());
             return;

@@ -14,6 +14,7 @@ pub(crate) struct Destination {
     /// How many message groups it has; none: its messages have no group.
     pub(crate) n_groups: u32,
     pub(crate) order: Order,
+    max_age_seconds: Option<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,11 +41,11 @@ pub(crate) enum Order {
 }
 
 const fn destination(name: &'static str, kind: Kind, n_groups: u32, order: Order) -> Destination {
-    Destination { name, kind, n_groups, order }
+    Destination { name, kind, n_groups, order, max_age_seconds: None }
 }
 
 /// Those of a campaign on the scripted endpoint. `stock`, `prices` and `rates` have few groups, so that each is busy.
-pub(crate) const ALL: [Destination; 12] = [
+pub(crate) const ALL: [Destination; 13] = [
     destination("orders", Kind::Queue, 160, Order::Fifo),
     destination("events", Kind::Topic, 120, Order::Fifo),
     destination("payments", Kind::Queue, 80, Order::FifoHeld),
@@ -57,6 +58,11 @@ pub(crate) const ALL: [Destination; 12] = [
     destination("parcels", Kind::Bus, 120, Order::Fifo),
     destination("rates", Kind::Bus, 9, Order::FifoBatched),
     destination("clicks", Kind::Bus, 0, Order::Fifo),
+    // Its messages expire well within the lease of a killed relay.
+    Destination {
+        max_age_seconds: Some(5),
+        ..destination("codes", Kind::Queue, 60, Order::FifoHeld)
+    },
 ];
 
 /// All sources share the targets of these. For the others, each source has its own.
@@ -113,6 +119,9 @@ pub(crate) fn setting(
         if destination.has_batch_groups() {
             object["batch_groups"] = json!(true);
         }
+        if let Some(seconds) = destination.max_age_seconds {
+            object["max_age"] = json!(format!("{seconds}s"));
+        }
         (destination.name.to_owned(), object)
     });
     Value::Object(of_each.collect::<Map<_, _>>()).to_string()
@@ -134,7 +143,10 @@ pub(crate) fn write(
         let batches = flag(destination.has_batch_groups());
         let by_commit = flag(destination.has_commit_order());
         let is_bus = flag(destination.kind == Kind::Bus);
-        format!("{name}\t{target}\t{is_fifo}\t{holds}\t{batches}\t{by_commit}\t{is_bus}\n")
+        let max_age = destination.max_age_seconds.unwrap_or(0) * 1_000_000;
+        format!(
+            "{name}\t{target}\t{is_fifo}\t{holds}\t{batches}\t{by_commit}\t{is_bus}\t{max_age}\n"
+        )
     });
     Ok(std::fs::write(log.directory.join("destinations.tsv"), lines.collect::<String>())?)
 }

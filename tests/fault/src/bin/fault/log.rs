@@ -19,6 +19,8 @@ pub(crate) struct Log {
     transactions: Sheet,
     messages: Sheet,
     cancels: Sheet,
+    replays: Sheet,
+    erasures: Sheet,
     requests: Sheet,
     receipts: Sheet,
     faults: Sheet,
@@ -43,6 +45,8 @@ impl Log {
             transactions: sheet("transactions")?,
             messages: sheet("messages")?,
             cancels: sheet("cancels")?,
+            replays: sheet("replays")?,
+            erasures: sheet("erasures")?,
             requests: sheet("requests")?,
             receipts: sheet("receipts")?,
             faults: sheet("faults")?,
@@ -62,6 +66,14 @@ impl Log {
 
     pub(crate) fn cancel(&self, fields: &[&dyn Display]) {
         self.cancels.line(fields);
+    }
+
+    pub(crate) fn replay(&self, fields: &[&dyn Display]) {
+        self.replays.line(fields);
+    }
+
+    pub(crate) fn erasure(&self, fields: &[&dyn Display]) {
+        self.erasures.line(fields);
     }
 
     pub(crate) fn request(&self, fields: &[&dyn Display]) {
@@ -100,8 +112,9 @@ impl Log {
     pub(crate) fn flush(&self) -> anyhow::Result<()> {
         let of_work =
             [&self.transactions, &self.messages, &self.cancels, &self.requests, &self.receipts];
+        let of_support = [&self.replays, &self.erasures];
         let of_machine = [&self.faults, &self.deadlines, &self.pulse];
-        for sheet in of_work.into_iter().chain(of_machine) {
+        for sheet in of_work.into_iter().chain(of_support).chain(of_machine) {
             sheet.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?;
         }
         Ok(())

@@ -9,7 +9,7 @@
 //!
 //! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
 //! `canceller.rs` the cancels, `faults.rs` the faults, `wakes.rs` the wake queue, `catalogue.rs` the sources; `log.rs` writes the history.
-//! `bookmark.rs` makes the bookmark come and go, and `damage.rs` damages that of another outbox.
+//! `bookmark.rs` makes the bookmark come and go, and `damage.rs` damages that of another outbox. `support.rs` replays and erases.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 
@@ -30,6 +30,7 @@ mod producer;
 mod relays;
 mod round;
 mod summary;
+mod support;
 mod wakes;
 mod world;
 
@@ -192,6 +193,9 @@ fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
     if is_long {
         summary.ensure_bookmarks()?;
     }
+    if is_long && args.stack == Stack::Endpoint {
+        summary.ensure_in_each_round()?;
+    }
     // Spread over many sources, no group is sure to be busy.
     if is_long && args.stack == Stack::Endpoint && !args.sources {
         summary.ensure_busy_groups()?;
@@ -281,6 +285,7 @@ async fn run(world: &Arc<World>, args: &Args, round: Round, began: Instant) -> a
         }
     }
     ending.spawn(canceller::cancel(Arc::clone(world)));
+    ending.spawn(support::replay_and_erase(Arc::clone(world)));
     ending.spawn(faults::inject(Arc::clone(world)));
 
     let mut told = Instant::now();
@@ -372,6 +377,9 @@ async fn write(world: &World) -> anyhow::Result<()> {
     let bookings =
         "SELECT transaction, (extract(epoch FROM pg_xact_commit_timestamp(xmin)) * 1000000)::bigint
                     FROM fault.booking";
+    let replayed = "SELECT (extract(epoch FROM at) * 1000000)::bigint, message_id,
+                           payload::json ->> 'transaction', payload::json ->> 'place'
+                    FROM fault.replayed";
     let outboxes = world.outboxes.all();
     let target = |destination: &Destination, source: &str| world.broker.target(destination, source);
     destination::write(world.destinations, &outboxes, target, &world.log)?;
@@ -384,6 +392,7 @@ async fn write(world: &World) -> anyhow::Result<()> {
     for (name, queries) in [
         ("journal", in_databases(journal)),
         ("table", tables.collect()),
+        ("replayed", in_databases(replayed)),
         ("bookings", in_databases(bookings)),
     ] {
         let file = world.log.directory.join(name).with_extension("tsv");

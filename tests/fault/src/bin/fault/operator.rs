@@ -11,6 +11,10 @@ use crate::log::now;
 use crate::outbox::Outbox;
 use crate::world::World;
 
+/// The condition for a message that still needs a relay or the operator.
+pub(crate) const UNSETTLED: &str =
+    "dispatched_at IS NULL AND dead_reason IS DISTINCT FROM 'expired'";
+
 /// Keeps an eye on how much waits.
 pub(crate) async fn watch(world: Arc<World>) {
     while !world.over.is_cancelled() {
@@ -36,10 +40,11 @@ async fn count(world: &World, sql: &str) -> anyhow::Result<usize> {
     Ok(usize::try_from(counts.iter().map(|(_, rows)| rows[0].get::<_, i64>(0)).sum::<i64>())?)
 }
 
-/// Every few seconds: half of the dead are cured and redriven, the others discarded.
+/// Every few seconds: half of the dead are cured and redriven, the others discarded. Expired messages stay, as they hold no group.
 pub(crate) async fn look_after_the_dead(world: Arc<World>) {
     while !world.over.is_cancelled() {
-        let sql = "SELECT id, message_id::text FROM outbox.message WHERE dead_at IS NOT NULL ORDER BY id LIMIT 200";
+        let sql = "SELECT id, message_id::text, erased_at IS NOT NULL FROM outbox.message
+                   WHERE dead_at IS NOT NULL AND dead_reason <> 'expired' ORDER BY id LIMIT 200";
         for (of, rows) in world.outboxes.query_each(&world.cluster, sql).await.unwrap_or_default() {
             redrive_and_discard(&world, &of, &rows).await;
         }
@@ -48,10 +53,14 @@ pub(crate) async fn look_after_the_dead(world: Arc<World>) {
 }
 
 async fn redrive_and_discard(world: &World, of: &Outbox, rows: &[Row]) {
-    let dead = rows.iter().map(|row| (row.get::<_, i64>(0), row.get::<_, String>(1)));
-    // By the id's last digit, so that the seed decides.
+    let dead = rows
+        .iter()
+        .map(|row| (row.get::<_, i64>(0), row.get::<_, String>(1), row.get::<_, bool>(2)));
+    // By the id's last digit, so that the seed decides. An erased message can't be redriven.
     let (to_redrive, to_discard): (Vec<_>, Vec<_>) =
-        dead.partition(|(_, message_id)| message_id.ends_with(|c: char| "02468ace".contains(c)));
+        dead.partition(|(_, message_id, is_erased)| {
+            !is_erased && message_id.ends_with(|c: char| "02468ace".contains(c))
+        });
     for (verb, kind, chosen) in
         [("redrive", "redriven", &to_redrive), ("discard", "discarded", &to_discard)]
     {
@@ -59,11 +68,11 @@ async fn redrive_and_discard(world: &World, of: &Outbox, rows: &[Row]) {
             continue;
         }
         if verb == "redrive" {
-            for (_, id) in chosen {
+            for (_, id, _) in chosen {
                 world.broker.moods.cure(of.qualified(id));
             }
         }
-        let ids: Vec<String> = chosen.iter().map(|(id, _)| id.to_string()).collect();
+        let ids: Vec<String> = chosen.iter().map(|(id, ..)| id.to_string()).collect();
         let mut args = vec![verb, "--yes", "--reason", "the campaign's operator"];
         args.extend(ids.iter().map(String::as_str));
         let from = now();
@@ -110,5 +119,5 @@ fn command(world: &World, of: &Outbox, login: &str, args: &[&str]) -> tokio::pro
 
 /// Whether nothing waits any more, and nothing is dead that the operator has not looked at.
 pub(crate) async fn is_settled(world: &World) -> anyhow::Result<bool> {
-    Ok(count(world, "SELECT count(*) FROM outbox.message WHERE dispatched_at IS NULL").await? == 0)
+    Ok(count(world, &format!("SELECT count(*) FROM outbox.message WHERE {UNSETTLED}")).await? == 0)
 }

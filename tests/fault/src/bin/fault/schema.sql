@@ -31,9 +31,11 @@ BEGIN
            CASE
                WHEN before.dispatched_at IS NOT NULL AND after.dispatched_at IS NULL THEN 'undispatched'
                WHEN before.dispatched_at IS NULL AND after.dispatched_at IS NOT NULL THEN 'dispatched'
+               WHEN before.dead_at IS NULL AND after.dead_reason = 'expired' THEN 'expired'
                WHEN before.dead_at IS NULL AND after.dead_at IS NOT NULL THEN 'dead'
                WHEN before.dead_at IS NOT NULL AND after.dead_at IS NULL THEN 'redriven'
                WHEN after.claim_token IS DISTINCT FROM before.claim_token THEN 'claimed'
+               WHEN after.erased_at IS NOT NULL AND after.payload = '' AND after.headers = '{}' THEN 'erased'
                ELSE 'changed'
            END,
            session_user,
@@ -64,6 +66,17 @@ BEGIN
            session_user, false, false
     FROM deleted
     ORDER BY id;
+    RETURN NULL;
+END
+$function$;
+
+CREATE TABLE fault.replayed (at timestamptz NOT NULL, message_id text NOT NULL, payload text NOT NULL);
+
+CREATE FUNCTION fault.note_replayed() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    INSERT INTO fault.replayed VALUES (now(), TG_ARGV[0] || NEW.message_id, NEW.payload);
     RETURN NULL;
 END
 $function$;

@@ -16,7 +16,7 @@ use crate::faults::Long;
 use crate::{RELAYS, catalogue, destination, round};
 
 /// What must be 0.
-const VIOLATIONS: [&str; 15] = [
+const VIOLATIONS: [&str; 18] = [
     "lost",
     "phantom",
     "altered",
@@ -32,7 +32,13 @@ const VIOLATIONS: [&str; 15] = [
     "purged_undispatched",
     "dead_without_cause",
     "wrong_cancels",
+    "wrong_replays",
+    "wrong_expiries",
+    "wrong_erasures",
 ];
+
+/// Each round of a long campaign must have some of these.
+const IN_EACH_ROUND: [&str; 4] = ["replayed", "expired", "sent_in_time", "erased"];
 
 /// These must be 0 too. The campaign counts them itself, and a short one has no damage.
 const BOOKMARK_VIOLATIONS: [&str; 6] = [
@@ -88,6 +94,9 @@ impl Summary {
                 findings["rounds_with_sources"] = json!(u8::from(has_sources));
                 findings["messages_of_sources"] =
                     if has_sources { findings["messages"].clone() } else { json!(0) };
+                for name in IN_EACH_ROUND {
+                    findings["by_round"][name] = json!([findings[name]]);
+                }
                 n_relays.extend(findings["relays"].as_u64());
                 add(&mut sum, findings);
             }
@@ -161,6 +170,15 @@ impl Summary {
         Ok(())
     }
 
+    /// The rules for replay, expiry and erasure prove nothing in a round that had none.
+    pub(crate) fn ensure_in_each_round(&self) -> anyhow::Result<()> {
+        for name in IN_EACH_ROUND {
+            let counts = self.0["by_round"][name].as_array().context("there is no round")?;
+            ensure!(!counts.contains(&json!(0)), "{name} is 0 in a round");
+        }
+        Ok(())
+    }
+
     /// A round with sources proves nothing unless they had equal ids, and came and went.
     pub(crate) fn ensure_sources(&self) -> anyhow::Result<()> {
         ensure!(self.number("shared_ids") > 0, "no message id was committed in several sources");
@@ -214,6 +232,7 @@ impl Summary {
         }
         for (title, name) in [
             ("faults by kind", "faults_by_kind"),
+            ("messages in each round", "by_round"),
             ("wakes", "wakes"),
             ("the bookmark", BOOKMARKS[0]),
             ("the bookmarks of sources", BOOKMARKS[1]),

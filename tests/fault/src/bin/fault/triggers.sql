@@ -5,3 +5,5 @@ CREATE OR REPLACE TRIGGER note_updates AFTER UPDATE ON outbox.message
 CREATE OR REPLACE TRIGGER note_deletes AFTER DELETE ON outbox.message
     REFERENCING OLD TABLE AS deleted
     FOR EACH STATEMENT EXECUTE FUNCTION fault.note_deletes('{prefix}');
+CREATE OR REPLACE TRIGGER note_replayed AFTER INSERT ON outbox.message
+    FOR EACH ROW WHEN (NEW.replay_id IS NOT NULL) EXECUTE FUNCTION fault.note_replayed('{prefix}');

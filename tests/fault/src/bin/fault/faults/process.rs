@@ -14,7 +14,7 @@ use crate::world::World;
 /// The steps of a run, each held before its server sees it or before the relay sees the answer.
 const STEPS: [&str; 15] = [
     "connect",
-    "schema_version",
+    "check_version",
     "due",
     "groups",
     "claim",
@@ -43,7 +43,7 @@ pub(super) async fn kill(world: &World, slot: &Slot) {
 }
 
 pub(super) async fn kill_at_step(world: &World, slot: &Slot, rng: &mut Rng) {
-    let Some(trap) = trap(world, slot, rng).await else { return };
+    let Some(trap) = trap(slot, rng).await else { return };
     let running = slot.running().await;
     let Some(relay) = &*running else { return };
     let from = now();
@@ -71,7 +71,7 @@ pub(super) async fn stall_at_step(world: &World, slot: &Slot, rng: &mut Rng) {
     } else {
         Duration::from_millis(rng.u64(50..2000))
     };
-    let Some(trap) = trap(world, slot, rng).await else { return };
+    let Some(trap) = trap(slot, rng).await else { return };
     let running = slot.running().await;
     let Some(relay) = &*running else { return };
     let from = now();
@@ -98,12 +98,8 @@ pub(super) async fn shift_clock(world: &World, slot: &Slot, rng: &mut Rng) {
 }
 
 /// Holds the relay at a step drawn from all, once it comes to it.
-async fn trap(world: &World, slot: &Slot, rng: &mut Rng) -> Option<Trap> {
-    let step = match STEPS[rng.usize(..STEPS.len())] {
-        "schema_version" if world.has_sources => "glance",
-        "due" if world.has_sources => "due_small",
-        step => step,
-    };
+async fn trap(slot: &Slot, rng: &mut Rng) -> Option<Trap> {
+    let step = STEPS[rng.usize(..STEPS.len())];
     let side = if rng.bool() { Side::Request } else { Side::Answer };
     let proxy = if step == "publish" { &slot.endpoint } else { &slot.database };
     let trap = proxy.trap(step, rng.usize(1..4), side);

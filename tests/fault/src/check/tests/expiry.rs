@@ -1,0 +1,32 @@
+//! The messages `a` and `b` are committed at 105 and 205, and claimed at 250.
+
+use super::*;
+
+fn set_max_age(history: &mut History, max_age: Option<i64>) {
+    history.destinations.get_mut("orders").unwrap().max_age = max_age;
+}
+
+#[test]
+fn a_message_expires_only_past_its_max_age_and_outside_another_relays_lease() {
+    let expired = |max_age, was_leased| {
+        found(|history| {
+            set_max_age(history, max_age);
+            history.receipts.pop();
+            history.requests.pop();
+            history.table[1] = row("b", "dead");
+            history.journal[3] =
+                Change { was_leased, ..change("b", 400, ChangeKind::Expired, "relay_2") };
+        })
+    };
+    assert_eq!(expired(Some(200), false), []);
+    assert_eq!(expired(Some(201), false), [("wrong_expiries", 1)]);
+    assert_eq!(expired(None, false), [("wrong_expiries", 1)]);
+    assert_eq!(expired(Some(200), true), [("stale_marks", 1)]);
+}
+
+#[test]
+fn a_message_may_arrive_late_but_not_from_a_late_claim() {
+    let with = |max_age| found(|history| set_max_age(history, Some(max_age)));
+    assert_eq!(with(145), []);
+    assert_eq!(with(144), [("wrong_expiries", 1)]);
+}
