@@ -59,6 +59,8 @@ def test_django_installs_the_outbox_and_keeps_it_when_going_back(project: Django
             assert_up_to_date(empty_url, OUTBOX_SCHEMA="100% mine")
         assert problems(project) == []
     assert problems(project) == ["outbox_client.W002"]
+    servers.execute(empty_url, 'ALTER SCHEMA "100% mine" RENAME TO outbox')
+    assert problems(project) == ["outbox_client.W002"]
 
 
 def test_sqlmigrate_prints_the_install_and_changes_nothing(project: DjangoClient, empty_url: str) -> None:

@@ -11,13 +11,13 @@ from django.conf import settings
 from django.core.checks import CheckMessage, Error, Warning
 from django.db import connections, router
 from django.db.backends.base.base import BaseDatabaseWrapper
-from django.db.migrations.loader import MigrationLoader
 
+from .._errors import SetupError
 from .._schema import SCHEMA_VERSION, schema_name
 from .._source import NAME_RULE, source_name
 from . import _database, _settings
 
-_APP = "outbox_client"
+_APP = _database.APP
 _SETTINGS = ("OUTBOX_SCHEMA", "OUTBOX_SOURCE", "OUTBOX_WAKE_QUEUE_URL")
 _SIMILARITY = 0.82  # OUTBOX_WAKE_URL is a near miss, but OUTBOX_CACHE is not.
 
@@ -92,7 +92,11 @@ def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:
     access = _database.access(connection)
     if access == "stranger":
         return Warning(f"The login may not use the outbox in {where}.", hint="GRANT outbox_producer TO your_login", id=f"{_APP}.W001")
-    if (access == "missing" or _database.version(connection) < SCHEMA_VERSION) and _is_migrated(connection):
+    try:
+        is_behind = access == "missing" or _database.version(connection) < SCHEMA_VERSION
+    except SetupError as error:
+        return Warning(f"The outbox in {where} can't be used.", hint=str(error), id=f"{_APP}.W002")
+    if is_behind and _database.is_migrated(connection):
         return Warning(
             f"The outbox in {where} is missing or too old, although its migrations are recorded.",
             hint=(
@@ -102,9 +106,3 @@ def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:
             id=f"{_APP}.W002",
         )
     return None
-
-
-def _is_migrated(connection: BaseDatabaseWrapper) -> bool:
-    loader = MigrationLoader(connection)
-    last = loader.graph.leaf_nodes(_APP)
-    return bool(last) and last[0] in loader.applied_migrations

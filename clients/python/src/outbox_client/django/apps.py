@@ -1,6 +1,6 @@
 """Connects the app to Django."""
 
-from django.apps import AppConfig
+from django.apps import AppConfig, apps
 from django.core import checks
 from django.db import connections, router
 from django.db.migrations.loader import MigrationLoader
@@ -22,6 +22,10 @@ class OutboxConfig(AppConfig):
         checks.register(check_settings)
         checks.register(check_database, checks.Tags.database)
         post_migrate.connect(_install_without_migrations, sender=self)
+        if apps.is_installed("django_tenants"):
+            from ._tenants import follow_tenants
+
+            follow_tenants(self)
         flush_after_requests()
         if url := wake_queue_url():
             sender_for(url, None)  # Prepares it now, and not inside the first transaction.
