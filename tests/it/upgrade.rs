@@ -89,6 +89,13 @@ pub(crate) async fn run_psql(url: &str, sql: &str, options: &[&str]) -> Result<S
     if ended.status.success() { Ok(text(ended.stdout)) } else { Err(text(ended.stderr)) }
 }
 
+/// The output of `pg_dump` with these options.
+pub(crate) async fn dump(db: &Database, options: &[&str]) -> String {
+    let dump = client_program("pg_dump").args(options).arg(db.url()).output().await.unwrap();
+    assert!(dump.status.success(), "{}", String::from_utf8_lossy(&dump.stderr));
+    String::from_utf8(dump.stdout).unwrap()
+}
+
 /// Some builds of Postgres have only the server. Their client programs come from the `PATH`.
 pub(crate) fn client_program(name: &str) -> Command {
     let beside_the_server = postgres_bin().join(name);

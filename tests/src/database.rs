@@ -52,6 +52,19 @@ impl Database {
         Self { name, server, logins: Mutex::default(), client }
     }
 
+    /// A database with this one as its template. A template must have no session, so this one connects anew.
+    pub async fn copy(&mut self) -> Self {
+        self.client = connect(&self.server).await;
+        let copy = Self::create(&self.client, &format!("TEMPLATE {}", self.name)).await;
+        self.client = self.connect().await;
+        copy
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Its URL, as the programs take it.
     pub fn url(&self) -> String {
         let mut url = url::Url::parse(&local::var("DATABASE_URL")).unwrap();
