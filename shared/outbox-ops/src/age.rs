@@ -25,6 +25,7 @@ impl FromStr for Age {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        check_one_reading(text)?;
         match humantime::parse_duration(text) {
             Ok(age) if RANGE.contains(&age) => Ok(Self(Duration::from_secs(age.as_secs()))),
             _ => Err(format!(
@@ -32,6 +33,12 @@ impl FromStr for Age {
             )),
         }
     }
+}
+
+/// Refuses an age such as `30M`.
+pub(crate) fn check_one_reading(text: &str) -> Result<(), String> {
+    outbox::ambiguous_duration(text)
+        .map_or(Ok(()), |readings| Err(format!("the age {text:?} is ambiguous: it {readings}")))
 }
 
 impl TryFrom<String> for Age {

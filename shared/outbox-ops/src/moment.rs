@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 
-use crate::age::Age;
+use crate::age::{Age, check_one_reading};
 
 /// `2h`, or `2026-11-30T18:00:00Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,19 @@ impl Moment {
         }
     }
 
+    /// A note for a range that ends at this moment, if it is a midnight. People often expect a date to include its day.
+    #[doc(hidden)]
+    pub fn day_left_out(self) -> Option<String> {
+        const DAY_MS: i64 = 86_400_000;
+        let Self::At(ms) = self else { return None };
+        let [day, next] = [ms, ms.saturating_add(DAY_MS)].map(|ms| time(ms)[..10].to_owned());
+        (ms % DAY_MS == 0).then(|| {
+            format!(
+                "The range ends when {day} begins, in UTC. To include that day, end it at {next}."
+            )
+        })
+    }
+
     pub(crate) fn when(self) -> When {
         match self {
             Self::Ago(age) => When::Ago(age.duration()),
@@ -42,6 +55,7 @@ impl FromStr for Moment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        check_one_reading(text)?;
         if let Ok(age) = text.parse() {
             return Ok(Self::Ago(age));
         }
@@ -164,6 +178,22 @@ mod tests {
             assert!(problem.contains(&format!("{text:?}")), "{problem}");
             assert!(problem.contains("2h or 2026-11-30T18:00:00Z"), "{problem}");
         }
+    }
+
+    #[test]
+    fn an_ambiguous_age_in_a_request_is_refused_with_both_readings() {
+        let as_age = serde_json::from_str::<Age>(r#""30M""#).unwrap_err().to_string();
+        let as_moment = serde_json::from_str::<Moment>(r#""30M""#).unwrap_err().to_string();
+        for problem in [as_age, as_moment] {
+            assert!(problem.contains("30 minutes") && problem.contains("30 months"), "{problem}");
+        }
+    }
+
+    #[test]
+    fn a_range_that_ends_at_a_date_says_how_to_include_that_day() {
+        let note = |text: &str| text.parse::<Moment>().unwrap().day_left_out();
+        assert!(note("2026-11-30").unwrap().ends_with("end it at 2026-12-01."));
+        assert_eq!([note("2026-11-30 18:00"), note("1day")], [None, None]);
     }
 
     #[test]

@@ -32,13 +32,13 @@ pub enum Target {
 #[error("target {given} is {problem}; allowed: {allowed}")]
 pub struct TargetError {
     given: String,
-    problem: &'static str,
+    problem: String,
     allowed: &'static str,
 }
 
 impl TargetError {
-    pub(crate) fn new(given: &str, problem: &'static str, allowed: &'static str) -> Self {
-        Self { given: without_secrets(given), problem, allowed }
+    pub(crate) fn new(given: &str, problem: &str, allowed: &'static str) -> Self {
+        Self { given: without_secrets(given), problem: problem.to_owned(), allowed }
     }
 }
 
@@ -57,7 +57,7 @@ impl Target {
             // It may be anything, a secret that has gone astray too.
             Err(TargetError {
                 given: "(not shown)".to_owned(),
-                problem: "neither a URL nor an ARN",
+                problem: "neither a URL nor an ARN".to_owned(),
                 allowed: ALLOWED,
             })
         }

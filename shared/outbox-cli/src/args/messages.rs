@@ -37,7 +37,7 @@ pub(crate) struct List {
     /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
     #[arg(long, value_name = "TIME")]
     pub(crate) since: Option<Moment>,
-    /// Only messages enqueued up to this age or time
+    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
     #[arg(long, value_name = "TIME")]
     pub(crate) until: Option<Moment>,
     /// List the oldest first

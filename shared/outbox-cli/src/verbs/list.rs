@@ -1,13 +1,14 @@
 //! `outbox list`
 
 use outbox_advice::Command;
-use outbox_ops::{Failure, Item, List, Page, Request, age_in_words};
+use outbox_ops::{Failure, Item, List, Moment, Page, Request, age_in_words};
 
 use crate::args;
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::Exit;
 use crate::output::{Output, hanging, messages, text_table, width, wrapped};
+use crate::wake::warn;
 
 pub(crate) async fn run(
     args: args::List,
@@ -16,6 +17,7 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let list = of(args);
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
+    warn(list.until.and_then(Moment::day_left_out).as_deref());
     let page: Page = Backend::open(via).await?.send(Request::List(Box::new(list))).await?;
     output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
     output.note_cut(cut(&page).as_deref());

@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use super::error::{DestinationError, MAX_BYTES_RANGE};
 use crate::claim_check::ClaimCheck;
 use crate::destination::{Destination, OnDead};
+use crate::duration::ambiguous_duration;
 use crate::envelope::{Envelope, Source};
 use crate::json::problem_in;
 use crate::target::{Target, TargetError};
@@ -194,18 +195,16 @@ impl Given {
 
     fn max_age(&self) -> Result<Option<Duration>, TargetError> {
         let Some(given) = &self.max_age else { return Ok(None) };
-        // To the parser, "10M" is ten months.
-        let text = given.as_str().filter(|text| !text.contains('M'));
-        match text.map(humantime::parse_duration) {
-            Some(Ok(age)) if MAX_AGE_RANGE.contains(&age) && age.subsec_nanos() == 0 => {
-                Ok(Some(age))
+        let text = given.as_str().unwrap_or_default();
+        let problem = match (ambiguous_duration(text), humantime::parse_duration(text)) {
+            (None, Ok(age)) if MAX_AGE_RANGE.contains(&age) && age.subsec_nanos() == 0 => {
+                return Ok(Some(age));
             }
-            _ => Err(TargetError::new(
-                self.target.trim(),
-                "set to an invalid max_age",
-                "whole seconds from \"1s\" to \"3650d\", for example \"max_age\": \"10m\"",
-            )),
-        }
+            (None, _) => "set to an invalid max_age".to_owned(),
+            (Some(readings), _) => format!("set to an invalid max_age, which {readings}"),
+        };
+        let allowed = "whole seconds from \"1s\" to \"3650d\", for example \"max_age\": \"10m\"";
+        Err(TargetError::new(self.target.trim(), &problem, allowed))
     }
 
     fn max_bytes(&self, destination: &Destination) -> Result<usize, DestinationError> {

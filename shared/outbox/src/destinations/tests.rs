@@ -213,4 +213,6 @@ fn max_age_is_a_duration_of_whole_seconds() {
         let error = read(wrong).unwrap_err().to_string();
         assert!(error.contains("invalid max_age"), "{wrong}: {error}");
     }
+    let error = read(r#""10M""#).unwrap_err().to_string();
+    assert!(error.contains("10 minutes") && error.contains("10 months"), "{error}");
 }
