@@ -18,6 +18,7 @@ mod list;
 mod manual;
 mod operate;
 mod print_sql;
+mod purge;
 mod reader;
 mod recipes;
 mod relay;
@@ -43,6 +44,13 @@ pub(crate) fn command(database_url: &str, args: &[&str]) -> Command {
 /// Runs it to its end.
 pub(crate) async fn outbox(database_url: &str, args: &[&str]) -> Ended {
     Process::start(command(database_url, args)).ended().await
+}
+
+/// The same with a retention of seven days, which a purge by hand needs where none is deployed.
+pub(crate) async fn keeping_a_week(database_url: &str, args: &[&str]) -> Ended {
+    let mut command = command(database_url, args);
+    command.env("OUTBOX_RETENTION_HOURS", "168");
+    Process::start(command).ended().await
 }
 
 /// Its answer in JSON, and its exit code.

@@ -118,7 +118,7 @@ async fn a_login_that_a_pooler_refuses_is_renewed_or_told_as_a_servers_own() {
 /// The program `outbox` with these arguments, as that user.
 async fn outbox(url: &str, arguments: &[&str]) -> std::process::Output {
     let mut command: Command = program("outbox");
-    command.env("OUTBOX_DATABASE_URL", url).args(arguments);
+    command.env("OUTBOX_DATABASE_URL", url).env("OUTBOX_RETENTION_HOURS", "168").args(arguments);
     command.output().await.unwrap()
 }
 

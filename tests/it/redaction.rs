@@ -98,7 +98,7 @@ async fn everybody_with(said: &mut Said, verbs: &[&[&str]], set_up: impl Fn(&str
     for verb in verbs {
         let mut command = set_up("outbox");
         let process = Process::start({
-            command.args(*verb);
+            command.args(*verb).env("OUTBOX_RETENTION_HOURS", "168");
             command
         });
         said.add(format!("outbox {verb:?}"), process.ended().await.output);

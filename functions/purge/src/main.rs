@@ -7,7 +7,7 @@ mod event;
 
 use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
 use outbox_advice::{Failure, scope};
-use outbox_ops::purger::{self, Purger};
+use outbox_ops::purger::{self, Purger, Start};
 use outbox_ops::{Reply, catalogue};
 use outbox_runtime::settings::{Role, Sources};
 use outbox_runtime::{
@@ -27,7 +27,13 @@ async fn main() -> anyhow::Result<()> {
     let catalogue = &catalogue.map_err(|it| anyhow::anyhow!(it.message))?;
     let aws = if settings.purge.archive.is_some() { Some(aws_config().await) } else { None };
     let run_by = &claimed_by(Program::Purge);
-    let purger = Purger { catalogue, settings: &settings.purge, aws: aws.as_ref(), run_by };
+    let purger = Purger {
+        catalogue,
+        settings: &settings.purge,
+        aws: aws.as_ref(),
+        run_by,
+        start: Start::Deployed,
+    };
 
     let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<Event>| {
         let _invocation = Invocation::begin(&context.request_id);

@@ -91,7 +91,8 @@ pub(crate) enum Verb {
     Relay(Relay),
     /// Delete dispatched messages older than OUTBOX_RETENTION_HOURS
     ///
-    /// Archives them first if OUTBOX_ARCHIVE is set.
+    /// Archives them first at OUTBOX_ARCHIVE. For each of the two that is not set, it follows the deployed
+    /// purge. It deletes nothing if it would have to guess.
     Purge(Purge),
     /// Show the backlog, the last runs and any problems
     ///
@@ -173,8 +174,8 @@ pub(crate) enum Verb {
     /// Empties its dispatched and dead messages. With your AWS credentials, it also removes them
     /// from the archive and deletes their large bodies in S3. It is safe to repeat.
     ///
-    /// Counts and asks for confirmation unless you pass --yes. Exits 1 if messages still wait to be
-    /// sent, or if S3 may still have a copy.
+    /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it names
+    /// anything that may still hold a copy.
     Erase(Erase),
     /// Stop publishing to one destination, or to all
     ///

@@ -6,6 +6,7 @@
 //! archive and nothing else. Called by the purge function and by `outbox purge`.
 
 mod batch_size;
+pub(crate) mod deployed;
 mod report;
 mod retries;
 mod run;
@@ -18,6 +19,7 @@ use outbox_archive::Archive;
 use outbox_store::{BEFORE_FIRST_ID, EndedRun, Function, PurgeableCount, Store, TimeLimits};
 use serde::Serialize;
 
+use deployed::Deployed;
 pub use report::{PurgeError, PurgeFailure, PurgeReport};
 use run::Run;
 
@@ -49,13 +51,14 @@ pub struct PurgePreview {
     pub archive: Option<String>,
 }
 
-/// A run's report in `outbox.run`. It names the archive, so that an erasure finds it.
+/// A run's report in `outbox.run`. `purge_history.sql` reads the fields that it adds.
 #[derive(Debug, Serialize)]
 struct StoredReport<'a> {
     #[serde(flatten)]
     report: &'a PurgeReport,
     #[serde(skip_serializing_if = "Option::is_none")]
     archive: Option<String>,
+    deployed: bool,
 }
 
 /// A preview counts no further than the rows in which this is passed: a person learns no more from it. It takes a few seconds on
@@ -84,10 +87,20 @@ impl Purge<'_> {
         limits: TimeLimits,
         progress: impl Fn(&PurgeReport),
     ) -> Result<PurgeReport, PurgeError> {
+        self.run_as(None, limits, progress).await
+    }
+
+    /// A deployed purge first records its settings.
+    pub(crate) async fn run_as(
+        &self,
+        deployed: Option<&Deployed>,
+        limits: TimeLimits,
+        progress: impl Fn(&PurgeReport),
+    ) -> Result<PurgeReport, PurgeError> {
         let mut run = Run::new(self, limits);
-        let end = run.until_drained(progress).await;
+        let end = Box::pin(run.until_drained(deployed, progress)).await;
         run.report.duration_ms = milliseconds(run.started.elapsed());
-        self.write_down(&run.report, end.as_ref().err(), limits).await;
+        self.write_down(&run.report, end.as_ref().err(), deployed.is_some(), limits).await;
         match end {
             Ok(()) => Ok(run.report),
             Err(failure) => Err(PurgeError { report: run.report, failure }),
@@ -132,6 +145,7 @@ impl Purge<'_> {
         &self,
         report: &PurgeReport,
         failure: Option<&PurgeFailure>,
+        deployed: bool,
         limits: TimeLimits,
     ) {
         let error_code = match failure {
@@ -146,7 +160,7 @@ impl Purge<'_> {
             run_by: self.run_by,
             duration: Duration::from_millis(report.duration_ms),
             error_code,
-            report: &StoredReport { report, archive },
+            report: &StoredReport { report, archive, deployed },
         };
         if let Err(error) = limits.in_time(self.store.record_run(&run)).await {
             tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");

@@ -1,17 +1,23 @@
 //! Drives the purge, for the function, the service and the command. Sources take turns, so that a large one can't use up the time.
 
+mod terms;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
 use outbox_archive::Archive;
+use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::{SdkConfig, settings};
 use outbox_sources::scheduler::{Cause, Limits, Outcome, Visit};
 use outbox_sources::{Catalogue, Driver, Host, Outbox, about_source};
 use outbox_store::{Error, Store, TimeLimits};
+use tokio::sync::OnceCell;
 
+use crate::purge::deployed::Deployed;
 use crate::purge::{Purge, PurgeFailure, PurgeReport};
+pub use terms::Terms;
 
 /// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
 const TURN: Duration = Duration::from_secs(10);
@@ -33,10 +39,24 @@ pub struct Purger<'a> {
     pub catalogue: &'a Catalogue,
     /// Each source gets a folder of its name in the archive.
     pub settings: &'a settings::Purge,
-    /// Needed only for an archive.
+    /// If this is `None` and an outbox has an archive, the purge signs in.
     pub aws: Option<&'a SdkConfig>,
     /// What people see in `outbox.run`.
     pub run_by: &'a str,
+    /// Whether it is deployed or run by hand.
+    pub start: Start<'a>,
+}
+
+/// Who starts a purge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start<'a> {
+    /// The function or the service. It uses the defaults, and records its settings in each outbox.
+    Deployed,
+    /// An operator. It follows those records, and never changes them.
+    ByHand {
+        /// The only source to purge.
+        only: Option<&'a str>,
+    },
 }
 
 /// What a purge did.
@@ -44,6 +64,8 @@ pub struct Purger<'a> {
 pub struct Purged {
     /// For each outbox whose purge has begun.
     pub reports: BTreeMap<String, PurgeReport>,
+    /// For the same outboxes.
+    pub terms: BTreeMap<String, Terms>,
     /// For each outbox that failed.
     pub failures: BTreeMap<String, Failure>,
     /// Sources that got no turn in time.
@@ -59,6 +81,7 @@ struct Visits<'a, D, P> {
     limits: TimeLimits,
     is_due: D,
     progress: P,
+    signed_in: OnceCell<Result<SdkConfig, Failure>>,
     ended: RefCell<Purged>,
 }
 
@@ -86,15 +109,25 @@ impl Purger<'_> {
         let started = Instant::now();
         let connections = &self.catalogue.connections;
         let budget = Limits::of_sweep(connections.n_slots);
-        let n_shares =
-            if self.settings.archive.is_some() { ARCHIVING_AT_ONCE } else { budget.n_visits };
+        let may_archive = self.settings.archive.is_some() || self.start != Start::Deployed;
+        let n_shares = if may_archive { ARCHIVING_AT_ONCE } else { budget.n_visits };
+        let is_wanted =
+            |name: &str| !matches!(self.start, Start::ByHand { only: Some(only) } if only != name);
         let driver = Driver::new(Limits { n_shares, ..budget });
         driver.with(|scheduler, now| {
-            scheduler.list(self.catalogue.last().addresses(), now);
+            scheduler
+                .list(self.catalogue.last().addresses().filter(|(name, _)| is_wanted(name)), now);
             scheduler.tick(now);
         });
-        let visits =
-            Visits { purger: self, driver, limits, is_due, progress, ended: RefCell::default() };
+        let visits = Visits {
+            purger: self,
+            driver,
+            limits,
+            is_due,
+            progress,
+            signed_in: OnceCell::new(),
+            ended: RefCell::default(),
+        };
         visits.driver.run(&visits, Some(connections)).await;
         let n_invalid = self.catalogue.last().broken.len();
         Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() }
@@ -158,7 +191,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Visits
             Ok(slot) => slot,
             Err(failure) => return Outcome::NotConnected(failure),
         };
-        let outcome = self.take_turn(visit, &outbox, &slot.store).await;
+        let outcome = Box::pin(self.take_turn(visit, &outbox, &slot.store)).await;
         slot.leave(outcome.as_ref().err()).await;
         outcome.unwrap_or_else(Outcome::Failed)
     }
@@ -175,37 +208,62 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Visits<'_, D, P
         outbox: &Outbox,
         store: &Store,
     ) -> Result<Outcome, Failure> {
-        let Purger { settings, aws, run_by, .. } = *self.purger;
+        let Purger { settings, run_by, start, .. } = *self.purger;
         let explain = |error: Error| outbox.database.failure(&error, ROLE);
+        let source = (!outbox.is_single()).then(|| outbox.name());
+        let deployed = (start == Start::Deployed).then(|| Deployed {
+            retention_seconds: settings.retention.as_secs(),
+            archive: settings.archive.as_ref().map(ToString::to_string),
+            source: source.map(str::to_owned),
+        });
         if visit.cause == Cause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
+            // A restart may have changed the settings.
+            if let Some(deployed) = &deployed {
+                store.adopt().await.map_err(explain)?;
+                deployed.record(store).await.map_err(explain)?;
+            }
             return Ok(Outcome::DONE);
         }
-        let mut settings = settings.clone();
-        if let Some(location) = settings.archive.as_mut().filter(|_| !outbox.is_single()) {
-            *location = location.folder(outbox.name());
+        let terms = match start {
+            Start::Deployed => Terms::of(settings),
+            Start::ByHand { .. } => Terms::by_hand(settings, store, source, explain).await?,
+        };
+        let archive = match terms.folder(source) {
+            Some(folder) => Some(Archive::new(self.aws().await?, folder)),
+            None => None,
+        };
+        if archive.is_some() && source.is_some() {
             self.driver.turn(visit).await;
         }
         let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
-        let archive = archive(&settings, aws);
-        let settings::Purge { retention, batch_size, .. } = settings;
+        let (retention, batch_size) = (terms.retention, settings.batch_size);
         let purge = Purge { store, retention, batch_size, archive: archive.as_ref(), run_by };
         let counted = Cell::new(PurgeReport::default());
         let count = |report: &PurgeReport| {
             let before = counted.replace(*report);
             (self.progress)(report.purged - before.purged, report.archived - before.archived);
         };
-        let result = Box::pin(purge.run(limits, count)).await;
+        let result = Box::pin(purge.run_as(deployed.as_ref(), limits, count)).await;
         let report = *result.as_ref().unwrap_or_else(|error| &error.report);
         count(&report);
         let mut ended = self.ended.borrow_mut();
         let sum = add(ended.report(outbox.name()), report);
         ended.reports.insert(outbox.name().to_owned(), sum);
+        ended.terms.insert(outbox.name().to_owned(), terms);
         result.map_err(|error| match error.failure {
             PurgeFailure::Store(error) => explain(error),
             PurgeFailure::Archive(error) => Failure::new(error.code(), error.to_string()),
         })?;
         let goes_on = has_more(report.drained, report.purged) && !outbox.is_single();
         Ok(if goes_on { Outcome::More } else { Outcome::DONE })
+    }
+
+    async fn aws(&self) -> Result<&SdkConfig, Failure> {
+        if let Some(aws) = self.purger.aws {
+            return Ok(aws);
+        }
+        let signed_in = self.signed_in.get_or_init(|| Box::pin(sign_in(Some("the archive")))).await;
+        signed_in.as_ref().map_err(Failure::clone)
     }
 
     /// `None` if it is too late for a turn. A single outbox gets all the time.

@@ -108,6 +108,10 @@ pub struct Purge {
     pub batch_size: u32,
     /// Where messages are archived before they are deleted; `None` only deletes them.
     pub archive: Option<S3Location>,
+    /// False if `retention` is only the default.
+    pub is_retention_given: bool,
+    /// Whether `archive` is set to a place or to `off`.
+    pub is_archive_given: bool,
 }
 
 /// What is logged, and how.
@@ -188,11 +192,13 @@ fn purge(reader: &mut Reader) -> Purge {
         retention: Duration::from_hours(reader.whole(&table::RETENTION).into()),
         batch_size: reader.whole(&table::PURGE_BATCH_SIZE),
         archive: archive(reader),
+        is_retention_given: reader.text(&table::RETENTION).is_some(),
+        is_archive_given: reader.text(&table::ARCHIVE).is_some(),
     }
 }
 
 fn archive(reader: &mut Reader) -> Option<S3Location> {
-    match S3Location::parse(reader.text(&table::ARCHIVE)?) {
+    match S3Location::parse(reader.text(&table::ARCHIVE).filter(|text| *text != "off")?) {
         Ok(location) => return Some(location),
         Err(problem) if reader.shows(&table::ARCHIVE) => {
             reader.complain(&table::ARCHIVE, &problem);

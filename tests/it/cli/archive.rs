@@ -25,6 +25,7 @@ async fn what_is_archived_can_be_enqueued_again_as_it_is() {
 
     let mut purge = command(&db.url_as("outbox_admin").await, &["purge", "--output", "json"]);
     purge
+        .env("OUTBOX_RETENTION_HOURS", "168")
         .env("OUTBOX_ARCHIVE", bucket.archive_url())
         .env("AWS_ENDPOINT_URL", Queue::endpoint_url());
     let ended = Process::start(purge).ended().await;
@@ -49,7 +50,10 @@ async fn an_archive_that_cannot_be_written_ends_the_purge_with_1_and_deletes_not
     crate::archive::old(&db, 3).await;
     let mut purge = command(&db.url(), &["purge"]);
     let nowhere = "s3://no-such-bucket-here/outbox";
-    purge.env("OUTBOX_ARCHIVE", nowhere).env("AWS_ENDPOINT_URL", Queue::endpoint_url());
+    purge
+        .env("OUTBOX_RETENTION_HOURS", "168")
+        .env("OUTBOX_ARCHIVE", nowhere)
+        .env("AWS_ENDPOINT_URL", Queue::endpoint_url());
     let ended = Process::start(purge).ended().await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     let said = super::sentence(&ended);
@@ -62,7 +66,7 @@ async fn a_purge_that_ends_early_shows_what_it_has_done_and_why_it_ended() {
     let db = Database::fresh().await;
     crate::archive::old(&db, 1_000).await;
     crate::purge::fail_deletes(&db, "= 3", "RAISE 'fault' USING ERRCODE = '23514'").await;
-    let ended = super::outbox(&db.url(), &["purge", "--output", "json"]).await;
+    let ended = super::keeping_a_week(&db.url(), &["purge", "--output", "json"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!((&report["purged"], &report["drained"]), (&json!(300), &json!(false)));

@@ -305,7 +305,7 @@ async fn purge_deletes_batch_after_batch_what_is_past_its_retention() {
         .await;
     let mut command =
         super::command(&db.url_as("outbox_admin").await, &["purge", "--output", "json"]);
-    command.env("OUTBOX_PURGE_BATCH_SIZE", "10");
+    command.env("OUTBOX_PURGE_BATCH_SIZE", "10").env("OUTBOX_RETENTION_HOURS", "168");
     let ended = outbox_tests::Process::start(command).ended().await;
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!((&report["purged"], &report["drained"]), (&json!(23), &json!(true)));

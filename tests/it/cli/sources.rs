@@ -172,7 +172,7 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
     let archive = bucket.archive_url();
     for (args, said) in [("purge --dry-run", "would purge 2 "), ("purge", "purged 2 ")] {
         let mut purge = operator(&db, args);
-        purge.env("OUTBOX_ARCHIVE", &archive);
+        purge.env("OUTBOX_ARCHIVE", &archive).env("OUTBOX_RETENTION_HOURS", "168");
         assert!(ends(purge, 0).await.stdout.starts_with(said));
     }
     let replay = |at: &str| {
@@ -183,12 +183,11 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
     assert!(sentence(&ends(replay(&of_globex), 1).await).contains("there is no archive"));
 
     // As if its database were a copy of the other one.
-    db.run(&format!(r#"UPDATE acme.run SET report = report || '{{"archive": "{of_globex}"}}'"#))
-        .await;
+    db.run(&format!("SELECT acme.record_place('archive', '{of_globex}')")).await;
     let erase =
         format!("--source acme erase --correlation-id c --reason r --yes --archive {archive}");
-    let erased = ends(operator(&db, &erase), 1).await.stdout;
-    assert!(erased.contains("globex is not this source's folder"), "{erased}");
+    let erased = ends(operator(&db, &erase), 0).await.stdout;
+    assert!(erased.contains(&format!("left another outbox's matches at {of_globex}")), "{erased}");
     let left = bucket.objects().await.into_keys().collect::<Vec<_>>();
     assert!(left.len() == 1 && left[0].contains("globex/"), "{left:?}");
 }

@@ -3,7 +3,7 @@
 use outbox_tests::{Database, eventually};
 
 use super::{codes, ran, status};
-use crate::cli::{outbox, sentence};
+use crate::cli::{keeping_a_week, sentence};
 
 /// As on a replica, or as an operator sets it.
 async fn set_read_only(db: &Database, is_read_only: bool) {
@@ -45,12 +45,12 @@ async fn a_run_on_a_database_that_takes_no_writes_leaves_no_row_and_does_not_fai
 async fn a_purge_on_a_database_that_takes_no_writes_fails_at_once_with_a_sentence() {
     let db = Database::fresh().await;
     set_read_only(&db, true).await;
-    let ended = outbox(&db.url(), &["purge"]).await;
+    let ended = keeping_a_week(&db.url(), &["purge"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     assert!(sentence(&ended).contains("default_transaction_read_only"), "{}", ended.output);
-    assert_eq!(outbox(&db.url(), &["purge", "--dry-run"]).await.code, Some(0));
+    assert_eq!(keeping_a_week(&db.url(), &["purge", "--dry-run"]).await.code, Some(0));
     set_read_only(&db, false).await;
-    assert_eq!(outbox(&db.url(), &["purge"]).await.code, Some(0));
+    assert_eq!(keeping_a_week(&db.url(), &["purge"]).await.code, Some(0));
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use outbox_tests::Database;
 
 use super::{age_messages, ran, status};
-use crate::cli::outbox;
+use crate::cli::keeping_a_week;
 use crate::console::query;
 
 #[tokio::test]
@@ -41,7 +41,7 @@ async fn an_infinite_time_breaks_no_view_or_command() {
             "discard --pending 1 2 --reason test --yes",
             "purge",
         ] {
-            let ended = outbox(&db.url(), &command.split(' ').collect::<Vec<_>>()).await;
+            let ended = keeping_a_week(&db.url(), &command.split(' ').collect::<Vec<_>>()).await;
             assert_eq!(ended.code, Some(0), "{time}, {command}: {}", ended.output);
         }
     }

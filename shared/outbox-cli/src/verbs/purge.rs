@@ -1,14 +1,15 @@
 //! `outbox purge`
 
-use std::cell::Cell;
-use std::time::{Duration, Instant};
+mod used;
 
-use outbox::S3Location;
-use outbox_ops::purger::{self, Purged, Purger};
+use std::cell::{Cell, RefCell};
+use std::time::Instant;
+
+use outbox_ops::purger::{Purged, Purger, Start, Terms};
 use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport};
+use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
-use outbox_runtime::settings::{self, Role};
-use outbox_runtime::{Program, SdkConfig, aws_config};
+use outbox_runtime::settings::Role;
 use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{Store, TimeLimits};
 
@@ -21,24 +22,33 @@ use crate::exit::Exit;
 use crate::output::{Output, messages, table};
 use crate::prompt::progress_line;
 use crate::source::chosen;
+use used::Used;
 
 const NOT_DRAINED: &str =
     "some messages were locked or not reached; the next purge will delete them";
 
 pub(crate) async fn run(args: &args::Purge, output: Output) -> Result<Exit, Failure> {
-    let mut context = Context::quiet(Program::CommandLine)?;
-    if chosen().is_some() {
-        context = context.on_one_outbox(Role::Admin).await?;
-    }
-    let aws = aws_for(&context.settings.purge, args.dry_run).await?;
+    let context = Context::quiet(Program::CommandLine)?;
     if args.dry_run {
-        return Box::pin(preview(context, aws.as_ref(), output)).await;
+        return Box::pin(preview(context, output)).await;
     }
-    let single = || Catalogue::single(&context.settings, Role::Admin);
-    let catalogue = &context.catalogue(Role::Admin).map_or_else(single, Ok)?;
-    catalogue.read().await?;
+    let only = chosen();
+    let catalogue = &match (context.catalogue(Role::Admin), only) {
+        (Some(catalogue), _) => catalogue,
+        (None, None) => Catalogue::single(&context.settings, Role::Admin, None)?,
+        (None, Some(_)) => return Err(Failure::no_sources()),
+    };
     let settings = &context.settings.purge;
-    let purger = Purger { catalogue, settings, aws: aws.as_ref(), run_by: &process_name() };
+    let aws = match settings.archive {
+        Some(_) => Some(sign_in(Some("OUTBOX_ARCHIVE")).await?),
+        None => None,
+    };
+    let listing = catalogue.read().await?;
+    if let Some(name) = only {
+        listing.find(name)?;
+    }
+    let (run_by, start) = (&process_name(), Start::ByHand { only });
+    let purger = Purger { catalogue, settings, aws: aws.as_ref(), run_by, start };
     let (progress, started, n_purged) = (progress_line(), Instant::now(), Cell::new(0));
     let count = |n_more: u64, _| {
         n_purged.update(|n| n + n_more);
@@ -46,13 +56,14 @@ pub(crate) async fn run(args: &args::Purge, output: Output) -> Result<Exit, Fail
     };
     let mut ended = purger.run(TimeLimits::default(), async |_: &Store| Ok(true), count).await;
     progress.finish_and_clear();
-    if !catalogue.is_single() {
+    if !catalogue.is_single() && only.is_none() {
         return show_sources(&purger, &ended, output);
     }
-    let (report, failure) = (ended.report(UNNAMED), ended.failures.remove(UNNAMED));
+    let name = only.unwrap_or(UNNAMED);
+    let (report, failure) = (ended.report(name), ended.failures.remove(name));
     // A failure before anything was done has nothing to show.
     if failure.is_none() || report.purged + report.archived > 0 {
-        output.show(&report, || text(&report, settings.retention, settings.archive.as_ref()))?;
+        output.show(&report, || text(&report, &Used::of(settings, ended.terms.values(), only)))?;
     }
     failure.map_or(Ok(Exit::Ok), Err)
 }
@@ -70,26 +81,29 @@ fn show_sources(purger: &Purger<'_>, ended: &Purged, output: Output) -> Result<E
     let names = listing.outboxes.keys().chain(listing.broken.keys());
     let all = Summary::of(names.map(|name| (name.clone(), result(name))).collect());
     let sum = PurgeReport { drained: all.results().all(|it| it.drained), ..ended.sum() };
-    all.show(output, Some(text(&sum, purger.settings.retention, purger.settings.archive.as_ref())))
+    all.show(output, Some(text(&sum, &Used::of(purger.settings, ended.terms.values(), None))))
 }
 
-async fn preview(
-    context: Context,
-    aws: Option<&SdkConfig>,
-    output: Output,
-) -> Result<Exit, Failure> {
-    let settings::Purge { retention, batch_size, archive, .. } = context.settings.purge.clone();
+async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
+    let settings = &context.settings.purge.clone();
+    let all_terms = RefCell::new(Vec::new());
     let of = async |backend: &Backend| {
         let Backend::Database { context, store } = backend else {
             unreachable!("a purge never goes through the admin function")
         };
-        let archive = purger::archive(&context.settings.purge, aws);
-        let purge = Purge { store, retention, batch_size, archive: archive.as_ref(), run_by: "" };
-        purge.preview().await.map_err(|error| context.store_failure(&error))
+        let explain = |error| context.store_failure(&error);
+        let terms = Terms::by_hand(settings, store, backend.source(), explain).await?;
+        let (retention, batch_size) = (terms.retention, settings.batch_size);
+        let purge = Purge { store, retention, batch_size, archive: None, run_by: "" };
+        let counted = purge.preview().await.map_err(explain)?;
+        let archive = terms.folder(backend.source()).map(|it| it.to_string());
+        all_terms.borrow_mut().push(terms);
+        Ok::<_, Failure>(PurgePreview { archive, ..counted })
     };
-    if context.catalogue(Role::Admin).is_none() {
-        let preview = of(&Backend::of(context)?).await?;
-        output.show(&preview, || preview_text(&preview, retention))?;
+    let used = || Used::of(settings, &*all_terms.borrow(), chosen());
+    if chosen().is_some() || context.catalogue(Role::Admin).is_none() {
+        let preview = of(&Backend::of(context.on_one_outbox(Role::Admin).await?)?).await?;
+        output.show(&preview, || preview_text(&preview, &used()))?;
         return Ok(Exit::Ok);
     }
     let all = Summary::of(AllSources::direct(context, Role::Admin)?.each(of).await?);
@@ -97,27 +111,14 @@ async fn preview(
         matched: all.results().map(|it| it.matched).sum(),
         is_bounded: all.results().any(|it| it.is_bounded),
         destinations: Vec::new(),
-        archive: archive.map(|location| location.to_string()),
+        archive: None,
     };
-    all.show(output, Some(preview_text(&sum, retention)))
+    all.show(output, Some(preview_text(&sum, &used())))
 }
 
 impl Judged for PurgePreview {}
 
 impl Judged for PurgeReport {}
-
-/// Set if there is an archive.
-async fn aws_for(
-    settings: &settings::Purge,
-    is_dry_run: bool,
-) -> Result<Option<SdkConfig>, Failure> {
-    Ok(match settings.archive {
-        // Only a purge signs requests.
-        Some(_) if is_dry_run => Some(aws_config().await),
-        Some(_) => Some(sign_in(Some("OUTBOX_ARCHIVE")).await?),
-        None => None,
-    })
-}
 
 /// `purged 20000 messages, 8000 a second`.
 fn so_far(n_purged: u64, since: Instant) -> String {
@@ -126,17 +127,17 @@ fn so_far(n_purged: u64, since: Instant) -> String {
     format!("purged {}, {rate} a second", messages(n_purged))
 }
 
-fn text(report: &PurgeReport, retention: Duration, archive: Option<&S3Location>) -> String {
-    let hours = retention.as_secs() / 3_600;
-    let mut lines =
-        vec![format!("purged {} dispatched over {hours} h ago", messages(report.purged))];
-    if let Some(archive) = archive {
+fn text(report: &PurgeReport, used: &Used) -> String {
+    let mut lines = vec![format!("purged {}{}", messages(report.purged), used.age)];
+    if let Some(archive) = &used.archive {
         let archived = messages(report.archived);
         let n_objects = report.objects;
-        lines.push(format!("archived {archived} in {n_objects} objects at {archive}"));
+        let plural = if n_objects == 1 { "" } else { "s" };
+        lines.push(format!("archived {archived} in {n_objects} object{plural} at {archive}"));
     } else if report.purged > 0 {
-        lines.push("nothing was archived, because OUTBOX_ARCHIVE is not set".to_owned());
+        lines.push(format!("nothing was archived, because {}", used.why_no_archive));
     }
+    lines.extend(used.followed.map(str::to_owned));
     if !report.drained {
         lines.push(NOT_DRAINED.to_owned());
     }
@@ -144,10 +145,9 @@ fn text(report: &PurgeReport, retention: Duration, archive: Option<&S3Location>)
 }
 
 /// What would go, by destination, and whether a copy would stay.
-fn preview_text(preview: &PurgePreview, retention: Duration) -> String {
+fn preview_text(preview: &PurgePreview, used: &Used) -> String {
     let more = if preview.is_bounded { " or more" } else { "" };
     let matched = messages(preview.matched.unsigned_abs());
-    let hours = retention.as_secs() / 3_600;
     let mut parts = Vec::new();
     if !preview.destinations.is_empty() {
         let rows = preview
@@ -156,10 +156,11 @@ fn preview_text(preview: &PurgePreview, retention: Duration) -> String {
             .map(|of| vec![of.destination.clone(), of.messages.to_string(), of.oldest_at.clone()]);
         parts.push(table(&["destination", "messages", "oldest dispatched at"], rows) + "\n");
     }
-    parts.push(format!("would purge {matched}{more} dispatched over {hours} h ago"));
-    parts.push(match &preview.archive {
+    parts.push(format!("would purge {matched}{more}{}", used.age));
+    parts.push(match &used.archive {
         Some(location) => format!("would archive them at {location} first"),
-        None => "would archive nothing, because OUTBOX_ARCHIVE is not set".to_owned(),
+        None => format!("would archive nothing, because {}", used.why_no_archive),
     });
+    parts.extend(used.followed.map(str::to_owned));
     parts.join("\n")
 }

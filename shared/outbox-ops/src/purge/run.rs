@@ -4,10 +4,12 @@ use std::time::{Duration, Instant};
 
 use outbox_archive::{Archive, Object, ObjectBuilder};
 use outbox_store::{
-    ArchivedRow, BEFORE_FIRST_ID, Error, PurgeWindow, PurgeableMessage, TimeLimits,
+    ArchivedRow, BEFORE_FIRST_ID, Error, PurgeWindow, PurgeableMessage, TimeLimits, Upload,
 };
+use uuid::Uuid;
 
 use super::batch_size::BatchSize;
+use super::deployed::Deployed;
 use super::retries::Retries;
 use super::{Purge, PurgeFailure, PurgeReport};
 
@@ -78,11 +80,15 @@ impl<'a> Run<'a> {
     /// Step after step, until nothing is left or the time is up.
     pub(super) async fn until_drained(
         &mut self,
+        deployed: Option<&Deployed>,
         progress: impl Fn(&PurgeReport),
     ) -> Result<(), PurgeFailure> {
-        self.limits.in_time(self.purge.store.check_version()).await?;
+        self.limits.in_time(self.purge.store.adopt()).await?;
         // Else it would be tried again until the time is up, and end with an error that names no cause.
         self.limits.in_time(self.purge.store.check_takes_writes()).await?;
+        if let Some(deployed) = deployed {
+            self.limits.in_time(deployed.record(self.purge.store)).await?;
+        }
         let mut retries = Retries::until(self.limits.start_until);
         loop {
             match self.step().await {
@@ -129,17 +135,17 @@ impl<'a> Run<'a> {
                 self.got_further = true;
             }
             self.object_began = Instant::now();
-            let messages = match self.find().await? {
-                PurgeWindow { first_id: Some(first_id), .. } => self.read(first_id).await?,
+            let first_id = match self.find().await? {
+                PurgeWindow { first_id: Some(first_id), .. } => first_id,
                 PurgeWindow { last_id, is_last, .. } => {
                     return Ok(self.go_on_behind(last_id, is_last));
                 }
             };
-            if messages.is_empty() {
+            self.archive(archive, first_id).await?;
+            if self.archived.is_empty() {
                 // Another purge has been here meanwhile.
                 return Ok(Step::More);
             }
-            self.archive(archive, messages).await?;
         }
         self.delete_archived().await?;
         if self.archived.is_empty() {
@@ -191,17 +197,34 @@ impl<'a> Run<'a> {
         self.limits.in_time(read).await
     }
 
-    /// Writes an object. Only then are its messages to be deleted.
-    async fn archive(
+    /// Archives the next messages. The outbox first records the place and the upload, so that an erasure misses neither.
+    async fn archive(&mut self, archive: &Archive, first_id: i64) -> Result<(), PurgeFailure> {
+        let (store, address) = (self.purge.store, archive.location().to_string());
+        let outbox = self.limits.in_time(store.record_archive(&address)).await?;
+        let upload = self.limits.in_time(store.announce_upload()).await?;
+        let written = self.write_object(archive, first_id, outbox, &upload).await;
+        if !matches!(&written, Err(PurgeFailure::Archive(error)) if error.may_be_stored()) {
+            // If this fails, the announcement expires by itself.
+            _ = self.limits.in_time(store.end_upload(upload)).await;
+        }
+        written
+    }
+
+    /// Writes an object. Only then may its messages be deleted.
+    async fn write_object(
         &mut self,
         archive: &Archive,
-        messages: Vec<PurgeableMessage>,
+        first_id: i64,
+        outbox: Uuid,
+        upload: &Upload,
     ) -> Result<(), PurgeFailure> {
-        self.object_end = messages.last().map_or(self.after, |message| message.id);
+        let messages = self.read(first_id).await?;
+        let Some(last) = messages.last() else { return Ok(()) };
+        self.object_end = last.id;
         let n_lines = messages.iter().filter(|message| !message.is_erased).count();
-        let (object, rows) = object_of(messages);
+        let (object, rows) = object_of(messages, outbox);
         if let Some(object) = object {
-            archive.put(object, self.limits.time_left()).await?;
+            archive.put(object, self.limits.time_left().min(upload.time_left())).await?;
             self.report.objects += 1;
             self.report.archived += n_lines as u64;
         }
@@ -226,8 +249,8 @@ impl<'a> Run<'a> {
 
 /// The messages as an object, and what is to be deleted once it is written. Each message is let go as it is packed.
 /// Erased messages are left out, so there may be no object.
-fn object_of(messages: Vec<PurgeableMessage>) -> (Option<Object>, Vec<ArchivedRow>) {
-    let mut object = ObjectBuilder::new(&messages[0].dispatched_on);
+fn object_of(messages: Vec<PurgeableMessage>, outbox: Uuid) -> (Option<Object>, Vec<ArchivedRow>) {
+    let mut object = ObjectBuilder::new(&messages[0].dispatched_on).of_outbox(outbox);
     let mut rows = Vec::with_capacity(messages.len());
     for message in messages {
         if !message.is_erased {

@@ -232,7 +232,7 @@ pub(super) const PURGE_BATCH_SIZE: Setting = Setting::whole("OUTBOX_PURGE_BATCH_
     .default("2000");
 
 pub(super) const ARCHIVE: Setting =
-    Setting::text("OUTBOX_ARCHIVE", "s3://BUCKET or s3://BUCKET/PREFIX")
+    Setting::text("OUTBOX_ARCHIVE", "s3://BUCKET or s3://BUCKET/PREFIX, or off")
         .about("Archive messages here before deleting them.")
         .example("s3://my-archive/outbox");
 

@@ -36,7 +36,13 @@ fn what_is_not_given_has_its_documented_default() {
     assert_eq!(settings.schema, "outbox");
     assert_eq!(settings.relay.policy, outbox::RunPolicy::default());
     assert!(settings.relay.enabled);
-    let week = Purge { retention: Duration::from_hours(168), batch_size: 2_000, archive: None };
+    let week = Purge {
+        retention: Duration::from_hours(168),
+        batch_size: 2_000,
+        archive: None,
+        is_retention_given: false,
+        is_archive_given: false,
+    };
     assert_eq!(settings.purge, week);
     assert_eq!(settings.logs, Logs { level: LevelFilter::INFO, format: LogFormat::Json });
 }

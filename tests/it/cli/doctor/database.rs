@@ -1,15 +1,16 @@
 //! What it says of the database and the login.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use outbox_store::Login;
 use outbox_store::SCHEMA_VERSION;
-use outbox_tests::{Database, Process, ScriptedS3};
+use outbox_tests::{Database, Function, ScriptedS3, program};
 use serde_json::{Value, json};
 use url::Url;
 
 use super::{findings_as, problem, read, severities};
-use crate::cli::{command, outbox, sentence};
+use crate::cli::{outbox, sentence};
 use crate::pooler::PgBouncer;
 
 /// A destination that nobody looks at here.
@@ -66,9 +67,7 @@ async fn each_login_needs_what_the_migrations_grant_and_the_purge_a_part_of_the_
 #[tokio::test]
 async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_left_out() {
     let db = Database::fresh().await;
-    db.pending(3).await;
-    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '99 days'").await;
-    db.run("REVOKE EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since FROM PUBLIC")
+    db.run("REVOKE EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.check_schema, outbox.installed_version FROM PUBLIC")
         .await;
     let s3 = ScriptedS3::start();
     let rights = Login::Purge.rights();
@@ -88,29 +87,33 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
             db.run(&format!("GRANT {privilege} {columns} ON {on} TO {login}")).await;
         }
         let (found, code) = findings_as("purge", &url, &orders()).await;
-        let mut purge = command(&url, &["purge"]);
         // Only a purge that meets a later schema asks which programs that serves.
         let version =
             SCHEMA_VERSION + i32::from(left_out.is_some_and(|n| rights[n].1 == "serves_since"));
-        db.run(&format!("CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN {version}")).await;
-        if left_out.is_none() {
-            crate::archive::old(&db, 3 - db.count("dispatched").await).await;
-            purge
-                .env("OUTBOX_ARCHIVE", "s3://my-bucket/outbox")
-                .env("AWS_ENDPOINT_URL_S3", s3.url());
-        }
-        let purged = Process::start(purge).ended().await;
+        db.run(&format!("CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN {version}")).await;
+        // The first deployed purge with an archive needs the most.
+        db.run("DELETE FROM outbox.identity; DELETE FROM outbox.place; DELETE FROM outbox.message")
+            .await;
+        crate::archive::old(&db, 3).await;
+        let mut purge = program("purge");
+        purge
+            .env("OUTBOX_DATABASE_URL", &url)
+            .env("OUTBOX_ARCHIVE", "s3://my-bucket/outbox")
+            .env("AWS_ENDPOINT_URL_S3", s3.url());
+        let purged = Function::start(purge).await.invoke(&json!({}), Duration::from_mins(1)).await;
         if let Some(n) = left_out {
             assert_eq!(code, Some(1), "without {:?}: {found:?}", rights[n]);
             let keeps_no_record = rights[n].1 == "record_run";
-            assert_eq!(purged.code == Some(0), keeps_no_record, "without {:?}", rights[n]);
+            assert_eq!(purged.is_ok(), keeps_no_record, "without {:?}", rights[n]);
             let n_left = if keeps_no_record { 0 } else { 3 };
             assert_eq!(db.count("dispatched").await, n_left, "without {:?}", rights[n]);
             continue;
         }
         assert_eq!(code, Some(0), "{found:?}");
         assert_eq!(severities(&found, "role"), ["ok"], "{found:?}");
-        assert_eq!(purged.code, Some(0), "{}", purged.output);
+        purged.unwrap();
+        let by_hand = outbox(&url, &["purge", "--dry-run"]).await;
+        assert_eq!(by_hand.code, Some(0), "{}", by_hand.output);
     }
 }
 

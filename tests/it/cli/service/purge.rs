@@ -45,8 +45,13 @@ async fn replicas_that_purge_at_once_archive_every_message_and_a_later_one_leave
     let archived: BTreeSet<i64> = s3.objects().into_values().flatten().map(id_of).collect();
     assert_eq!(Vec::from_iter(archived), ids);
 
-    let later = start().await;
+    let mut later = purging(&db, "outbox_admin", &endpoint, &s3).await;
+    later.env("OUTBOX_RETENTION_HOURS", "2160");
+    let later = Service::start(later).await;
     later.logs("purge is not due yet").await;
+    // It has recorded its new retention all the same.
+    let by_hand = crate::cli::outbox(&db.url(), &["purge", "--dry-run"]).await;
+    assert!(by_hand.stdout.contains("2160 h"), "{by_hand:?}");
     assert_eq!(later.value("outbox_purges_total").await, Some(0.0));
     assert!(later.value("outbox_last_purge_timestamp_seconds").await.is_some());
 }

@@ -1,0 +1,180 @@
+//! The retention and the archive for one outbox. A purge by hand never guesses either.
+
+use std::time::Duration;
+
+use outbox::S3Location;
+use outbox_advice::Failure;
+use outbox_runtime::settings;
+use outbox_store::{Error, Identity, PurgeHistory, Store};
+use serde::Deserialize;
+
+use crate::purge::deployed::Record;
+
+/// What a purge keeps of one outbox.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Terms {
+    /// How long a dispatched message stays in the table.
+    pub retention: Duration,
+    /// Where it goes then, without the source's folder.
+    pub archive: Option<S3Location>,
+}
+
+impl Terms {
+    /// These settings, with their defaults.
+    pub fn of(settings: &settings::Purge) -> Self {
+        Self { retention: settings.retention, archive: settings.archive.clone() }
+    }
+
+    /// The given settings, and the deployed purge's for those that are not given. It writes nothing.
+    ///
+    /// # Errors
+    /// If a setting is neither given nor known. The failure says what to set.
+    pub async fn by_hand(
+        given: &settings::Purge,
+        store: &Store,
+        source: Option<&str>,
+        explain: impl Fn(Error) -> Failure,
+    ) -> Result<Self, Failure> {
+        if given.is_retention_given && given.is_archive_given {
+            return Ok(Self::of(given));
+        }
+        let identity = store.identity().await.map_err(&explain)?;
+        let history = match store.purge_history().await {
+            // A login with only the purge's rights may not read the runs.
+            Err(error) if error.code() == "42501" => PurgeHistory::default(),
+            history => history.map_err(&explain)?,
+        };
+        Self::choose(given, &identity, history, source)
+    }
+
+    /// Where that source's messages go.
+    pub fn folder(&self, source: Option<&str>) -> Option<S3Location> {
+        self.archive.as_ref().map(|it| source.map_or_else(|| it.clone(), |name| it.folder(name)))
+    }
+
+    fn choose(
+        given: &settings::Purge,
+        identity: &Identity,
+        history: PurgeHistory,
+        source: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let record = identity.purge.as_ref().and_then(|it| Record::deserialize(it).ok());
+        let why_unknown = match &record {
+            Some(it) if it.outbox != identity.id => {
+                "this outbox is a copy, and no deployed purge has recorded its settings in it yet"
+            }
+            _ if history.is_older_release => {
+                "an older release has purged this outbox, and did not record its settings"
+            }
+            None => "no deployed purge has recorded its settings in this outbox",
+            Some(record) => return Self::following(given, record, source),
+        };
+        let had_archive = history.has_archived
+            || !(identity.archives.is_empty() && identity.unsure_archives.is_empty())
+            || record.is_some_and(|it| it.settings.archive.is_some());
+        if given.is_retention_given && (given.is_archive_given || !had_archive) {
+            return Ok(Self::of(given));
+        }
+        let mut sentences = vec![format!("the purge won't guess what to keep: {why_unknown}")];
+        if !given.is_retention_given {
+            sentences.push(SET_RETENTION.to_owned());
+        }
+        if !given.is_archive_given {
+            sentences.push(SET_ARCHIVE.to_owned());
+            sentences.extend(earlier_archives(identity, source));
+        }
+        Err(Failure::usage(sentences.join(". ")))
+    }
+
+    fn following(
+        given: &settings::Purge,
+        Record { settings: deployed, .. }: &Record,
+        source: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let mut terms = Self::of(given);
+        if !given.is_retention_given {
+            terms.retention = Duration::from_secs(deployed.retention_seconds);
+        }
+        if !given.is_archive_given {
+            let invalid =
+                |_| Failure::usage(format!("the recorded archive is invalid. {SET_ARCHIVE}"));
+            let archive = deployed.archive.as_deref().map(S3Location::parse);
+            terms.archive = archive.transpose().map_err(invalid)?;
+            // A source keeps its folder if the operator connects to it directly.
+            if source.is_none() {
+                terms.archive = terms.folder(deployed.source.as_deref());
+            }
+        }
+        Ok(terms)
+    }
+}
+
+const SET_RETENTION: &str = "Set OUTBOX_RETENTION_HOURS, such as 168 for seven days";
+const SET_ARCHIVE: &str = "Set OUTBOX_ARCHIVE to s3://BUCKET/PREFIX, or to off to keep no copy";
+
+/// Names them as the setting takes them, without the source's folder.
+fn earlier_archives(identity: &Identity, source: Option<&str>) -> Option<String> {
+    let folder = source.map(|name| format!("/{name}")).unwrap_or_default();
+    let archives: Vec<_> =
+        identity.archives.iter().filter_map(|it| it.strip_suffix(&folder)).collect();
+    (!archives.is_empty()).then(|| format!("Earlier purges used {}", archives.join(" and ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use uuid::Uuid;
+
+    use super::*;
+
+    fn given(hours: Option<u64>, archive: Option<&str>) -> settings::Purge {
+        settings::Purge {
+            retention: Duration::from_hours(hours.unwrap_or(168)),
+            batch_size: 1,
+            archive: archive.and_then(|it| S3Location::parse(it).ok()),
+            is_retention_given: hours.is_some(),
+            is_archive_given: archive.is_some(),
+        }
+    }
+
+    fn recorded() -> Identity {
+        let id = Uuid::from_u128(1);
+        let record = json!({"outbox": id, "retention_seconds": 7_200, "archive": "s3://old", "source": "acme"});
+        Identity { id, purge: Some(record), ..Identity::default() }
+    }
+
+    #[test]
+    fn each_setting_that_is_not_given_follows_the_deployed_purge() {
+        for (given, source, hours, folder) in [
+            (given(None, None), Some("acme"), 2, Some("s3://old/acme")),
+            (given(None, None), Some("renamed"), 2, Some("s3://old/renamed")),
+            (given(None, None), None, 2, Some("s3://old/acme")),
+            (given(Some(168), None), Some("acme"), 168, Some("s3://old/acme")),
+            (given(None, Some("s3://new")), None, 2, Some("s3://new")),
+            (given(None, Some("off")), Some("acme"), 2, None),
+        ] {
+            let terms =
+                Terms::choose(&given, &recorded(), PurgeHistory::default(), source).unwrap();
+            assert_eq!(terms.retention, Duration::from_hours(hours));
+            assert_eq!(terms.folder(source).map(|it| it.to_string()).as_deref(), folder);
+        }
+    }
+
+    #[test]
+    fn without_a_current_record_it_asks_for_each_missing_setting() {
+        let none = PurgeHistory::default();
+        for (identity, history) in [
+            (Identity { id: Uuid::from_u128(2), ..recorded() }, none),
+            (recorded(), PurgeHistory { is_older_release: true, ..none }),
+            (Identity::default(), PurgeHistory { has_archived: true, ..none }),
+            (Identity { archives: vec!["s3://old".to_owned()], ..Identity::default() }, none),
+        ] {
+            for (hours, archive) in [(None, None), (Some(0), None), (None, Some("off"))] {
+                let refusal = Terms::choose(&given(hours, archive), &identity, history, None);
+                let said = refusal.unwrap_err().message;
+                assert_eq!(said.contains("OUTBOX_RETENTION_HOURS"), hours.is_none(), "{said}");
+                assert_eq!(said.contains("OUTBOX_ARCHIVE"), archive.is_none(), "{said}");
+            }
+        }
+    }
+}

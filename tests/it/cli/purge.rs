@@ -1,0 +1,104 @@
+//! Which retention and archive a purge by hand uses.
+
+use std::time::Duration;
+
+use outbox_tests::{Bucket, Database, Ended, Function, Queue, program};
+use serde_json::json;
+use tokio::process::Command;
+
+use super::sentence;
+use super::sources::ends;
+use crate::function::sources::tenants;
+
+const HOURS: &str = "OUTBOX_RETENTION_HOURS";
+const ARCHIVE: &str = "OUTBOX_ARCHIVE";
+
+async fn set_up(name: &str, db: &Database, settings: &[(&str, &str)]) -> Command {
+    let mut command = program(name);
+    command.env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await);
+    command.env("AWS_ENDPOINT_URL", Queue::endpoint_url()).envs(settings.iter().copied());
+    command
+}
+
+async fn deployed(db: &Database, settings: &[(&str, &str)]) {
+    let purge = Function::start(set_up("purge", db, settings).await).await;
+    purge.invoke(&json!({}), Duration::from_mins(2)).await.unwrap();
+}
+
+async fn by_hand(db: &Database, args: &str, settings: &[(&str, &str)], code: i32) -> Ended {
+    let mut command = set_up("outbox", db, settings).await;
+    command.args(args.split(' '));
+    ends(command, code).await
+}
+
+/// Adds messages that were sent 100, 30 and 2 days ago.
+async fn fill(db: &Database, schema: &str) {
+    db.run(&format!(
+        "INSERT INTO {schema}.message (destination, message_type, payload, dispatched_at)
+         SELECT 'orders', 't', days::text, now() - days * interval '1 day' FROM unnest(ARRAY[100, 30, 2]) AS days"
+    ))
+    .await;
+}
+
+async fn left(db: &Database, schema: &str) -> String {
+    db.value(&format!("SELECT string_agg(payload, ' ' ORDER BY id) FROM {schema}.message")).await
+}
+
+#[tokio::test]
+async fn a_purge_by_hand_follows_the_deployed_one_and_never_replaces_its_settings() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    deployed(&db, &[(HOURS, "2160"), (ARCHIVE, &bucket.archive_url())]).await;
+    // The record outlasts both the runs and a purge with other settings.
+    db.run("DELETE FROM outbox.run").await;
+    by_hand(&db, "purge", &[(HOURS, "0"), (ARCHIVE, "off")], 0).await;
+    fill(&db, "outbox").await;
+
+    for args in ["purge --dry-run", "purge"] {
+        let said = by_hand(&db, args, &[], 0).await.stdout;
+        assert!(said.contains(" 1 message dispatched over 2160 h"), "{said}");
+        assert!(said.contains(&bucket.archive_url()), "{said}");
+    }
+    assert_eq!(left(&db, "outbox").await, "30 2");
+    by_hand(&db, "purge", &[(HOURS, "168")], 0).await;
+    assert_eq!((left(&db, "outbox").await.as_str(), bucket.objects().await.len()), ("2", 2));
+}
+
+#[tokio::test]
+async fn a_purge_by_hand_refuses_while_the_deployed_settings_are_unknown() {
+    let db = Database::fresh().await;
+    fill(&db, "outbox").await;
+    for args in ["purge --dry-run", "purge"] {
+        assert!(sentence(&by_hand(&db, args, &[], 2).await).contains(HOURS));
+    }
+    // The stack is rolled back to a release that records no settings.
+    deployed(&db, &[(HOURS, "9000")]).await;
+    db.run(r#"SELECT outbox.record_run('purge', 'old', 1, NULL, '{"archived": 5}')"#).await;
+    assert!(sentence(&by_hand(&db, "purge", &[(HOURS, "0")], 2).await).contains(ARCHIVE));
+    assert_eq!(left(&db, "outbox").await, "100 30 2");
+
+    deployed(&db, &[]).await;
+    assert_eq!(left(&db, "outbox").await, "2");
+    assert!(by_hand(&db, "purge", &[], 0).await.stdout.contains("168 h"));
+}
+
+#[tokio::test]
+async fn each_source_follows_its_own_record_and_a_renamed_one_replays_both_folders() {
+    let (db, bucket) = (tenants(&["acme", "globex"]).await, Bucket::create().await);
+    let archive = bucket.archive_url();
+    let before = ("OUTBOX_SOURCES", r#"[{"name": "acme", "schema": "acme"}]"#);
+    fill(&db, "acme").await;
+    deployed(&db, &[before, (HOURS, "2160"), (ARCHIVE, &archive)]).await;
+
+    let after = r#"[{"name": "apex", "schema": "acme"}, {"name": "globex", "schema": "globex"}]"#;
+    let after = [("OUTBOX_SOURCES", after)];
+    let replay = format!("--source apex replay --dry-run --type t --archive {archive}");
+    assert!(by_hand(&db, &replay, &after, 0).await.stdout.contains("would replay 1 "));
+    fill(&db, "acme").await;
+    fill(&db, "globex").await;
+    let said = by_hand(&db, "purge", &after, 1).await.output;
+    assert!(said.contains("globex") && said.contains(HOURS), "{said}");
+    by_hand(&db, "--source apex purge", &[after[0], (HOURS, "1000")], 0).await;
+    assert_eq!([left(&db, "acme").await, left(&db, "globex").await], ["30 2 30 2", "100 30 2"]);
+    assert!(bucket.objects().await.keys().any(|key| key.contains("/apex/dispatched/")));
+    assert!(by_hand(&db, &replay, &after, 0).await.stdout.contains("would replay 2 "));
+}
