@@ -27,6 +27,7 @@ use crate::moment::Moment;
 pub use preview::ReplayPreview;
 use selection::Plan;
 pub use selection::{ReplayIds, ReplaySelection};
+pub(crate) use state::INTERRUPTED_AFTER_SECONDS;
 pub use state::{ReplayState, Replayed, Replays};
 pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
@@ -54,6 +55,9 @@ pub struct Replay {
     pub until: Option<Moment>,
     /// Reads them from the archive at this `s3://` address, instead of the table.
     pub archive: Option<String>,
+    /// Also takes the messages that other outboxes have archived at that address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub other_outboxes: bool,
     /// Sends them to this destination instead of their own.
     pub to: Option<String>,
     /// Which message ids the copies get. Only a dry run may leave it out.
@@ -128,6 +132,7 @@ impl Replay {
             since: self.since,
             until: self.until,
             archive: self.archive.as_ref().map(|address| address.trim_end_matches('/').to_owned()),
+            other_outboxes: self.other_outboxes,
             to: self.to.clone(),
             ids: self.ids,
         }

@@ -3,13 +3,19 @@
 //! The id ranges of objects overlap, because a message that was sent late is purged late, and a purge may archive a message twice. So an
 //! object is opened when the merge reaches its first id, and stays open until its last selected line.
 
+mod folders;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, UNIX_EPOCH};
 
-use outbox_archive::{Archive, StoredObject};
+use outbox_archive::StoredObject;
 use outbox_ops::{ArchivedLine, Failure, ReplaySelection, read_time};
+use outbox_store::{Identity, PROBE_DESTINATION};
 
-use super::{Line, fits, lines, open};
+use super::{Line, Whose, fits, lines, whose};
+use crate::output::messages;
+use folders::Folder;
+pub(crate) use folders::named_folder;
 
 /// Above this, the objects that are needed last are closed, and read again when their turn comes.
 const MOST_OPEN_BYTES: usize = 64 << 20;
@@ -18,33 +24,75 @@ const MOST_OPEN_BYTES: usize = 64 << 20;
 const LINE_BYTES: usize = 512;
 
 pub(crate) struct Merge {
-    archive: Archive,
+    /// The first is the one that the operator named.
+    folders: Vec<Folder>,
+    identity: Identity,
+    source: Option<String>,
+    folder_notes: Vec<String>,
+    /// For each folder, how many selected lines were not this outbox's.
+    left_out: Vec<u64>,
     selection: ReplaySelection,
     /// The unfinished objects, by the lowest id that each may still give, and a number that keeps them apart.
-    objects: BTreeMap<(i64, usize), Source>,
+    objects: BTreeMap<(i64, usize), Input>,
     open_bytes: usize,
 }
 
-struct Source {
+struct Input {
+    folder: usize,
     object: StoredObject,
+    /// Whether `left_out` has counted its lines.
+    was_read: bool,
     /// Its selected lines that are left; none while it is closed.
     lines: VecDeque<ArchivedLine>,
 }
 
 impl Merge {
-    /// Lists the archive that the selection names. The merge starts after that id.
-    pub(crate) async fn open(selection: &ReplaySelection, after_id: i64) -> Result<Self, Failure> {
-        let (archive, listed) = open(selection.archive.as_deref().unwrap_or_default()).await?;
+    /// Lists the archive that the selection names, and the outbox's other folders. The merge starts after that id.
+    pub(crate) async fn open(
+        selection: &ReplaySelection,
+        identity: Identity,
+        source: Option<&str>,
+        after_id: i64,
+    ) -> Result<Self, Failure> {
+        let named = selection.archive.as_deref().unwrap_or_default();
+        let (mut folders, folder_notes) = folders::list(named, &identity, source.is_some()).await?;
         // A message is dispatched on the day it was enqueued, or on any later one.
         let first_day = selection.times_ms().0.map(day).unwrap_or_default();
-        let objects = (listed.into_iter().enumerate())
-            .filter(|(_, object)| object.day >= first_day && object.last_id > after_id)
-            .map(|(number, object)| {
-                let from_id = object.first_id.max(after_id + 1);
-                ((from_id, number), Source { object, lines: VecDeque::new() })
-            })
-            .collect();
-        Ok(Self { archive, selection: selection.clone(), objects, open_bytes: 0 })
+        let mut objects = BTreeMap::new();
+        for (folder, listed) in folders.iter_mut().enumerate() {
+            for object in std::mem::take(&mut listed.objects) {
+                if object.day >= first_day && object.last_id > after_id {
+                    let key = (object.first_id.max(after_id + 1), objects.len());
+                    objects.insert(
+                        key,
+                        Input { folder, object, was_read: false, lines: VecDeque::new() },
+                    );
+                }
+            }
+        }
+        Ok(Self {
+            left_out: vec![0; folders.len()],
+            folders,
+            identity,
+            source: source.map(str::to_owned),
+            folder_notes,
+            selection: selection.clone(),
+            objects,
+            open_bytes: 0,
+        })
+    }
+
+    /// Which other folders it reads, and what it has left out so far.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let counts = self.folders.iter().zip(&self.left_out).filter(|(_, n)| **n > 0);
+        let left_out = counts.map(|(Folder { address, .. }, n)| {
+            format!(
+                "Left out {} at {address} that another outbox seems to have archived. To take them too, name that archive and \
+                 add --other-outboxes.",
+                messages(*n)
+            )
+        });
+        self.folder_notes.iter().cloned().chain(left_out).collect()
     }
 
     /// The messages with the next id, which is one unless the ids were restarted. It is empty at the end.
@@ -55,8 +103,8 @@ impl Merge {
             if found.first().is_some_and(|line| line.id < from_id) {
                 break;
             }
-            let mut source = entry.remove();
-            if let Some(line) = source.lines.pop_front() {
+            let mut input = entry.remove();
+            if let Some(line) = input.lines.pop_front() {
                 self.open_bytes -= size(&line);
                 let is_same = |other: &ArchivedLine| {
                     (other.message_id, &other.destination) == (line.message_id, &line.destination)
@@ -66,41 +114,46 @@ impl Merge {
                 }
             } else {
                 self.close_the_last();
-                source.lines =
-                    self.read(&source.object, from_id).await.map_err(Failure::problem)?;
-                self.open_bytes += source.lines.iter().map(size).sum::<usize>();
+                self.read(&mut input, from_id).await.map_err(Failure::problem)?;
+                self.open_bytes += input.lines.iter().map(size).sum::<usize>();
             }
-            if let Some(next) = source.lines.front() {
-                self.objects.insert((next.id, number), source);
+            if let Some(next) = input.lines.front() {
+                self.objects.insert((next.id, number), input);
             }
         }
         Ok(found)
     }
 
     fn close_the_last(&mut self) {
-        for source in self.objects.values_mut().rev() {
+        for input in self.objects.values_mut().rev() {
             if self.open_bytes <= MOST_OPEN_BYTES {
                 return;
             }
-            self.open_bytes -= std::mem::take(&mut source.lines).iter().map(size).sum::<usize>();
+            self.open_bytes -= std::mem::take(&mut input.lines).iter().map(size).sum::<usize>();
         }
     }
 
-    async fn read(
-        &self,
-        object: &StoredObject,
-        from_id: i64,
-    ) -> Result<VecDeque<ArchivedLine>, String> {
-        let contents = self.archive.read(object).await?;
+    async fn read(&mut self, input: &mut Input, from_id: i64) -> Result<(), String> {
+        let Folder { address, archive, .. } = &self.folders[input.folder];
+        // The outbox's earlier folder may be a new tenant's by now, so the flag applies only to the named one.
+        let takes_all = self.selection.other_outboxes && input.folder == 0;
+        let contents = archive.read(&input.object).await?;
         let mut selected = Vec::new();
-        for (_, line) in lines(&self.archive, object, &contents)? {
-            if line.id >= from_id && is_selected(&line, &self.selection) {
+        for (_, line) in lines(archive, &input.object, &contents)? {
+            if line.id < from_id || !is_selected(&line, &self.selection) {
+                continue;
+            }
+            let of = whose(&self.identity, self.source.as_deref(), address, &input.object, &line);
+            if takes_all || of == Whose::Own {
                 let broken = format!("message {} has no text as its payload", line.id);
                 selected.push(owned(line).ok_or(broken)?);
+            } else if !input.was_read {
+                self.left_out[input.folder] += 1;
             }
         }
         selected.sort_by_key(|line| line.id);
-        Ok(selected.into())
+        (input.lines, input.was_read) = (selected.into(), true);
+        Ok(())
     }
 }
 
@@ -114,6 +167,7 @@ fn is_selected(line: &Line<'_>, selection: &ReplaySelection) -> bool {
         (since_ms.unwrap_or(i64::MIN)..=until_ms.unwrap_or(i64::MAX)).contains(&created_ms)
     };
     line.replay_id.is_none()
+        && line.destination != PROBE_DESTINATION
         && line.payload.get() != r#""""#
         && fits(selection.destination.as_deref(), Some(&line.destination))
         && fits(selection.message_type.as_deref(), Some(&line.message_type))

@@ -6,7 +6,7 @@ use outbox_ops::{Moment, ReplayIds};
 use super::{Terms, Who};
 
 /// The options that describe a new replay.
-const OF_A_NEW_ONE: [&str; 11] = [
+const OF_A_NEW_ONE: [&str; 12] = [
     "destination",
     "message_type",
     "group",
@@ -14,6 +14,7 @@ const OF_A_NEW_ONE: [&str; 11] = [
     "since",
     "until",
     "archive",
+    "other_outboxes",
     "to",
     "ids",
     "again",
@@ -38,12 +39,15 @@ pub(crate) struct Replay {
     /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
     #[arg(long, value_name = "TIME")]
     pub(crate) since: Option<Moment>,
-    /// Only messages enqueued up to this age or time
+    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
     #[arg(long, value_name = "TIME")]
     pub(crate) until: Option<Moment>,
     /// Read purged messages from this archive, instead of the table
     #[arg(long, value_name = "s3://BUCKET/PREFIX")]
     pub(crate) archive: Option<String>,
+    /// Also take messages that another outbox archived there, such as a deleted one of the same name
+    #[arg(long, requires = "archive")]
+    pub(crate) other_outboxes: bool,
     /// Send them to this destination instead of their own
     #[arg(long, value_name = "NAME")]
     pub(crate) to: Option<String>,
@@ -113,6 +117,9 @@ pub(crate) struct Erase {
     /// Also search this place of large bodies; may be repeated
     #[arg(long, value_name = "s3://BUCKET/PREFIX")]
     pub(crate) bodies: Vec<String>,
+    /// Also erase what other outboxes stored in these places, such as a deleted one of the same name
+    #[arg(long)]
+    pub(crate) other_outboxes: bool,
     /// Only name the places in S3, and leave them as they are
     #[arg(long)]
     pub(crate) skip_s3: bool,

@@ -4,27 +4,69 @@ use std::time::Duration;
 
 use outbox_advice::Command;
 use outbox_ops::{
-    ArchivedBatch, ArchivedLine, ContinueReplay, Failure, Replay, ReplayPreview, Replayed, Request,
+    ArchivedBatch, ArchivedLine, ContinueReplay, Failure, Moment, Replay, ReplayPreview,
+    ReplaySelection, Replayed, Request,
 };
-use outbox_store::BEFORE_FIRST_ID;
-use tokio::time::sleep;
+use outbox_store::{BEFORE_FIRST_ID, Identity};
+use tokio::time::{sleep, timeout};
 
 use super::Backend;
-use crate::archive::{Merge, is_own, own_location, size};
+use crate::archive::{Merge, location, named_folder, size};
 use crate::output::messages;
 use crate::wake::StepWaker;
 
 /// Lambda takes requests of 6 MB. A batch can exceed this by one message, and JSON makes it larger.
 const MOST_BATCH_BYTES: usize = 1 << 20;
 
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
+
 impl Backend {
-    /// For a source, turns the archive into that source's folder in it.
-    pub(crate) fn in_own_archive(&self, replay: &Replay) -> Result<Replay, Failure> {
+    /// For a source, turns the archive into that source's folder in it, unless it is a folder that the outbox remembers.
+    pub(crate) async fn in_own_archive(&self, replay: &Replay) -> Result<Replay, Failure> {
         let mut replay = replay.clone();
         if let (Some(address), Some(_)) = (&mut replay.archive, self.source()) {
-            *address = own_location(address, self.source())?.to_string();
+            let identity = self.identity(address).await?;
+            *address = named_folder(address, &identity, self.source(), replay.other_outboxes)?;
         }
         Ok(replay)
+    }
+
+    /// The outbox's id and folders. They come with the reply to any dry run from an archive.
+    async fn identity(&self, address: &str) -> Result<Identity, Failure> {
+        let (archive, since) = (Some(address.to_owned()), Some(Moment::At(0)));
+        let any = Replay { archive, since, dry_run: true, ..Replay::default() };
+        let (preview, _): (ReplayPreview, _) =
+            self.step(Request::Replay(any.into()), "replay").await?;
+        Ok(preview.identity.unwrap_or_default())
+    }
+
+    async fn merge(&self, selection: &ReplaySelection, after_id: i64) -> Result<Merge, Failure> {
+        let address = selection.archive.as_deref().unwrap_or_default();
+        let identity = self.identity(address).await?;
+        let meant = named_folder(address, &identity, self.source(), selection.other_outboxes)?;
+        if meant != location(address)?.to_string() {
+            return Err(Failure::usage(format!("{address} is not this source's folder")));
+        }
+        Box::pin(Merge::open(selection, identity, self.source(), after_id)).await
+    }
+
+    /// Sends empty steps while `reading` lasts, so that the replay doesn't look interrupted.
+    async fn keeping_alive<T>(
+        &self,
+        replay: &Replayed,
+        actor: &str,
+        reading: impl Future<Output = T>,
+    ) -> T {
+        let mut reading = Box::pin(reading);
+        loop {
+            if let Ok(read) = timeout(KEEP_ALIVE_EVERY, &mut reading).await {
+                return read;
+            }
+            let empty = ArchivedBatch { after: replay.position, lines: Vec::new(), is_last: false };
+            let step = ContinueReplay { id: replay.id, rate: None, archived: Some(empty) };
+            // The next real step reports a failure that lasts.
+            _ = self.step::<Replayed>(Request::ContinueReplay(step), actor).await;
+        }
     }
 
     /// Counts what a replay would send, and shows the count so far after each step.
@@ -34,7 +76,7 @@ impl Backend {
         actor: &str,
         show: impl Fn(&ReplayPreview),
     ) -> Result<ReplayPreview, Failure> {
-        let replay = &self.in_own_archive(replay)?;
+        let replay = &self.in_own_archive(replay).await?;
         let mut counted = None;
         let mut preview = loop {
             let step = Replay { dry_run: true, counted, ..replay.clone() };
@@ -48,13 +90,17 @@ impl Backend {
         if replay.archive.is_some() {
             let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
             let after_id = unfinished.map_or(BEFORE_FIRST_ID, |earlier| earlier.position);
-            let mut merge = Merge::open(&preview.selection, after_id).await?;
+            let identity = preview.identity.take().unwrap_or_default();
+            let mut merge =
+                Box::pin(Merge::open(&preview.selection, identity, self.source(), after_id))
+                    .await?;
             while let lines @ [_, ..] = &mut *merge.next().await? {
                 for line in lines {
                     preview.add(std::mem::take(&mut line.destination));
                 }
                 show(&preview);
             }
+            preview.notes.extend(merge.notes());
         }
         Ok(preview)
     }
@@ -65,10 +111,15 @@ impl Backend {
         replay: &Replay,
         actor: &str,
     ) -> Result<Replayed, Failure> {
-        let replay = &self.in_own_archive(replay)?;
+        let replay = &self.in_own_archive(replay).await?;
         // A wrong address or a missing right must not leave a replay that can never finish.
-        if let Some(address) = &replay.archive {
-            crate::archive::open(address).await?;
+        if replay.archive.is_some() {
+            let whole = ReplaySelection {
+                archive: replay.archive.clone(),
+                other_outboxes: replay.other_outboxes,
+                ..ReplaySelection::default()
+            };
+            self.merge(&whole, BEFORE_FIRST_ID).await?;
         }
         Ok(self.step(Request::Replay(replay.clone().into()), actor).await?.0)
     }
@@ -98,19 +149,20 @@ impl Backend {
                 n_replayed = Some(replay.replayed);
                 show(&replay);
                 if replay.has_ended() {
+                    replay.notes.extend(feed.iter().flat_map(|feed| feed.merge.notes()));
                     return Ok(Some(replay));
                 }
-                if let Some(address) = &replay.selection.archive {
-                    if !is_own(address, self.source()) {
-                        return Err(Failure::usage(format!(
-                            "{address} is not this source's folder"
-                        )));
-                    }
-                    let feed = match &mut feed {
-                        Some(feed) => feed,
-                        None => feed.insert(Feed::open(&replay).await?),
+                if replay.selection.archive.is_some() {
+                    let read = async {
+                        let feed = match &mut feed {
+                            Some(feed) => feed,
+                            None => feed.insert(Feed::new(
+                                self.merge(&replay.selection, replay.position).await?,
+                            )),
+                        };
+                        feed.next_batch(&replay).await
                     };
-                    archived = Some(feed.next_batch(&replay).await?);
+                    archived = Some(self.keeping_alive(&replay, actor, read).await?);
                 }
                 sleep(Duration::from_millis(replay.wait_ms)).await;
                 Ok::<_, Failure>(None)
@@ -141,9 +193,8 @@ struct Feed {
 }
 
 impl Feed {
-    async fn open(replay: &Replayed) -> Result<Self, Failure> {
-        let merge = Merge::open(&replay.selection, replay.position).await?;
-        Ok(Self { merge, lines: Vec::new(), is_last: false })
+    fn new(merge: Merge) -> Self {
+        Self { merge, lines: Vec::new(), is_last: false }
     }
 
     async fn next_batch(&mut self, replay: &Replayed) -> Result<ArchivedBatch, Failure> {

@@ -44,6 +44,7 @@ pub(crate) async fn run(
         since: args.since,
         until: args.until,
         archive: args.archive,
+        other_outboxes: args.other_outboxes,
         to: args.to,
         ids: args.ids.map(Into::into),
         rate: args.rate,
@@ -67,7 +68,7 @@ async fn start(
         return Err(Failure::usage("not a terminal: pass --yes to confirm the replay"));
     }
     let backend = Backend::open(via).await?;
-    let replay = &backend.in_own_archive(replay)?;
+    let replay = &backend.in_own_archive(replay).await?;
     if replay.dry_run {
         let preview = count(&backend, replay, actor).await?;
         output.show(&preview, || preview_text(&preview))?;
@@ -77,6 +78,7 @@ async fn start(
         // A dry run's first step has the notes, and counts nothing yet.
         let first_step = Request::Replay(Replay { dry_run: true, ..replay.clone() }.into());
         let (preview, _): (ReplayPreview, _) = backend.step(first_step, actor).await?;
+        warn(Some(&format!("selected: {}", selected(&preview.selection))));
         for note in preview.notes {
             warn(Some(&plain(&note)));
         }
@@ -134,6 +136,9 @@ async fn finish(
     progress.finish_and_clear();
     let replay = replay?;
     output.show(&replay, || outcome(&replay))?;
+    for note in &replay.notes {
+        warn(Some(&plain(note)));
+    }
     let is_done = replay.state == ReplayState::Finished && replay.replayed > 0;
     Ok(if is_done { Exit::Ok } else { Exit::Problem })
 }
@@ -192,6 +197,7 @@ fn selected(selection: &ReplaySelection) -> String {
         ("since", selection.since.map(String::from)),
         ("until", selection.until.map(String::from)),
         ("from", selection.archive.clone()),
+        ("with", selection.other_outboxes.then(|| "other outboxes".to_owned())),
         ("to", selection.to.clone()),
         ("ids", selection.ids.map(|ids| format!("{ids:?}").to_lowercase())),
     ];

@@ -125,16 +125,17 @@ async function ended(reply, dialog) {
   dialog.close();
   refresh();
   scrollTo(0, 0);
-  const { id, state, replayed, is_earlier, note } = /** @type {Replayed & {note?: string}} */ (await reply);
+  const { id, state, replayed, is_earlier, note, notes = [] } = /** @type {Replayed & {note?: string}} */ (await reply);
   const what = state === "cancelled" ? "was cancelled after" : is_earlier && state === "finished" ? "had finished with" : "has queued";
   const text = `Replay ${id} ${what} ${counted(replayed)}. The relay sends those that still wait.${note ? ` Note: ${note}.` : ""}`;
-  return { text, tone: state === "finished" ? "good" : "info" };
+  return { text: [text, ...notes].join(" "), tone: state === "finished" ? "good" : "info" };
 }
 
 /** @param {ReplaySelection} selection */
-function selected({ destination, message_type, message_group, correlation_id, since, until, archive, to, ids }) {
+function selected({ destination, message_type, message_group, correlation_id, since, until, archive, other_outboxes, to, ids }) {
   const times = { since: since && time(since), until: until && time(until) };
-  return pairs({ destination, type: message_type, group: message_group, "correlation id": correlation_id, ...times, archive, to, ids });
+  const from = { archive, "other outboxes": other_outboxes ? "included" : undefined };
+  return pairs({ destination, type: message_type, group: message_group, "correlation id": correlation_id, ...times, ...from, to, ids });
 }
 
 /** @param {Replayed} replay */

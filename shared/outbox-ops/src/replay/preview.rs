@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use outbox_advice::{Command, for_a_shell};
-use outbox_store::{Store, StoredReplay};
+use outbox_store::{Identity, Store, StoredReplay};
 use serde::{Deserialize, Serialize};
 
 use super::selection::Plan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed};
 use crate::failure::VerbError;
-use crate::moment::time;
+use crate::moment::{Moment, time};
 use crate::walk::{STEP_TIME, rest_ms};
 
 const MOST_IN_A_STEP: usize = 50_000;
@@ -32,6 +32,10 @@ pub struct ReplayPreview {
     /// The replay of the same request. If it is unfinished, the request continues it, and the counts are of what is left. If it has
     /// ended, the request does nothing without `again`.
     pub earlier: Option<Replayed>,
+    /// For the program that reads the archive. An older admin function doesn't send it.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<Identity>,
     /// Set while the counts are incomplete. Send this reply back as `counted`.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,7 +90,9 @@ impl Replay {
             None => Plan::of(self.selection(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
-        let mut notes = notes(&plan.selection, first_created_ms, store).await?;
+        let identity = store.identity().await?;
+        let mut notes = notes(&plan.selection, first_created_ms, &identity, store).await?;
+        notes.extend(self.until.and_then(Moment::day_left_out));
         notes.extend(other_unfinished(unfinished, store).await?);
         Ok(ReplayPreview {
             selection: plan.selection.clone(),
@@ -95,6 +101,7 @@ impl Replay {
             rate: rate.unwrap_or(DEFAULT_REPLAY_RATE),
             notes,
             earlier: earlier.map(Replayed::of).transpose()?,
+            identity: self.archive.is_some().then_some(identity),
             rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),
         })
     }
@@ -117,6 +124,7 @@ async fn other_unfinished(
 async fn notes(
     selection: &ReplaySelection,
     first_created_ms: Option<i64>,
+    identity: &Identity,
     store: &Store,
 ) -> Result<Vec<String>, VerbError> {
     let choices = selection.ids.map_or(vec![ReplayIds::Same, ReplayIds::New], |ids| vec![ids]);
@@ -131,8 +139,7 @@ async fn notes(
     }
     let (since_ms, _) = selection.times_ms();
     if selection.archive.is_none() && first_created_ms.is_none_or(|first| since_ms < Some(first)) {
-        let archives = store.places_in_s3().await?.archives;
-        if let Some(archive) = archives.first() {
+        if let Some(archive) = identity.archives.first() {
             let start = first_created_ms.map(|ms| format!("The table starts at {}. ", time(ms)));
             notes.push(format!(
                 "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",

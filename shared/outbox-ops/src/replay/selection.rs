@@ -54,6 +54,8 @@ pub struct ReplaySelection {
     pub until: Option<Moment>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub other_outboxes: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,6 +73,9 @@ impl ReplaySelection {
         }
         if texts[1..].iter().any(|text| text.as_deref() == Some("")) {
             return usage("the type, group or correlation id is empty");
+        }
+        if self.other_outboxes && self.archive.is_none() {
+            return usage("only a replay from an archive can take other outboxes' messages");
         }
         if self.to.as_deref() == Some(outbox_store::PROBE_DESTINATION) {
             return usage("that destination is only for the probes of outbox verify");

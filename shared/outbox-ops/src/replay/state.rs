@@ -7,8 +7,8 @@ use super::selection::{Plan, ReplaySelection};
 use crate::failure::VerbError;
 use crate::moment::time;
 
-/// Steps come at least once a second, but reading the archive can take a while.
-const INTERRUPTED_AFTER_SECONDS: f64 = 15.0;
+/// Steps come at least once a second, and every five seconds while the program reads the archive.
+pub(crate) const INTERRUPTED_AFTER_SECONDS: f64 = 15.0;
 
 const MOST_LISTED: usize = 50;
 
@@ -59,6 +59,9 @@ pub struct Replayed {
     /// How long to wait before the next step.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     pub wait_ms: u64,
+    /// Which other folders of the archive this command has read, and what it has left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// The reply to `replays`.
@@ -94,6 +97,7 @@ impl Replayed {
             is_earlier: false,
             waits_for: None,
             wait_ms: 0,
+            notes: Vec::new(),
         })
     }
 

@@ -103,3 +103,31 @@ async fn an_archive_that_cannot_be_read_is_named_and_none_of_its_text_is_quoted(
     assert!(said.contains("line 1 of s3://") && said.contains("--continue"), "{said}");
     assert!(!said.contains("secret") && ended.code == Some(1), "{said}");
 }
+
+#[tokio::test]
+async fn another_outboxs_messages_are_counted_and_left_out_unless_they_are_asked_for() {
+    let (db, former, bucket) = tokio::join!(Database::fresh(), Database::fresh(), Bucket::create());
+    for (db, n) in [(&former, 3), (&db, 1)] {
+        sent(db, n).await;
+        purge(db, &bucket).await;
+    }
+    let args = format!("--since 1day --ids new --archive {}", bucket.archive_url());
+    let preview = reply(&db, &format!("replay --dry-run {args}"), 0).await;
+    for (reply, count) in [(preview, "matched"), (replay(&db, &args).await, "replayed")] {
+        assert_eq!(reply[count], 1);
+        assert!(reply["notes"].to_string().contains("Left out 3 messages"), "{reply}");
+    }
+    assert_eq!(replay(&db, &format!("{args} --other-outboxes")).await["replayed"], 4);
+}
+
+#[tokio::test]
+async fn a_probe_is_replayed_neither_from_the_table_nor_from_the_archive() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    db.run("SELECT outbox.enqueue_probe(); UPDATE outbox.message SET dispatched_at = now()").await;
+    sent(&db, 1).await;
+    let args = "--since 1day --ids new --to audit";
+    replay(&db, args).await;
+    purge(&db, &bucket).await;
+    replay(&db, &format!("{args} --archive {}", bucket.archive_url())).await;
+    assert_eq!(copies(&db).await, "1 1");
+}

@@ -13,6 +13,13 @@ SELECT r.id, r.plan, r.rate, r.position, r.n_messages, r.is_cancelled,
        coalesce((SELECT a.reason FROM outbox.audit AS a WHERE a.id = r.id), '') AS reason
 FROM outbox.replay AS r
 WHERE r.id BETWEEN coalesce($1::bigint, 0) AND coalesce($1, 9223372036854775807)
-  AND ($2::jsonb IS NULL OR r.request = $2 AND coalesce(r.ended_at, now()) > now() - interval '1 day')
+  AND ($2::jsonb IS NULL
+       OR coalesce(r.ended_at, now()) > now() - interval '1 day'
+          -- An erasure replaces the group or the correlation id by its digest.
+          AND r.request = $2 || (
+              SELECT coalesce(jsonb_object_agg(key, r.request -> key), '{}')
+              FROM unnest(ARRAY['message_group', 'correlation_id']) AS key
+              WHERE r.request ->> key = 'erased:' || encode(sha256(convert_to($2 ->> key, 'UTF8')), 'hex')
+          ))
 ORDER BY r.ended_at IS NULL DESC, r.id DESC
 LIMIT $3::bigint
