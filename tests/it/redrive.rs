@@ -298,12 +298,15 @@ async fn a_redrive_is_written_down_with_who_and_why_batch_by_batch() {
     let done = db.store().redrive(&redrive(of("orders"))).await.unwrap();
     let audit = "SELECT string_agg(format('%s|%s|%s|%s|%s', actor, action, selection - 'operation', n_messages, reason),
                                    E'\\n' ORDER BY id) FROM outbox.audit";
-    let expected = |n_messages| {
+    let expected = |next, n_messages| {
         format!(
-            r#"ops@example.com|redrive|{{"destination": "orders"}}|{n_messages}|the queue is back"#
+            r#"ops@example.com|redrive|{{{next}"destination": "orders"}}|{n_messages}|the queue is back"#
         )
     };
-    assert_eq!(db.value::<String>(audit).await, [expected(5_000), expected(3)].join("\n"));
+    assert_eq!(
+        db.value::<String>(audit).await,
+        [expected(r#""next_id": 5001, "#, 5_000), expected("", 3)].join("\n")
+    );
     let operation = "SELECT DISTINCT selection ->> 'operation' FROM outbox.audit";
     assert_eq!(db.value::<String>(operation).await, done.operation.to_string());
 

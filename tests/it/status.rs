@@ -17,6 +17,7 @@ mod producers;
 mod purge;
 mod runs;
 mod table;
+mod unfinished;
 
 /// The status, the codes of its problems, and whether the program's exit code agrees.
 async fn status(db: &Database) -> (Value, Vec<String>) {

@@ -66,6 +66,7 @@ function actionFor({ code, destination: name, message_id: id }, status) {
   if (code === "expired") return open("See them", link("dead", { destination, code }));
   if (code === "dead" || code === "groups_held") return open("See why", link("dead", { destination }));
   if (session().read_only) return null;
+  if (code === "replay_unfinished") return open("Continue or cancel", link("replays", {}));
   if (code === "paused") return buttons(["Resume"], destination ?? "all destinations", { destination });
   if (!destination) return null;
   // A resume would end its own pause too, and nothing is tried during a pause of all.

@@ -16,7 +16,7 @@ use crate::age::Age;
 use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
 use problem::Problem;
-use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS};
+use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Unfinished};
 
 /// How a status is asked for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,9 +117,20 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
         blocked_producers: store.blocked_producers().await?,
         cached_ids: store.cached_ids().await?,
         bookmark,
+        unfinished: unfinished(store).await?,
         schema: store.schema().to_owned(),
     };
     Ok(Status::new(facts, options))
+}
+
+async fn unfinished(store: &Store) -> Result<Unfinished, VerbError> {
+    let mut replays = store.replays(None, None, 10).await?;
+    replays.retain(|replay| replay.ended_ms.is_none());
+    Ok(Unfinished {
+        replays,
+        erasures: store.unfinished_erasures().await?,
+        operations: store.stopped_operations().await?,
+    })
 }
 
 impl Status {

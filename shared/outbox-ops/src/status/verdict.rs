@@ -9,6 +9,7 @@ mod overdue;
 mod producers;
 mod rank;
 mod runs;
+mod unfinished;
 mod waiting;
 
 use std::cmp::Ordering;
@@ -25,6 +26,7 @@ use crate::bookmark::BookmarkTrouble;
 pub use database::{SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS};
 pub use destinations::unknown_destination;
 pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
+pub(super) use unfinished::Unfinished;
 
 /// A due message is published within seconds; one that waits for minutes means that no relay runs, or that
 /// its destination does not take it.
@@ -69,6 +71,8 @@ pub(super) struct Facts {
     pub(super) cached_ids: i64,
     /// Set if the bookmark hides messages, or may.
     pub(super) bookmark: Option<BookmarkTrouble>,
+    /// The operators' work that has not reached its end.
+    pub(super) unfinished: Unfinished,
     /// The name of the outbox's schema, for advice.
     pub(super) schema: String,
 }
@@ -122,6 +126,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     problems.extend(destinations::problems(facts, limit));
     problems.extend(facts.destinations.iter().flat_map(|of| dead::problems(of, facts)));
     problems.extend(overdue::problems(facts, limit));
+    problems.extend(facts.unfinished.findings().filter(|it| it.severity.is_some()));
     rank::ranked(problems, facts)
 }
 
@@ -131,6 +136,7 @@ pub(super) fn notes(facts: &Facts, problems: &[Problem]) -> Vec<Problem> {
     notes.extend(database::notes(&facts.database));
     notes.extend(what_is_cut(facts));
     notes.retain(|note| problems.iter().all(|problem| problem.code != note.code));
+    notes.extend(facts.unfinished.findings().filter(|it| it.severity.is_none()));
     notes
 }
 

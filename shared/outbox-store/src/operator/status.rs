@@ -5,4 +5,5 @@ pub(crate) mod backlog;
 pub(crate) mod known;
 pub(crate) mod overview;
 pub(crate) mod producers;
+pub(crate) mod stopped;
 pub(crate) mod waits;

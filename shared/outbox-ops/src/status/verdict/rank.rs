@@ -7,7 +7,7 @@ use super::Facts;
 use crate::status::problem::{Problem, ProblemSeverity};
 
 /// The order within one severity. `rows_hidden` is first because every other figure may be wrong.
-const CODES: [&str; 25] = [
+const CODES: [&str; 27] = [
     "rows_hidden",
     "bookmark_wrong",
     "read_only",
@@ -27,6 +27,8 @@ const CODES: [&str; 25] = [
     "waiting_for_run",
     "behind_scheduled",
     "too_many_due",
+    "erasure_unfinished",
+    "replay_unfinished",
     "purge_failed",
     "old_transaction",
     "old_prepared_transaction",
@@ -52,7 +54,9 @@ pub(super) fn ranked(mut problems: Vec<Problem>, facts: &Facts) -> Vec<Problem> 
     });
 
     let mut alike: HashMap<_, Vec<usize>> = HashMap::new();
-    for (position, problem) in problems.iter().enumerate() {
+    for (position, problem) in
+        problems.iter().enumerate().filter(|(_, it)| it.destination.is_some())
+    {
         alike.entry(problem.cause()).or_default().push(position);
     }
     let frequent: Vec<_> = alike.into_values().filter(|alike| alike.len() > MOST_ALIKE).collect();

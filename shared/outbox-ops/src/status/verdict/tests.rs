@@ -55,6 +55,7 @@ pub(in crate::status) fn healthy() -> Facts {
         hidden_rows: Vec::new(),
         blocked_producers: Vec::new(),
         cached_ids: 1,
+        unfinished: Unfinished::default(),
         bookmark: None,
         schema: "outbox".to_owned(),
         pauses: Vec::new(),

@@ -134,6 +134,8 @@ pub(crate) struct Batches<'a> {
     /// Set if the caller continues with another step.
     step_until: Option<Instant>,
     waiting: VecDeque<Batch>,
+    /// The first message after those batches.
+    next_id: Option<i64>,
     /// Whether another look may find more.
     has_more: bool,
     /// Whether this call has started a batch.
@@ -156,13 +158,15 @@ impl<'a> Batches<'a> {
             progress: step_from.cloned().unwrap_or_default(),
             step_until: step_from.map(|_| Instant::now() + STEP),
             waiting: VecDeque::new(),
+            next_id: None,
             has_more: true,
             has_worked: false,
             n_skipped: None,
         }
     }
 
-    /// The selection as asked and the operation's id, for the audit.
+    /// The selection as asked and the operation's id, for the audit. Unless the batch is the last, it also has `next_id`, the id of a
+    /// message of the next batch. `stopped_operations.sql` reads that.
     pub(crate) fn as_asked(&self) -> Value {
         let mut asked = serde_json::to_value(self.selection).expect("a selection is plain data");
         asked["operation"] = self.progress.operation.to_string().into();
@@ -173,6 +177,9 @@ impl<'a> Batches<'a> {
         }
         if let Some(to) = self.reach.to.as_deref() {
             asked["to"] = to.into();
+        }
+        if let Some(id) = self.waiting.front().map(|batch| batch.ids[0]).or(self.next_id) {
+            asked["next_id"] = id.into();
         }
         asked
     }
@@ -193,8 +200,10 @@ impl<'a> Batches<'a> {
             if self.has_worked && self.step_until.is_some_and(|until| Instant::now() >= until) {
                 return Err(Error::OutOfTime);
             }
-            let (found, n_most) = self.limits.in_time(self.look(store)).await?;
-            self.has_more = found.len() == n_most;
+            let (mut found, n_most) = self.limits.in_time(self.look(store)).await?;
+            self.next_id = found.get(n_most).map(|next| next.id);
+            self.has_more = self.next_id.is_some();
+            found.truncate(n_most);
             self.waiting = cut(found);
         }
         // The next step continues after a batch that changed nothing. A new operation would repeat it.
@@ -207,12 +216,12 @@ impl<'a> Batches<'a> {
         }
     }
 
-    /// Returns the next messages, and the limit that it asked for.
+    /// Returns the next messages, and how many of them to take. It asks for one more, which shows whether any follow.
     async fn look(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
         let selection = self.selection;
         let after = &self.progress.after;
         if self.reach.pending {
-            let found = store.next_pending(selection, after, PENDING_OF_A_LOOK).await?;
+            let found = store.next_pending(selection, after, PENDING_OF_A_LOOK + 1).await?;
             return Ok((found, PENDING_OF_A_LOOK));
         }
         let after = (after.destination.as_str(), after.id);
@@ -221,7 +230,7 @@ impl<'a> Batches<'a> {
             found.retain(|sort_key| (sort_key.destination.as_str(), sort_key.id) > after);
             return Ok((found, usize::MAX));
         }
-        Ok((store.next_dead(selection, self.deaths(), after, BATCH_SIZE).await?, BATCH_SIZE))
+        Ok((store.next_dead(selection, self.deaths(), after, BATCH_SIZE + 1).await?, BATCH_SIZE))
     }
 
     /// Counts the skipped messages. That reads the whole selection and may time out, which does not fail the operation.

@@ -81,7 +81,16 @@ impl Store {
         let to = reach.to.as_deref();
         let rate = redrive.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
         let n_before = batches.progress.n_before(batch);
-        let as_asked = batches.as_asked();
+        let mut as_asked = batches.as_asked();
+        if as_asked.get("next_id").is_some() {
+            // The command that finishes the redrive needs these too.
+            if let Some(rate) = rate {
+                as_asked["rate"] = rate.into();
+            }
+            if redrive.new_dedup_id {
+                as_asked["new_dedup_id"] = true.into();
+            }
+        }
         let destination = to.unwrap_or(&batch.destination);
         let dead_until = (!reach.pending).then_some(batches.progress.began_us);
         let reroute = [

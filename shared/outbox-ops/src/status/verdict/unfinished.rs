@@ -1,0 +1,121 @@
+//! Replays, erasures, redrives and discards that have not reached their end.
+
+use outbox_advice::Command;
+use outbox_store::{StoppedOperation, StoredReplay, UnfinishedErasure};
+use serde_json::Value;
+
+use crate::replay::INTERRUPTED_AFTER_SECONDS;
+use crate::status::problem::Problem;
+use crate::status::problem::ProblemSeverity::Warning;
+use crate::words::age_in_words;
+
+/// A short erasure shouldn't make the outbox unhealthy. A long one can't be told from one that has stopped.
+const ERASURE_LIMIT_SECONDS: f64 = 60.0;
+
+/// The latest ten of each kind.
+#[derive(Clone, Debug, Default)]
+pub(in crate::status) struct Unfinished {
+    pub(in crate::status) replays: Vec<StoredReplay>,
+    pub(in crate::status) erasures: Vec<UnfinishedErasure>,
+    pub(in crate::status) operations: Vec<StoppedOperation>,
+}
+
+impl Unfinished {
+    /// Those without a severity are notes.
+    pub(super) fn findings(&self) -> impl Iterator<Item = Problem> {
+        (self.replays.iter().map(replay))
+            .chain(self.erasures.iter().map(erasure))
+            .chain(self.operations.iter().map(operation))
+    }
+}
+
+fn replay(replay: &StoredReplay) -> Problem {
+    const CODE: &str = "replay_unfinished";
+    let StoredReplay { id, actor, n_messages, idle_seconds, .. } = replay;
+    let go_on = Command::new("replay").option("continue", id);
+    if *idle_seconds <= INTERRUPTED_AFTER_SECONDS {
+        let text =
+            format!("replay {id} by {actor} is unfinished, and has copied {n_messages} so far");
+        return Problem::note(CODE, text).advise(format!("if its command has stopped: {go_on}"));
+    }
+    let age = age_in_words(*idle_seconds);
+    let text =
+        format!("replay {id} by {actor} was interrupted {age} ago, after copying {n_messages}");
+    let cancel = Command::new("replay").option("cancel", id).reason();
+    Problem::new(Warning, CODE, "A replay stopped half-way", text)
+        .advise(format!("end it with `{cancel}`, or finish it: {go_on}"))
+}
+
+/// The audit has only a digest of the group or correlation id, so the operator has to fill it in.
+fn erasure(erasure: &UnfinishedErasure) -> Problem {
+    const CODE: &str = "erasure_unfinished";
+    let UnfinishedErasure { id, is_group, destination, actor, reason, idle_seconds } = erasure;
+    let (option, value) = if *is_group { ("group", "GROUP") } else { ("correlation-id", "ID") };
+    let mut erase = Command::new("erase").option(option, value);
+    if let Some(name) = destination {
+        erase = erase.option("destination", name);
+    }
+    let age = age_in_words(*idle_seconds);
+    let text =
+        format!("an erasure by {actor} has not finished ({reason:?}, audit row {id}, {age} ago)");
+    let found = if *idle_seconds > ERASURE_LIMIT_SECONDS {
+        Problem::new(Warning, CODE, "An erasure has not finished", text)
+    } else {
+        Problem::note(CODE, text)
+    };
+    found.advise(format!(
+        "unless it is still running, repeat it with release 0.4 or later until it exits 0: {}",
+        erase.reason()
+    ))
+}
+
+/// Only a note, because the operator may have stopped it on purpose. Dead or overdue messages are problems of their own.
+fn operation(operation: &StoppedOperation) -> Problem {
+    let StoppedOperation { id, is_discard, selection, actor, idle_seconds } = operation;
+    let verb = if *is_discard { "discard" } else { "redrive" };
+    let age = age_in_words(*idle_seconds);
+    let text = format!("a {verb} by {actor} has messages left (audit row {id}, {age} ago)");
+    let command = same_command(verb, selection).map(|it| format!(": {it}")).unwrap_or_default();
+    Problem::note("operation_unfinished", text)
+        .advise(format!("if it stopped by accident, run it again{command}"))
+}
+
+/// Returns `None` for a selection by ids, which may be thousands, or by age, which means other messages by now.
+/// The same goes for a group whose name was erased.
+fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
+    let mut command = Command::new(verb);
+    if ["destination", "code", "message_group"].iter().all(|key| selection[key].is_null()) {
+        command = command.flag("all");
+    }
+    for (key, value) in selection.as_object()? {
+        command = match key.as_str() {
+            "operation" | "next_id" => command,
+            "pending" | "tried" | "new_dedup_id" => command.flag(&key.replace('_', "-")),
+            "destination" | "code" | "to" => command.option(key, value.as_str()?),
+            "message_group" => {
+                command.option("group", value.as_str().filter(|it| !it.starts_with("erased:"))?)
+            }
+            "rate" => command.option(key, value),
+            _ => return None,
+        };
+    }
+    Some(command.reason())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_suggested_command_never_leaves_out_a_filter() {
+        let same = |selection| same_command("discard", &selection).map(|it| it.to_string());
+        assert_eq!(
+            same(json!({"message_group": "a b", "next_id": 7, "pending": true})).unwrap(),
+            r#"outbox discard --group 'a b' --pending --reason "...""#
+        );
+        assert_eq!(same(json!({"ids": [1, 2]})), None);
+        assert_eq!(same(json!({"destination": "a", "dead_before_seconds": 60})), None);
+    }
+}
