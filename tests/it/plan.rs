@@ -142,6 +142,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
     let ids = "ARRAY[1, 2]";
     vec![
         ("walk", vec!["0, 100, 20000, 10, 'orders', 't', 'g2', NULL, 0, 1, 1".to_owned()]),
+        ("erasure_rows", vec![ids.to_owned()]),
         ("replay_range", vec!["0".to_owned()]),
         ("unsent_copies", vec!["1".to_owned()]),
         ("purge", vec!["1000, 0, 10".to_owned()]),
@@ -150,6 +151,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("purgeable", vec!["1000, 0, 100, 10, 1000000".to_owned()]),
         ("destination_status", vec!["300000".to_owned()]),
         ("waits", vec!["ARRAY['orders'], 10000".to_owned()]),
+        ("stopped_operations", vec![String::new()]),
         ("knows_destination", vec!["'orders'".to_owned()]),
         ("purge_archived", vec![format!("1000, {ids}, ARRAY['7', '8']")]),
         ("next_dead", vec![format!("'orders', NULL, NULL, {NOW}, NULL, 'orders', 7, 100")]),

@@ -103,6 +103,8 @@ type Erased = {
   waiting: number;
   waiting_ids: Array<number>;
   elsewhere: number;
+  left: Array<string>;
+  notes: Array<string>;
   archives: Array<string>;
   bodies: Array<string>;
   in_s3: ErasedInS3 | null;
@@ -264,6 +266,7 @@ type ReplaySelection = {
   since?: string;
   until?: string;
   archive?: string;
+  other_outboxes: boolean;
   to?: string;
   ids?: ReplayIds;
 };
@@ -282,6 +285,7 @@ type Replayed = {
   ended_at: string | null;
   is_earlier: boolean;
   waits_for: number | null;
+  notes?: Array<string>;
 };
 
 type Replays = {

@@ -48,7 +48,7 @@ pub use commit_order::{CommitOrder, CommitOrderSet};
 #[cfg(feature = "destinations")]
 pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
-pub use erase::{Erase, Erased, ErasedInS3, body_name};
+pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
 pub use messages::action::Action;
