@@ -56,6 +56,7 @@ struct SourceState {
     has_backlog: bool,
     /// Set if its last visit was slow.
     put_off_until: Option<Time>,
+    was_skipped: bool,
     /// Visits that have failed since its newest wake.
     n_failures: u8,
     /// When the wake that was last asked for is due.
@@ -148,11 +149,12 @@ impl Scheduler {
         Woken::Now
     }
 
-    /// An [`Action::Wake`] could not be carried out. A source that was only put off is visited after all.
+    /// An [`Action::Wake`] could not be carried out. A source that was only put off or skipped is visited after all.
     pub fn wake_failed(&mut self, name: &Name) {
         let Some(source) = self.sources.get_mut(name) else { return };
         source.wake_at = Time::ZERO;
-        if source.put_off_until.is_some() && self.health.failure(name).is_none() {
+        let is_waiting = source.was_skipped || source.put_off_until.is_some();
+        if is_waiting && self.health.failure(name).is_none() {
             self.sweep(name);
         }
     }
@@ -305,6 +307,7 @@ impl Scheduler {
         let name = &visit.ticket.source;
         let source = self.sources.get_mut(name).expect("it is listed");
         let was_repeated = std::mem::take(&mut source.is_repeated);
+        source.was_skipped = matches!(outcome, Outcome::Skipped);
         source.has_backlog = matches!(outcome, Outcome::More);
         if matches!(outcome, Outcome::Done { .. } | Outcome::More | Outcome::Failed(_)) {
             source.put_off_until =

@@ -124,6 +124,16 @@ fn a_slow_sources_wakes_become_one_later_wake_until_a_visit_is_quick() {
 }
 
 #[test]
+fn a_skipped_source_is_visited_once_more_if_its_wake_cannot_be_sent() {
+    let mut rig = Rig::new(4, &["a"]);
+    rig.wake("a", 0);
+    rig.end("a", Outcome::Skipped);
+    rig.scheduler.wake_failed(&"a".into());
+    assert_eq!(rig.actions(), "visit a");
+    assert_eq!(rig.end("a", Outcome::Skipped), "disconnect");
+}
+
+#[test]
 fn three_silent_databases_fail_their_server_for_ten_seconds() {
     let mut rig = Rig::new(1, &["a", "b", "c", "d"]);
     rig.tick();
