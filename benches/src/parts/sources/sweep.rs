@@ -29,15 +29,16 @@ pub(super) async fn measure(
     let (mut whole, mut quarter) = (Vec::new(), Vec::new());
     let size = tenants.n / 4;
     // A source's first idle visit adds a row, which later ones only update.
-    sweep(bench, tenants, 0..tenants.n).await?;
+    let first = sweep(bench, tenants, 0..tenants.n).await?;
     for _ in 0..ROUNDS {
         whole.push(sweep(bench, tenants, 0..tenants.n).await?);
         for part in 0..4 {
             quarter.push(sweep(bench, tenants, part * size..(part + 1) * size).await?);
         }
     }
-    let most =
-        |figure: fn(&Sweep) -> f64| whole.iter().chain(&quarter).map(figure).fold(0.0, f64::max);
+    let most = |figure: fn(&Sweep) -> f64| {
+        whole.iter().chain(&quarter).map(figure).fold(figure(&first), f64::max)
+    };
     let seconds = median(whole.iter().map(|it| it.seconds));
     let means = quarter.chunks(4).map(|round| round.iter().map(|it| it.seconds / 4.0).sum::<f64>());
     let growth = median(whole.iter().zip(means).map(|(all, mean)| all.seconds / mean));
