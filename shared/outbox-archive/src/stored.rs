@@ -84,8 +84,10 @@ impl Archive {
     ) -> Result<Option<Contents>, String> {
         let address = self.address_of(&object.key, version_id.as_deref());
         let failed = |cause: &str| format!("cannot read {address}: {cause}");
-        let fetched =
-            self.objects.get(self.location.bucket(), &object.key, version_id, MOST_BYTES).await;
+        let fetched = self
+            .objects
+            .get_version(self.location.bucket(), &object.key, version_id, MOST_BYTES)
+            .await;
         let Some(fetched) = fetched.map_err(|cause| failed(&cause))? else { return Ok(None) };
         let mut text = String::new();
         let mut unpacked = MultiGzDecoder::new(&*fetched.body).take(MOST_BYTES.into());
@@ -106,7 +108,7 @@ impl Archive {
     ) -> Result<bool, String> {
         let (bucket, key) = (self.location.bucket(), object.key.as_str());
         let changed = if lines.is_empty() {
-            self.objects.delete(bucket, key, None).await.map(|()| true)
+            self.objects.delete_version(bucket, key, None).await.map(|()| true)
         } else {
             let body = packed(lines).expect("it is packed in memory").into();
             let object = outbox_s3::Object { bucket, key, content_type: CONTENT_TYPE, body };

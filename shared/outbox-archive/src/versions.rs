@@ -52,7 +52,7 @@ impl Archive {
             return self.delete_versions(key, listed).await;
         }
         // A plain delete is enough without versioning, and needs no permission for versions. The listing shows whether it worked.
-        _ = self.objects.delete(self.location.bucket(), key, None).await;
+        _ = self.objects.delete_version(self.location.bucket(), key, None).await;
         match self.history(key).await {
             Ok(rest) => self.delete_versions(key, &rest).await,
             Err(problem) => vec![problem],
@@ -79,7 +79,8 @@ impl Archive {
 
     async fn delete_version(&self, key: &str, version: &Version) -> Result<(), String> {
         let address = self.address_of(key, version.id.as_deref());
-        let deleted = self.objects.delete(self.location.bucket(), key, version.id.clone()).await;
+        let deleted =
+            self.objects.delete_version(self.location.bucket(), key, version.id.clone()).await;
         deleted.map_err(|cause| format!("cannot delete {address}: {cause}"))
     }
 }

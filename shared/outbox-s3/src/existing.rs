@@ -32,7 +32,7 @@ impl Objects {
     }
 
     /// Reads an object or an old version of it, unless it is larger than `most_bytes`. Returns `None` if it is gone.
-    pub async fn get(
+    pub async fn get_version(
         &self,
         bucket: &str,
         key: &str,
@@ -71,7 +71,7 @@ impl Objects {
     }
 
     /// Deletes a version or a delete marker for good. Without an id it deletes the object, which a bucket with versioning only hides.
-    pub async fn delete(
+    pub async fn delete_version(
         &self,
         bucket: &str,
         key: &str,

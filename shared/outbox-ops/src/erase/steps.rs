@@ -75,7 +75,9 @@ impl Erase {
         let operation = Uuid::new_v4();
         // From this audit row on, no replay copies these messages. It also proves an erasure that finds nothing.
         if !self.dry_run {
-            store.erase(&[], self.erasure(operation, actor), Some(&PlacesInS3::default())).await?;
+            store
+                .erase_batch(&[], self.erasure(operation, actor), Some(&PlacesInS3::default()))
+                .await?;
         }
         let unfinished = store.unfinished_places(self.key()).await?;
         let mut erased = Erased {
@@ -128,7 +130,7 @@ impl Erase {
         let is_erasable = |message: &&Found| !message.is_pending && !message.is_erased;
         let mut erased_ids: Vec<_> = found.iter().filter(is_erasable).map(|it| it.id).collect();
         if !self.dry_run && !erased_ids.is_empty() {
-            erased_ids = store.erase(&erased_ids, erasure, None).await?;
+            erased_ids = store.erase_batch(&erased_ids, erasure, None).await?;
         }
         // A purge, a redrive or another erasure may have come in between.
         let ids: Vec<_> = found.iter().map(|it| it.id).collect();
@@ -227,7 +229,9 @@ impl Erase {
         match self.end.as_ref().filter(|_| !self.dry_run) {
             Some(ErasureEnd::Complete) => store.finish_erasure(handover.operation).await?,
             Some(ErasureEnd::LeftAt(places)) => {
-                store.erase(&[], self.erasure(handover.operation, actor), Some(places)).await?;
+                store
+                    .erase_batch(&[], self.erasure(handover.operation, actor), Some(places))
+                    .await?;
             }
             None => {
                 handover.rows = store.erasure_rows(&self.archived_ids).await?;

@@ -60,7 +60,7 @@ pub struct UnfinishedErasure {
 impl Store {
     /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed. With `unfinished`, its audit
     /// row marks the erasure as unfinished, and later erasures search those places too.
-    pub async fn erase(
+    pub async fn erase_batch(
         &self,
         ids: &[i64],
         erasure: Erasure<'_>,
