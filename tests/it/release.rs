@@ -86,10 +86,10 @@ async fn is_cut_by_a_lease_of(lease: Duration) -> bool {
         Err(Error::Mark { source: outbox_store::Error::Timeout(_), .. }) => return false,
         Err(error) => panic!("{error}"),
     };
-    if report.released >= 20 && report.retried < 10 {
-        return false; // The first claim used up its lease, so the next one was smaller.
+    if report.fenced > 0 {
+        return false; // The lease ended before the mark, and the next claim took its messages.
     }
-    assert_eq!((report.retried, report.dispatched, report.dead), (10, 10, 0));
+    assert_eq!((report.retried, report.dispatched, report.dead), (10, 10, 0), "{report:?}");
     assert!(report.released >= 10, "{report:?}");
     let waiting =
         "SELECT DISTINCT format('%s|%s|%s|%s', last_error_code, attempts, locked_until IS NULL,
