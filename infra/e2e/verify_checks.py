@@ -117,7 +117,7 @@ def a_missing_grant_to_archive(stack: WakeStack) -> AbstractContextManager[None]
 
 
 def a_schema_that_is_behind(stack: WakeStack) -> AbstractContextManager[None]:
-    current = stack.sql("SELECT pg_get_functiondef('outbox.schema_version'::regproc)")
+    current = stack.sql("SELECT pg_get_functiondef('outbox.installed_version'::regproc)")
     version = stack.sql("SELECT outbox.schema_version()")
     return changed_by_sql(stack, current.replace(str(version), str(version - 1)), current)
 
