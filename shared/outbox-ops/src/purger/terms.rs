@@ -41,8 +41,8 @@ impl Terms {
         let identity = store.identity().await.map_err(&explain)?;
         let history = match store.purge_history().await {
             // A login with only the purge's rights may not read the runs.
-            Err(error) if error.code() == "42501" => PurgeHistory::default(),
-            history => history.map_err(&explain)?,
+            Err(error) if error.code() == "42501" => None,
+            history => Some(history.map_err(&explain)?),
         };
         Self::choose(given, &identity, history, source)
     }
@@ -55,7 +55,7 @@ impl Terms {
     fn choose(
         given: &settings::Purge,
         identity: &Identity,
-        history: PurgeHistory,
+        history: Option<PurgeHistory>,
         source: Option<&str>,
     ) -> Result<Self, Failure> {
         let record = identity.purge.as_ref().and_then(|it| Record::deserialize(it).ok());
@@ -63,16 +63,19 @@ impl Terms {
             Some(it) if it.outbox != identity.id => {
                 "this outbox is a copy, and no deployed purge has recorded its settings in it yet"
             }
-            _ if history.is_older_release => {
+            _ if history.is_none() => {
+                "this login lacks SELECT on the table run, which shows what earlier purges did"
+            }
+            _ if history.is_some_and(|it| it.is_older_release) => {
                 "an older release has purged this outbox, and did not record its settings"
             }
             None => "no deployed purge has recorded its settings in this outbox",
             Some(record) => return Self::following(given, record, source),
         };
-        let had_archive = history.has_archived
+        let may_have_archived = history.is_none_or(|it| it.has_archived)
             || !(identity.archives.is_empty() && identity.unsure_archives.is_empty())
             || record.is_some_and(|it| it.settings.archive.is_some());
-        if given.is_retention_given && (given.is_archive_given || !had_archive) {
+        if given.is_retention_given && (given.is_archive_given || !may_have_archived) {
             return Ok(Self::of(given));
         }
         let mut sentences = vec![format!("the purge won't guess what to keep: {why_unknown}")];
@@ -154,7 +157,7 @@ mod tests {
             (given(None, Some("off")), Some("acme"), 2, None),
         ] {
             let terms =
-                Terms::choose(&given, &recorded(), PurgeHistory::default(), source).unwrap();
+                Terms::choose(&given, &recorded(), Some(PurgeHistory::default()), source).unwrap();
             assert_eq!(terms.retention, Duration::from_hours(hours));
             assert_eq!(terms.folder(source).map(|it| it.to_string()).as_deref(), folder);
         }
@@ -164,10 +167,12 @@ mod tests {
     fn without_a_current_record_it_asks_for_each_missing_setting() {
         let none = PurgeHistory::default();
         for (identity, history) in [
-            (Identity { id: Uuid::from_u128(2), ..recorded() }, none),
-            (recorded(), PurgeHistory { is_older_release: true, ..none }),
-            (Identity::default(), PurgeHistory { has_archived: true, ..none }),
-            (Identity { archives: vec!["s3://old".to_owned()], ..Identity::default() }, none),
+            (Identity { id: Uuid::from_u128(2), ..recorded() }, Some(none)),
+            (recorded(), Some(PurgeHistory { is_older_release: true, ..none })),
+            (recorded(), None),
+            (Identity::default(), None),
+            (Identity::default(), Some(PurgeHistory { has_archived: true, ..none })),
+            (Identity { archives: vec!["s3://old".to_owned()], ..Identity::default() }, Some(none)),
         ] {
             for (hours, archive) in [(None, None), (Some(0), None), (None, Some("off"))] {
                 let refusal = Terms::choose(&given(hours, archive), &identity, history, None);

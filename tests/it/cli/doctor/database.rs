@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use outbox_store::Login;
 use outbox_store::SCHEMA_VERSION;
-use outbox_tests::{Database, Function, ScriptedS3, program};
+use outbox_tests::{Database, Function, Process, ScriptedS3, program};
 use serde_json::{Value, json};
 use url::Url;
 
 use super::{findings_as, problem, read, severities};
-use crate::cli::{outbox, sentence};
+use crate::cli::{command, outbox, sentence};
 use crate::pooler::PgBouncer;
 
 /// A destination that nobody looks at here.
@@ -112,7 +112,12 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
         assert_eq!(code, Some(0), "{found:?}");
         assert_eq!(severities(&found, "role"), ["ok"], "{found:?}");
         purged.unwrap();
-        let by_hand = outbox(&url, &["purge", "--dry-run"]).await;
+        // It can't see what an older release has archived, so by hand it needs both settings.
+        let refused = outbox(&url, &["purge"]).await;
+        assert!(sentence(&refused).contains("lacks SELECT"), "{}", refused.output);
+        let mut by_hand = command(&url, &["purge", "--dry-run"]);
+        by_hand.envs([("OUTBOX_RETENTION_HOURS", "1"), ("OUTBOX_ARCHIVE", "off")]);
+        let by_hand = Process::start(by_hand).ended().await;
         assert_eq!(by_hand.code, Some(0), "{}", by_hand.output);
     }
 }
