@@ -10,6 +10,7 @@ from sqlalchemy import Engine, create_engine, make_url
 from outbox_client.celery import use_django
 from outbox_client.testing import enqueued
 
+from .. import servers
 from ..clients import DjangoClient
 from ..queues import Queue
 from .tasks import make_app
@@ -38,6 +39,15 @@ def engine(producer_url: str) -> Iterator[Engine]:
     engine = create_engine(make_url(producer_url).set(drivername="postgresql+psycopg"))
     yield engine
     engine.dispose()
+
+
+@pytest.fixture(scope="module")
+def orders(owner_url: str) -> Iterator[None]:
+    """The table of `models.Order`."""
+    servers.execute(owner_url, "CREATE TABLE celery_order (id int GENERATED ALWAYS AS IDENTITY, part_of int)")
+    servers.execute(owner_url, "GRANT ALL ON celery_order TO PUBLIC")
+    yield
+    servers.execute(owner_url, "DROP TABLE celery_order")
 
 
 @pytest.fixture

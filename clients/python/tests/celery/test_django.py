@@ -3,6 +3,7 @@
 from contextlib import closing, suppress
 
 import pytest
+from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery
 from django.db import transaction
 
@@ -57,6 +58,18 @@ def test_without_autocommit_a_task_needs_atomic(database: DjangoClient, counts: 
             note.delay()
         end(using=database.alias)
     assert counts() == {"outbox": 1, "direct": 0}
+
+
+def test_async_code_inside_atomic_needs_sync_to_async(app: Celery, database: DjangoClient, counts: Counts) -> None:
+    async def send() -> None:
+        app.send_task("note")
+
+    with database.transaction():
+        with pytest.raises(NotInTransaction, match="sync_to_async"):
+            async_to_sync(send)()
+        async_to_sync(sync_to_async(app.send_task))("note")
+    async_to_sync(send)()
+    assert counts() == {"outbox": 1, "direct": 1}
 
 
 def test_eager_mode_warns_once(app: Celery, database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:

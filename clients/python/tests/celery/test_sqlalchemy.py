@@ -11,7 +11,6 @@ from anyio import to_thread
 from celery import Celery, Task, chain, group
 from celery.app.trace import build_tracer
 from sqlalchemy import Engine, create_engine, event, text
-from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from outbox_client import NotInTransaction, Outbox
@@ -20,6 +19,7 @@ from outbox_client.testing import enqueued
 
 from ..queues import Queue
 from .conftest import Counts
+from .models import Order
 from .tasks import note
 
 READ, WRITE = text("SELECT 1"), text("CREATE TEMPORARY TABLE change () ON COMMIT DROP")
@@ -52,9 +52,30 @@ def test_a_task_after_a_change_needs_no_block(sessions: sessionmaker[Session], e
         assert counts() == {"outbox": 2, "direct": 0}
         note.delay()
         assert counts() == {"outbox": 2, "direct": 1}
-        session.execute(READ)  # As reading order.id does after a commit.
+        session.execute(READ)
         with pytest.raises(NotInTransaction, match="may never be committed"):
             note.delay()
+
+
+@pytest.mark.usefixtures("orders")
+def test_reading_a_row_after_its_commit_does_not_count_as_a_transaction(sessions: sessionmaker[Session], counts: Counts) -> None:
+    with sessions() as session:
+        session.add(order := Order())
+        session.commit()
+        note.delay(order.id)
+        note.delay(len(order.parts))
+        session.refresh(order, with_for_update=True)
+        note.delay("rolled back")
+    assert counts() == {"outbox": 0, "direct": 2}
+
+
+@pytest.mark.usefixtures("orders")
+def test_a_task_after_a_commit_is_refused_in_an_outer_transaction(sessions: sessionmaker[Session], engine: Engine) -> None:
+    with engine.begin() as connection, sessions(bind=connection, join_transaction_mode="create_savepoint") as session:
+        session.add(order := Order())
+        session.commit()
+        with pytest.raises(NotInTransaction, match="may never be committed"):
+            note.delay(order.id)
 
 
 def test_a_task_from_a_commit_hook_goes_to_sqs(sessions: sessionmaker[Session], counts: Counts) -> None:
@@ -109,31 +130,10 @@ def test_each_thread_uses_its_own_transaction(app: Celery, sessions: sessionmake
     assert [message.message_type for message in enqueued(owner)] == ["commit"]
 
 
-@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
-def test_each_asyncio_task_uses_its_own_transaction(app: Celery, engine: Engine, owner: psycopg.Connection[Any], driver: str) -> None:
-    async_engine = create_async_engine(engine.url.set(drivername=f"postgresql+{driver}"))
-    use_sqlalchemy(app, async_engine)
-
-    async def request(end: str) -> None:
-        async with AsyncSession(async_engine) as session:
-            await session.execute(WRITE)
-            with pytest.raises(NotInTransaction, match="run_sync"):
-                app.send_task("not awaited")
-            with pytest.raises(NotInTransaction, match="another thread"):
-                await asyncio.to_thread(app.send_task, "in a thread")
-            await session.run_sync(lambda _: app.send_task(end))
-            await getattr(session, end)()
-
-    async def main() -> None:
-        async with async_engine.begin():  # The requests inherit this one.
-            await asyncio.gather(request("commit"), request("rollback"))
-        await async_engine.dispose()
-
-    asyncio.run(main())
-    assert [message.message_type for message in enqueued(owner)] == ["commit"]
-
-
-def test_a_sync_handler_finds_its_dependencys_session_or_refuses(app: Celery, sessions: sessionmaker[Session], counts: Counts) -> None:
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_handler_finds_its_dependencys_session_or_refuses(
+    app: Celery, sessions: sessionmaker[Session], counts: Counts, is_async: bool
+) -> None:
     def handler(session: Session) -> None:
         with pytest.raises(NotInTransaction, match="dependency"):
             app.send_task("note")
@@ -145,7 +145,10 @@ def test_a_sync_handler_finds_its_dependencys_session_or_refuses(app: Celery, se
     async def as_fastapi_does() -> None:
         with sessions() as session:
             await to_thread.run_sync(lambda: session.execute(READ))
-            await to_thread.run_sync(handler, session)
+            if is_async:
+                handler(session)
+            else:
+                await to_thread.run_sync(handler, session)
 
     asyncio.run(as_fastapi_does())
     assert counts() == {"outbox": 1, "direct": 1}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING
 
-from .._connections import SyncConnection
+from .._connections import AsyncConnection, SyncConnection
 from .._outbox import Outbox
 from . import _app
 
@@ -31,7 +31,7 @@ def use_sqlalchemy(app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox |
     _app.install(app, SqlAlchemyDatabase(engines, outbox or Outbox()))
 
 
-def tasks_in(connection: SyncConnection) -> AbstractContextManager[None]:
+def tasks_in(connection: SyncConnection | AsyncConnection) -> AbstractContextManager[None]:
     """The block's tasks join the transaction of this session or connection. Use it where a plain call is refused as unclear."""
     if connection is None:
         raise TypeError("expected the connection or session of your transaction, but got None")

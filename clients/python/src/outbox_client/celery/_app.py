@@ -12,7 +12,6 @@ from weakref import WeakSet
 from celery import Celery, Task, signals
 
 from .._errors import NotInTransaction, SetupError
-from .._outbox import Outbox
 from ._producer import outbox_producer
 from ._worker import is_sent_by_worker
 
@@ -21,7 +20,8 @@ class Database(Protocol):
     def find_transaction(self) -> Any:
         """Returns the caller's connection or session, or None outside a transaction. Raises NotInTransaction if that is unclear."""
 
-    def outbox_for(self, connection: Any) -> Outbox: ...
+    def enqueue(self, connection: Any, *message: Any, **options: Any) -> None:
+        """Takes the arguments of `Outbox.enqueue`."""
 
 
 @dataclass
@@ -68,7 +68,7 @@ def _send_task(app: Celery, database: Database, /, *args: Any, **options: Any) -
         return send(**options)
     given_producer = options.get("producer") or options.get("publisher")
     given_broker = options.get("connection") or (given_producer and given_producer.connection)
-    enqueue = partial(database.outbox_for(connection).enqueue, connection)
+    enqueue = partial(database.enqueue, connection)
     with outbox_producer(app, given_broker, enqueue) as producer:
         return send(**options | {"producer": producer, "connection": None, "retry": False})
 

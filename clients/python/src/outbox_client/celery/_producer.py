@@ -20,7 +20,7 @@ _SQS_DEDUPLICATION_SECONDS = 300
 
 
 @contextmanager
-def outbox_producer(app: Celery, given_broker: Connection | None, enqueue: Callable[..., int]) -> Generator[Producer]:
+def outbox_producer(app: Celery, given_broker: Connection | None, enqueue: Callable[..., None]) -> Generator[Producer]:
     broker = app.connection_for_write()  # It connects only when it is used.
     if broker.get_transport_cls().driver_type != "sqs":
         raise SetupError("the outbox sends tasks only to SQS, but this Celery app has another broker")
@@ -74,7 +74,7 @@ class _Transport(SQS.Transport):
 class _Producer(Producer):
     """Serves one call of `send_task`."""
 
-    def __init__(self, channel: _Channel, enqueue: Callable[..., int]) -> None:
+    def __init__(self, channel: _Channel, enqueue: Callable[..., None]) -> None:
         super().__init__(channel, auto_declare=False)
         self._enqueue = enqueue
 

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import re
 from contextvars import ContextVar
 from functools import cache
+from typing import Any, Literal
 from weakref import WeakKeyDictionary, ref
 
 from sqlalchemy import Connection, Engine, event
+from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Session, SessionTransaction
 
 from .._scopes import current_caller
 
 Owner = Session | Connection
+StatementKind = Literal["change", "reload", "other"]
+
+_CHANGES_OR_LOCKS = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b|.*\sFOR (NO KEY )?UPDATE\b", re.IGNORECASE | re.DOTALL)
 
 
 class _Transaction:
@@ -19,6 +25,7 @@ class _Transaction:
         self.owner = ref(owner)
         self.last_user = ref(current_caller())
         self.of_session: _Transaction | None = None  # Set if a session has taken this connection.
+        self.statements: set[StatementKind] = set()
 
     def owner_if_open(self) -> Owner | None:
         owner = self.owner()
@@ -36,7 +43,7 @@ def listen() -> None:
     event.listen(Session, "after_attach", _used)
     event.listen(Session, "after_commit", _session_committed, insert=True)  # Before the application's hooks, which may send tasks.
     event.listen(Engine, "begin", _began)
-    event.listen(Engine, "before_cursor_execute", _used)
+    event.listen(Engine, "before_cursor_execute", _executes)
 
 
 def in_transaction() -> list[Owner]:
@@ -56,6 +63,35 @@ def was_last_used_by_caller(owner: Owner) -> bool:
 def session_of(connection: Owner) -> Owner | None:
     transaction = _latest.get(connection)
     return transaction.of_session.owner_if_open() if transaction and transaction.of_session else None
+
+
+def statements_of(owner: Owner) -> set[StatementKind]:
+    transaction = _latest.get(owner)
+    return transaction.statements if transaction else set()
+
+
+def bind_of(owner: Owner) -> Engine | Connection | None:
+    try:
+        return owner if isinstance(owner, Connection) else owner.get_bind()
+    except UnboundExecutionError:  # It has a bind for each table.
+        return None
+
+
+def _executes(connection: Connection, _cursor: object, statement: str, _parameters: object, context: Any, _many: bool) -> None:
+    _used(connection)
+    if "pg_current_xact_id_if_assigned" not in statement:  # Our own has_written.sql doesn't count.
+        kind = _kind(statement, context)
+        statements_of(connection).add(kind)
+        if (session := session_of(connection)) is not None:
+            statements_of(session).add(kind)
+
+
+def _kind(statement: str, context: Any) -> StatementKind:
+    if getattr(context, "is_crud", False) or _CHANGES_OR_LOCKS.match(statement):
+        return "change"
+    # Only private fields show that a row's attributes are loaded. Without them, the task is refused as unclear.
+    load = context and context.execution_options.get("_sa_orm_load_options")
+    return "reload" if getattr(load, "_refresh_state", None) or getattr(load, "_lazy_loaded_from", None) else "other"
 
 
 def _began(owner: Owner) -> None:
