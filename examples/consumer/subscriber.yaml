@@ -101,17 +101,18 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: [!Ref AlarmTopicArn]
 
-  # With a broken role, the bus can't write to UndeliveredQueue either. The dimensions follow AWS's user guide, but other AWS
-  # material has NAME/ID in place of an ARN. Compare them with: aws cloudwatch list-metrics --namespace AWS/EventsV2
+  # With a broken role, the bus can't write to UndeliveredQueue either. The metric EventsDropped would miss that, because it is
+  # only for subscribers without such a queue.
   DroppedAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: The bus dropped events without a record. Replay them (docs/consumers.md#when-the-bus-gives-up).
       Namespace: AWS/EventsV2
-      MetricName: EventsDropped
+      MetricName: OnFailureDestinationFailed
+      # CloudWatch has each as NAME/ID, although AWS's user guide says ARN.
       Dimensions:
-        - { Name: EventBus, Value: !Ref EventBusArn }
-        - { Name: Subscriber, Value: !Ref Subscriber }
+        - { Name: EventBus, Value: !Select [1, !Split [":event-busv2/", !Ref EventBusArn]] }
+        - { Name: Subscriber, Value: !Select [1, !Split [":subscriber/", !GetAtt Subscriber.SubscriberArn]] }
       Statistic: Sum
       Period: 60
       EvaluationPeriods: 1
