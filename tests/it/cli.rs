@@ -20,7 +20,6 @@ mod operate;
 mod print_sql;
 mod purge;
 mod reader;
-mod receivers;
 mod recipes;
 mod relay;
 mod replay;

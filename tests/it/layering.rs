@@ -6,13 +6,12 @@ use std::path::Path;
 use serde_json::Value;
 
 /// They promise no API.
-const INTERNAL: [&str; 8] = [
+const INTERNAL: [&str; 7] = [
     "outbox-advice",
     "outbox-function",
     "outbox-service",
     "outbox-runtime",
     "outbox-ops",
-    "outbox-receivers",
     "outbox-sources",
     "outbox-cli",
 ];
@@ -24,12 +23,12 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("deadpool-postgres", &["outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("refinery", &["outbox-store"]),
     ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
-    ("aws-sdk-eventbridge", &["outbox-publish", "outbox-receivers"]),
-    ("aws-sdk-eventbridgev2", &["outbox-publish", "outbox-receivers"]),
+    ("aws-sdk-eventbridge", &["outbox-publish"]),
+    ("aws-sdk-eventbridgev2", &["outbox-publish"]),
     ("aws-sdk-cloudwatch", &["outbox-cli"]),
     ("aws-sdk-scheduler", &["outbox-cli"]),
     ("prometheus-client", &["outbox-service"]),
-    ("aws-sdk-sns", &["outbox-publish", "outbox-receivers"]),
+    ("aws-sdk-sns", &["outbox-publish"]),
     ("aws-sdk-secretsmanager", &["outbox-runtime"]),
     ("aws-sigv4", &["outbox-runtime"]),
     ("aws-sdk-lambda", &["outbox-function", "outbox-cli"]),
@@ -92,7 +91,6 @@ const ONLY_IN: &[(&str, &[&str])] = &[
         "outbox-sources",
         &["outbox-ops", "outbox-function", "outbox-service", "outbox-cli", "purge", "admin"],
     ),
-    ("outbox-receivers", &["outbox-ops"]),
     ("outbox-function", &["relay"]),
     ("outbox-service", &["outbox-cli"]),
     // Scheduling doesn't depend on the operator's verbs.

@@ -10,7 +10,6 @@ mod alarms;
 pub(crate) mod cloudformation;
 mod dashboard;
 mod environment;
-mod options;
 mod prometheus;
 mod wake;
 

@@ -29,7 +29,6 @@ impl<P: Publish> Relay<P> {
         claimed_by: String,
     ) -> Self {
         let observer: Observer = Box::new(|_| ());
-        let store = store.for_destinations(&destinations);
         let calls = Calls { store, publisher, destinations, policy, claimed_by, observer };
         Self { engine: Engine::new(calls) }
     }
@@ -117,7 +116,7 @@ impl<P: Publish> Relay<P> {
         deadline: Instant,
         stop: &CancellationToken,
     ) -> FinishedRun {
-        self.engine.calls.store = store.for_destinations(&self.engine.calls.destinations);
+        self.engine.calls.store = store;
         let now = tokio::time::Instant::now();
         let times = Times::new(now, Some(deadline.into()), &self.engine.calls.policy);
         self.engine.run_within(times.of_turn(now, length), stop).await

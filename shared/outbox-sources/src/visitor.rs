@@ -117,11 +117,6 @@ impl<P: Publish + Clone> Visitor<P> {
         all.map(|it| it.name.clone()).collect()
     }
 
-    /// That store, set up for the destinations that it serves.
-    pub fn configured(&self, store: &Store) -> Store {
-        store.clone().for_destinations(&self.destinations)
-    }
-
     /// Visits an outbox. Unless that fails, `plan` arranges the next visit while the outbox is still connected.
     pub async fn visit(
         &self,
@@ -161,7 +156,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if report.is_idle && arrived.is_none() {
             return Ok(None);
         }
-        self.configured(store).next_wake(&self.destination_names(), arrived, n_futile).await
+        store.next_wake(&self.destination_names(), arrived, n_futile).await
     }
 
     async fn serve(

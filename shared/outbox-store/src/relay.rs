@@ -12,5 +12,4 @@ pub(crate) mod not_sent;
 pub(crate) mod run;
 mod targets;
 mod unfinished;
-mod unordered;
 pub(crate) mod wake;

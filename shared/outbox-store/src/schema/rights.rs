@@ -61,11 +61,10 @@ const RELAY: &[Right] = &[
       claimed_by, broker_message_id, dead_reason, last_error_code, last_error, holds_group, first_due_at"),
     ("SELECT", "destination", ""),
     ("INSERT", "destination",
-     "name, failed_requests, last_error_code, breaker_opened_at, probe_at, target, target_seen_at, claim_check, \
-      ordered_groups"),
+     "name, failed_requests, last_error_code, breaker_opened_at, probe_at, target, target_seen_at, claim_check"),
     ("UPDATE", "destination",
      "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token, target, \
-      target_seen_at, claim_check, ordered_groups"),
+      target_seen_at, claim_check"),
     ("SELECT", "message_with_payload", ""),
     ("SELECT", "backlog", ""),
     ("SELECT", "wake", ""),
