@@ -67,10 +67,8 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let code = last.error_code.as_ref()?;
     let age = age_in_words(last.ended_seconds_ago);
     let text = format!("the purge's last run, {age} ago, failed with {code}");
-    Some(
-        Problem::new(Warning, "purge_failed", "Purge's last run failed", text)
-            .advise(Command::new("purge")),
-    )
+    let next = format!("check the purge's log, or run it now: {}", Command::new("purge"));
+    Some(Problem::new(Warning, "purge_failed", "Purge's last run failed", text).advise(next))
 }
 
 pub(super) fn notes(facts: &Facts) -> Vec<Problem> {

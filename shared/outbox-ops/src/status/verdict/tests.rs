@@ -244,7 +244,7 @@ fn a_function_that_does_not_run_or_fails_is_told() {
                 f.last_runs.purge = Some(failed);
             }),
             &["purge_failed"],
-            "outbox purge",
+            "log, or run it now: outbox purge",
         ),
     ]);
 }
