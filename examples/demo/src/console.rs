@@ -131,7 +131,7 @@ impl Console {
         let verdict = format!("All {n_checks} checks passed in {seconds:.1} s.");
         self.line(&format!("\n{}\n", style(verdict).green().bold()));
         self.line("Next: `make test` proves each guarantee, crashes and outages included.");
-        self.line("See README.md to get started, and ARCHITECTURE.md for how it works.");
+        self.line("To send a message of your own, follow docs/start/tutorial.md.");
         ExitCode::SUCCESS
     }
 
