@@ -361,7 +361,7 @@ Groups:
             Message: Set reserved_concurrency above source_concurrency, or leave it unset. The timer needs a relay too.
     SourceSecretPrefix:
       Type: String
-      Description: For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin functions PREFIX/admin/... With `MigrationSecretArn`, the admin function may also read PREFIX/owner/...
+      Description: For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin functions PREFIX/admin/... With `MigrationSecretArn`, the admin function may also read PREFIX/owner/..., and PREFIX/relay/... if the deploy creates logins with passwords.
       Default: ""
       AllowedPattern: "^([A-Za-z0-9_+=.@-]+(/[A-Za-z0-9_+=.@-]+)*)?$"
       Terraform:

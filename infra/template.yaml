@@ -282,7 +282,7 @@ Parameters:
     AllowedPattern: '^(?![\s\S]*((relay|admin|owner)_password|(RELAY|ADMIN|OWNER)_PASSWORD))[\s\S]*$'
   SourceSecretPrefix:
     Type: String
-    Description: For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin functions PREFIX/admin/... With MigrationSecretArn, the admin function may also read PREFIX/owner/...
+    Description: For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin functions PREFIX/admin/... With MigrationSecretArn, the admin function may also read PREFIX/owner/..., and PREFIX/relay/... if the deploy creates logins with passwords.
     Default: ""
     AllowedPattern: "^([A-Za-z0-9_+=.@-]+(/[A-Za-z0-9_+=.@-]+)*)?$"
   SourceRelayUserArns:
@@ -1054,7 +1054,7 @@ Resources:
     Type: AWS::Serverless::Function
     # checkov:skip=CKV_AWS_116: Runs that fail have a destination, the failure queue.
     # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
-    # checkov:skip=CKV_AWS_115: One at a time is what the timer starts; reserved concurrency is the account's to spare.
+    # checkov:skip=CKV_AWS_115: Only the timer starts it, and reserved concurrency would take from the account's other functions.
     Metadata:
       BuildMethod: rust-cargolambda
     Properties:

@@ -541,7 +541,7 @@ variable "sources" {
 }
 
 variable "source_secret_prefix" {
-  description = "For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin functions PREFIX/admin/... With migration_secret_arn, the admin function may also read PREFIX/owner/..."
+  description = "For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin functions PREFIX/admin/... With migration_secret_arn, the admin function may also read PREFIX/owner/..., and PREFIX/relay/... if the deploy creates logins with passwords."
   type        = string
   default     = null
 

@@ -167,7 +167,8 @@ export interface OutboxRelayProps {
   readonly sources?: string;
   /**
    * For sources with their own secrets. The relay may read the secrets named PREFIX/relay/..., and the purge and admin
-   * functions PREFIX/admin/... With `migrationSecretArn`, the admin function may also read PREFIX/owner/...
+   * functions PREFIX/admin/... With `migrationSecretArn`, the admin function may also read PREFIX/owner/..., and
+   * PREFIX/relay/... if the deploy creates logins with passwords.
    */
   readonly sourceSecretPrefix?: string;
   /**

@@ -269,8 +269,8 @@ pub const CLASSES: &[Class] = &[
     },
     Class {
         name: "Lost claims",
-        handling: "After `OUTBOX_MAX_ATTEMPTS` lost claims the message is dead, with `dead_reason` \
-                   `attempts_exhausted`.",
+        handling: "A lost claim counts as an attempt. After `OUTBOX_MAX_ATTEMPTS`, but at least six, the message is dead, \
+                   with `dead_reason` `attempts_exhausted`.",
         rows: &[Row {
             codes: "no_outcome",
             meaning: "every relay that claimed this message died, the last one while sending only this message",
