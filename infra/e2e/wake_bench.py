@@ -104,7 +104,7 @@ def cold_ms(stack: WakeStack) -> float:
 
 
 def lingering_ms(stack: WakeStack) -> float:
-    # The same gaps as in the part `linger`: long enough for the relay to become idle.
+    # Light traffic, so the relay still polls eagerly. It slows down only after five seconds without a message.
     time.sleep(random.uniform(0.3, 1.1))
     committed = stack.enqueue()
     return (stack.arrival() - committed) * 1000
