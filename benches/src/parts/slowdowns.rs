@@ -18,17 +18,19 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let n_pending = (n + 10_000) * n_rounds;
 
     let plain = bench.cluster.fresh("plain").await?;
-    load::fill(&plain, n_pending + (n + 7_000 * RELAYS) * n_rounds).await?;
+    // Several relays get their own table, so that what they leave in it can't slow the undisturbed relay.
+    let several = bench.cluster.fresh("several").await?;
+    load::fill(&several, (n + 7_000 * RELAYS) * n_rounds).await?;
     let history = bench.cluster.fresh("history").await?;
     load::fill_history(&history, n_history).await?;
     let blocked = bench.cluster.fresh("blocked").await?;
     load::fill_blocked_group(&blocked, n_blocked).await?;
     let purged = bench.cluster.fresh("purged").await?;
     load::fill_history(&purged, n_purged * n_rounds).await?;
-    for client in [&history, &blocked, &purged] {
+    for client in [&plain, &history, &blocked, &purged] {
         load::fill(client, n_pending).await?;
     }
-    for client in [&plain, &history, &blocked, &purged] {
+    for client in [&plain, &several, &history, &blocked, &purged] {
         client.batch_execute("VACUUM ANALYZE outbox.message").await?;
     }
     plain.batch_execute("CHECKPOINT").await?;
@@ -76,7 +78,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
 /// The messages of all of them, and the time until the last has done its share.
 async fn several_relays(bench: &Bench, n: u64) -> anyhow::Result<Figures> {
-    let all = try_join_all((0..RELAYS).map(|_| bench.worker("relay", "plain", n / RELAYS))).await?;
+    let all =
+        try_join_all((0..RELAYS).map(|_| bench.worker("relay", "several", n / RELAYS))).await?;
     Ok(Figures {
         messages: all.iter().map(|figures| figures.messages).sum(),
         seconds: all.iter().map(|figures| figures.seconds).fold(0.0, f64::max),
