@@ -6,6 +6,11 @@ SHELL := /usr/bin/env bash -euo pipefail
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX := $(CURDIR)/.local/pycache
 
+# With this wrapper, make check doesn't type-check the dependencies that these targets have built. It needs GNU's tools.
+ifeq ($(shell uname -o 2>/dev/null),GNU/Linux)
+demo quick test check: export RUSTC_WRAPPER ?= $(CURDIR)/.ci/reuse-build
+endif
+
 .PHONY: help
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
