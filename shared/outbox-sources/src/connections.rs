@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future;
 use outbox_advice::Failure;
@@ -13,6 +14,7 @@ use outbox_runtime::{ClosablePool, Connectors, Database, describe};
 use outbox_store::Store;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::connect_times::ConnectTimes;
 use crate::listing::Outbox;
 
 /// A session caches the plans of every schema that it has served. So a pool is replaced after this many sources.
@@ -33,6 +35,7 @@ pub struct Connections {
     slots: RefCell<HashMap<String, Arc<Semaphore>>>,
     idle: RefCell<Vec<Pool>>,
     connectors: RefCell<Connectors>,
+    connect_times: RefCell<ConnectTimes>,
 }
 
 pub(crate) struct Pool {
@@ -58,6 +61,7 @@ impl Connections {
             slots: RefCell::default(),
             idle: RefCell::default(),
             connectors: RefCell::default(),
+            connect_times: RefCell::default(),
         }
     }
 
@@ -84,7 +88,11 @@ impl Connections {
         let permit = slots.acquire_owned().await.expect("it is never closed");
         let mut pool = self.pool_for(database, server).await?;
         pool.n_uses += 1;
-        let Err(error) = pool.connections.open().await else { return Ok((pool, permit)) };
+        let started = Instant::now();
+        let Err(error) = pool.connections.open().await else {
+            self.connect_times.borrow_mut().add(&pool.server, started.elapsed(), SystemTime::now());
+            return Ok((pool, permit));
+        };
         pool.connections.close().await;
         let failure = Failure::from(describe(database, &error));
         Err(match error.code() {
@@ -93,6 +101,11 @@ impl Connections {
             }
             _ => failure,
         })
+    }
+
+    /// How long a connection to that database may take, judging by the last ones to its server.
+    pub fn longest_expected(&self, database: &Database) -> Duration {
+        self.connect_times.borrow().longest_expected(&database.server(), SystemTime::now())
     }
 
     /// An idle pool of that database, or else a new one. A new one replaces any idle pool of its server.

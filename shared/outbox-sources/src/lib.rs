@@ -3,22 +3,24 @@
 //! **This crate is internal, and any release may change it.**
 //!
 //! ```text
-//! scheduler.rs     makes every decision, without I/O or a clock
-//! driver.rs        carries the decisions out, for a relay, a purge or a command
-//! catalogue.rs     keeps the list of sources
-//!   reader.rs      reads it
-//!   listing.rs     checks the entries, and finds each one's database
-//!   rivals.rs      checks that no other source has the same outbox
-//! connections.rs   opens and closes connections
-//!   spare.rs       the one further connection that rivals.rs may use
-//! visitor.rs       the relay's visit
-//!   totals.rs      adds those visits up, and names the worst sources
-//! wake.rs          the body of a wake that names its source
+//! scheduler.rs         makes every decision, without I/O or a clock
+//! driver.rs            carries the decisions out, for a relay, a purge or a command
+//! catalogue.rs         keeps the list of sources
+//!   reader.rs          reads it
+//!   listing.rs         checks the entries, and finds each one's database
+//!   rivals.rs          checks that no other source has the same outbox
+//! connections.rs       opens and closes connections
+//!   connect_times.rs   tells a busy server from a silent one
+//!   spare.rs           the one further connection that rivals.rs may use
+//! visitor.rs           the relay's visit
+//!   totals.rs          adds those visits up, and names the worst sources
+//! wake.rs              the body of a wake that names its source
 //! ```
 //!
 //! Its futures are not spawned. They run side by side in their caller's task.
 
 mod catalogue;
+mod connect_times;
 mod connections;
 mod driver;
 mod listing;

@@ -66,7 +66,7 @@ pub struct Terms<'a> {
     pub driver: &'a Driver,
     /// They lead to the outbox.
     pub connections: &'a Connections,
-    /// Gives a connection up early, because other wakes wait behind this one.
+    /// Gives a connection up early, because other wakes wait behind this one. A server that is known to be slow gets longer.
     pub connect_within: Option<Duration>,
     /// Skips a source whose slow target is keeping another relay waiting, because other wakes wait behind this one.
     pub skips_slow: bool,
@@ -302,7 +302,9 @@ impl<P: Publish + Clone> Visitor<P> {
 impl<'a> Terms<'a> {
     async fn connect(&self, outbox: &Outbox) -> Result<Slot<'a>, Outcome> {
         let left = self.deadline.map(|it| it.saturating_duration_since(Instant::now()));
-        let time = self.connect_within.into_iter().chain(left).min().unwrap_or(Duration::MAX);
+        let expected = self.connections.longest_expected(&outbox.database);
+        let patience = self.connect_within.map(|it| it.max(expected));
+        let time = patience.into_iter().chain(left).min().unwrap_or(Duration::MAX);
         // A single outbox is entered at once, so even a run that is stopped gets recorded.
         let entered = tokio::select! {
             biased;
@@ -310,13 +312,13 @@ impl<'a> Terms<'a> {
             () = self.stop.cancelled() => return Err(Outcome::Skipped),
         };
         let gave_up = |_| {
-            let why = if self.connect_within == Some(time) {
+            let why = if patience == Some(time) {
                 "a wake waits no longer. If the database is only slow, raise OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS"
             } else {
                 "the invocation has no more time"
             };
             let message =
-                format!("no connection to {} within {time:?}, and {why}", outbox.database);
+                format!("no connection to {} within {time:.1?}, and {why}", outbox.database);
             Outcome::GaveUpConnecting(transient("database_unreachable", message))
         };
         entered.map_err(gave_up)?.map_err(Outcome::NotConnected)

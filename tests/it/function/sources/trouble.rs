@@ -37,6 +37,32 @@ async fn a_sweep_shares_its_connections_if_the_server_refuses_further_ones() {
 }
 
 #[tokio::test]
+async fn a_wake_waits_longer_for_a_server_that_has_answered_slowly() {
+    let (db, endpoint) = (tenants(&["busy", "other"]).await, Endpoint::start());
+    let proxy = proxy_of(&db).await;
+    db.run(&format!("UPDATE public.tenant SET port = {} WHERE name = 'busy'", proxy.port)).await;
+    let mut command = for_sources("relay", &db.url(), &endpoint, None);
+    command.env("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "10"); // A wake waits two seconds.
+    let relay = Function::start(command).await;
+    let n_left_by = async |event| {
+        enqueue(&db, "busy", 1).await;
+        let connection = proxy.trap("connect", 1, Side::Request);
+        let answer_late = async {
+            connection.sprung().await;
+            tokio::time::sleep(Duration::from_millis(2_500)).await;
+            connection.go_on();
+        };
+        tokio::join!(relay.invoke(event, MINUTE), answer_late).0.unwrap();
+        n_unsent(&db, "busy").await
+    };
+    let timer = json!({});
+    let woken = json!({"Records": [{"eventSource": "aws:sqs", "body": r#"{"source": "busy"}"#}]});
+    assert_eq!(n_left_by(&woken).await, 1, "the server has never answered");
+    assert_eq!(n_left_by(&timer).await, 0);
+    assert_eq!(n_left_by(&woken).await, 0);
+}
+
+#[tokio::test]
 async fn an_upload_that_takes_longer_than_a_turn_is_finished_and_its_message_is_sent() {
     let (db, endpoint, s3) = (tenants(&["acme"]).await, Endpoint::start(), ScriptedS3::start());
     s3.answer_next([Answer::Accept.after(Duration::from_millis(1_500))]);
