@@ -24,14 +24,16 @@ struct Slowest {
 impl ConnectTimes {
     /// Only for a connection that succeeded, so that a silent server never earns a longer wait.
     pub(crate) fn add(&mut self, server: &str, took: Duration, now: SystemTime) {
-        if took > self.slowest(server, now) {
+        // Where secrets name the hosts, the name is empty and may stand for several servers.
+        if !server.is_empty() && took > self.slowest(server, now) {
             self.0.insert(server.to_owned(), Slowest { took, at: now });
         }
     }
 
-    /// How long the next connection may take if that server still works.
+    /// How long the next connection may take if that server still works. It is in whole milliseconds, because errors show it.
     pub(crate) fn longest_expected(&self, server: &str, now: SystemTime) -> Duration {
-        self.slowest(server, now) * MARGIN
+        let exact = self.slowest(server, now) * MARGIN;
+        Duration::new(exact.as_secs(), exact.subsec_millis() * 1_000_000)
     }
 
     fn slowest(&self, server: &str, now: SystemTime) -> Duration {
@@ -52,10 +54,11 @@ mod tests {
         let mut times = ConnectTimes::default();
         times.add("busy", Duration::from_millis(400), UNIX_EPOCH);
         times.add("busy", Duration::from_millis(5), UNIX_EPOCH);
+        times.add("", Duration::from_millis(400), UNIX_EPOCH);
         let expected_ms = |server, seconds| {
             times.longest_expected(server, UNIX_EPOCH + Duration::from_secs(seconds)).as_millis()
         };
         assert_eq!([0, 10, 20, 86_400].map(|it| expected_ms("busy", it)), [4_000, 2_000, 1_000, 0]);
-        assert_eq!(expected_ms("silent", 0), 0);
+        assert_eq!([expected_ms("silent", 0), expected_ms("", 0)], [0, 0]);
     }
 }

@@ -30,6 +30,10 @@ const LONGEST_VISIT: Duration = Duration::from_secs(40);
 /// A query leaves this much time before the deadline.
 const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 
+/// A slow server gets up to this many times [`Terms::connect_within`]. That stays below the full time limit, after which sweeps would
+/// skip the database too.
+const MOST_PATIENCE: u32 = 4;
+
 /// Engines that are kept between turns. Each remembers which groups are next, so that none starves in a backlog.
 const ENGINES_KEPT: usize = 256;
 
@@ -303,7 +307,7 @@ impl<'a> Terms<'a> {
     async fn connect(&self, outbox: &Outbox) -> Result<Slot<'a>, Outcome> {
         let left = self.deadline.map(|it| it.saturating_duration_since(Instant::now()));
         let expected = self.connections.longest_expected(&outbox.database);
-        let patience = self.connect_within.map(|it| it.max(expected));
+        let patience = self.connect_within.map(|it| expected.clamp(it, it * MOST_PATIENCE));
         let time = patience.into_iter().chain(left).min().unwrap_or(Duration::MAX);
         // A single outbox is entered at once, so even a run that is stopped gets recorded.
         let entered = tokio::select! {
@@ -318,7 +322,7 @@ impl<'a> Terms<'a> {
                 "the invocation has no more time"
             };
             let message =
-                format!("no connection to {} within {time:.1?}, and {why}", outbox.database);
+                format!("no connection to {} within {time:?}, and {why}", outbox.database);
             Outcome::GaveUpConnecting(transient("database_unreachable", message))
         };
         entered.map_err(gave_up)?.map_err(Outcome::NotConnected)

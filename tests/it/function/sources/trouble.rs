@@ -48,8 +48,8 @@ async fn a_wake_waits_longer_for_a_server_that_has_answered_slowly() {
         enqueue(&db, "busy", 1).await;
         let connection = proxy.trap("connect", 1, Side::Request);
         let answer_late = async {
-            connection.sprung().await;
-            tokio::time::sleep(Duration::from_millis(2_500)).await;
+            tokio::time::timeout(MINUTE, connection.sprung()).await.unwrap();
+            tokio::time::sleep(Duration::from_secs(3)).await;
             connection.go_on();
         };
         tokio::join!(relay.invoke(event, MINUTE), answer_late).0.unwrap();
