@@ -6,7 +6,10 @@ import type { Construct, IDependable } from 'constructs';
 import type { OutboxRelayProps } from './props';
 import { refusal } from './validate';
 
-/** The props with a database of this app. Each prop that you set wins over what the database says. */
+/** The host that `fromLookup` gives before the CDK has looked the database up. */
+const PLACEHOLDER_HOST = 'TESTADDRESS';
+
+/** The props with a database that this app creates, imports or looks up. Each prop that you set wins over what the database says. */
 export interface OutboxRelayDatabaseProps extends Omit<OutboxRelayProps, 'databaseHost'> {
   /**
    * Gives the host, port, resource id and network, and the secret for `migrateInDeploy`.
@@ -39,7 +42,7 @@ export function withDatabase({ database, ...props }: OutboxRelayDatabaseProps): 
     databasePort: props.databasePort ?? port,
     databaseResourceId: props.databaseResourceId ?? (sendsTokens(props) ? resourceIdOf(database) : undefined),
     migrationDatabaseHost: props.migrationDatabaseHost ?? (props.databaseHost ? hostname : undefined),
-    migrationSecretArn: props.migrationSecretArn || secret?.secretFullArn,
+    migrationSecretArn: props.migrationSecretArn || secret?.secretArn,
     secretKmsKeyArn: props.secretKmsKeyArn ?? secret?.encryptionKey?.keyArn,
   };
 }
@@ -55,6 +58,7 @@ export function connect(scope: Construct, props: OutboxRelayDatabaseProps, group
 
   const [databaseGroup] = database.connections.securityGroups;
   if (!databaseGroup) {
+    if (isPendingLookup(database)) return needed;
     throw refusal('database.securityGroups', [], 'at least one, which gets a rule for the functions', 'securityGroups: [group]');
   }
   const { port } = endpointOf(database);
@@ -94,6 +98,15 @@ function iamErrors(database: Database): string[] {
     `OutboxRelay: IAM authentication is off for ${database.node.path}. Set iamAuthentication: true there, ` +
       "which needs 300 to 1,000 MiB of spare memory on the database, or use databaseAuth: 'secret'",
   ];
+}
+
+/** The placeholder of `fromLookup` has no security group. */
+function isPendingLookup(database: Database): boolean {
+  return endpointOf(database).hostname === PLACEHOLDER_HOST;
+}
+
+export function vpcOf(database: Database): IVpc | undefined {
+  return database.vpc;
 }
 
 function endpointOf(database: Database): Endpoint {

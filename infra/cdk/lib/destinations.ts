@@ -6,6 +6,7 @@ import type { Construct } from 'constructs';
 import { checkOptions, inJson, SOURCE } from './options';
 import { exampleOf, PARAMETERS } from './parameters';
 import type { DestinationSettings, OutboxRelayProps, Target } from './props';
+import { isPlaceholder, isUnknown } from './unknown';
 import { refusal } from './validate';
 
 /** The destinations as the relay reads them, and what its role may send to. */
@@ -86,6 +87,7 @@ function permit(name: string, arn: string, target: Target, sets: Record<'queueAr
   else if (/^arn:[^:]+:sqs:/.test(arn)) queueArns.add(arn);
   else if (/^arn:[^:]+:sns:/.test(arn)) topicArns.add(arn);
   else if (/^arn:[^:]+:events:.*:event-bus(v2)?\//.test(arn)) eventBusArns.add(arn);
+  else if (isPlaceholder(arn)) return;
   else if (Token.isUnresolved(arn) || !isUrlOfOneOf(arn, queueArns)) {
     const known = Token.isUnresolved(arn) ? 'a token that queueArns, topicArns or eventBusArns lists too' : 'an ARN, or a URL whose ARN queueArns lists';
     throw refusal(`destinations.${name}`, arn, `a queue, a topic, a bus, ${known}`, '{ orders: queue }');
@@ -96,7 +98,7 @@ function permit(name: string, arn: string, target: Target, sets: Record<'queueAr
 function isUrlOfOneOf(url: string, queueArns: Set<string>): boolean {
   const [, account, name] = /^https?:\/\/[^/]+\/([^/]+)\/([^/]+)\/?$/.exec(url) ?? [];
   if (!account || !name) return false;
-  return [...queueArns].some((arn) => Token.isUnresolved(arn) || arn.endsWith(`:${account}:${name}`));
+  return [...queueArns].some((arn) => isUnknown(arn) || arn.endsWith(`:${account}:${name}`));
 }
 
 /** What the relay may write has one place, in which that of each destination lies. */
@@ -106,8 +108,9 @@ function claimCheckLocation({ destinations = {}, claimCheckLocation: given }: Ou
     const place = hasSettings(entry) ? entry.claimCheck : undefined;
     if (place === undefined) continue;
     const pattern = PARAMETERS.ClaimCheckLocation?.AllowedPattern as string;
-    const isPlace = place !== '' && (Token.isUnresolved(place) || new RegExp(pattern).test(place));
+    const isPlace = place !== '' && (isUnknown(place) || new RegExp(pattern).test(place));
     location ??= place;
+    if (isPlaceholder(place) || isPlaceholder(location)) continue;
     if (!isPlace || (place !== location && !place.startsWith(`${location}/`))) {
       const allowed = isPlace ? `${location} or below, or a claimCheckLocation that holds all` : pattern;
       throw refusal(`destinations.${name}.claimCheck`, place, allowed, exampleOf('claimCheckLocation'));

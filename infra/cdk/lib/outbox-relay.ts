@@ -6,12 +6,16 @@ import { type CfnFunction, Function, type IFunction } from 'aws-cdk-lib/aws-lamb
 import { type CfnQueue, type IQueue, Queue } from 'aws-cdk-lib/aws-sqs';
 import { Construct } from 'constructs';
 import { type Architecture, asset, FUNCTIONS, type FunctionName } from './code';
-import { connect, hasDatabase, type OutboxRelayDatabaseProps, withDatabase } from './database';
+import { connect, hasDatabase, type OutboxRelayDatabaseProps, vpcOf, withDatabase } from './database';
 import { destinations } from './destinations';
 import { include } from './include';
+import { suppressIntendedFindings } from './nag';
 import type { OutboxRelayProps } from './props';
+import { partialSecrets } from './secrets';
+import { settled } from './settle';
 import { validate } from './validate';
 import { values } from './values';
+import { warnOfKeyAliases, warnOfMissingEndpoints } from './warnings';
 
 /**
  * The relay, the purge and the admin function, with their timers, roles, log groups, alarms and dashboard: what
@@ -43,7 +47,11 @@ export class OutboxRelay extends Construct {
     super(scope, id);
     const props = hasDatabase(given) ? withDatabase(given) : given;
     validate(props, Stack.of(this));
-    const template = include(this, values(props, destinations(this, props)));
+    const parameters = values(props, destinations(this, props));
+    const resources = settled(parameters, partialSecrets(this, props));
+    const template = include(this, resources, parameters);
+    suppressIntendedFindings(template, resources, parameters);
+    warnOfKeyAliases(this, parameters);
     for (const name of FUNCTIONS) this.addCode(template, name, props);
     for (const [key, value] of Object.entries(props.tags ?? {})) Tags.of(this).add(key, value);
 
@@ -65,6 +73,8 @@ export class OutboxRelay extends Construct {
       // A group of the user's may have its rule already, and removing this construct must not revoke that.
       const needed = connect(this, given, this.securityGroupId);
       if (props.migrateInDeploy) template.getResource('Migration').node.addDependency(...needed);
+      const vpc = vpcOf(given.database);
+      if (vpc) warnOfMissingEndpoints(this, vpc, parameters);
     }
   }
 

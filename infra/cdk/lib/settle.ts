@@ -3,6 +3,14 @@ import * as template from '../template.json';
 type Json = string | number | boolean | null | Json[] | { [name: string]: Json };
 type Resource = { Condition?: string; [attribute: string]: Json | undefined };
 
+/** The value of each parameter of the template. */
+export type Values = Record<string, string | string[]>;
+
+export interface Settled {
+  readonly Parameters: Json;
+  readonly Resources: Record<string, Resource>;
+}
+
 /** Left out, as `AWS::NoValue` says. */
 const NOTHING = Symbol('AWS::NoValue');
 
@@ -10,18 +18,22 @@ const NOTHING = Symbol('AWS::NoValue');
  * The template's resources with conditions and mappings settled, since every parameter has its value at synthesis: what is
  * deployed has no branch that nobody takes. A value that only CloudFormation knows is taken for a text that is not empty.
  *
- * References to parameters stay; whoever includes it puts the values in.
+ * References to parameters stay; whoever includes it puts the values in. In a policy, those in `partialSecrets` get a pattern for
+ * the ending that their ARN lacks.
  */
-export function settled(values: Record<string, string | string[]>): { Parameters: Json; Resources: Json } {
-  const settle = new Settle(values);
+export function settled(values: Values, partialSecrets: string[]): Settled {
+  const settle = new Settle(values, partialSecrets);
   const resources = Object.entries(template.Resources as unknown as Record<string, Resource>)
     .filter(([, { Condition }]) => Condition === undefined || settle.holds(Condition))
     .map(([id, { Condition: _, ...rest }]) => [id, settle.value(rest as Json)] as const);
-  return { Parameters: template.Parameters as unknown as Json, Resources: Object.fromEntries(resources) as Json };
+  return { Parameters: template.Parameters as unknown as Json, Resources: Object.fromEntries(resources) as Settled['Resources'] };
 }
 
 class Settle {
-  constructor(private readonly values: Record<string, string | string[]>) {}
+  constructor(
+    private readonly values: Values,
+    private readonly partialSecrets: string[],
+  ) {}
 
   holds(name: string): boolean {
     return this.test((template.Conditions as unknown as Record<string, Json>)[name] as Json);
@@ -40,8 +52,13 @@ class Settle {
     const list = argument as Json[];
     if (name === 'Fn::If') return this.maybe((this.holds(list[0] as string) ? list[1] : list[2]) as Json);
     if (name === 'Fn::FindInMap') return this.find(list.map((key) => this.text(key)));
-    const entries = Object.entries(value).map(([key, item]) => [key, this.maybe(item)] as const);
+    const entries = Object.entries(value).map(([key, item]) => [key, this.maybe(key === 'Resource' ? this.granted(item) : item)] as const);
     return Object.fromEntries(entries.filter(([, item]) => item !== NOTHING)) as Json;
+  }
+
+  private granted(resource: Json): Json {
+    const isPartial = this.partialSecrets.includes((resource as Record<string, Json>).Ref as string);
+    return isPartial ? { 'Fn::Join': ['', [resource, '-??????']] } : resource;
   }
 
   private find([map, first, second]: string[]): Json {

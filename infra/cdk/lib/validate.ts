@@ -1,6 +1,7 @@
 import { type Stack, Token } from 'aws-cdk-lib';
 import { allowed, exampleOf, PARAMETERS, type Parameter, parameterOf, wordsOfBoolean } from './parameters';
 import type { OutboxRelayProps } from './props';
+import { isPlaceholder } from './unknown';
 
 /** The schedule group `PREFIX-outbox` may have 64 characters. */
 export const MAX_STACK_NAME = 57;
@@ -39,6 +40,7 @@ function check(prop: string, value: unknown, parameter: Parameter): void {
     if (parameter.Default === undefined) throw refused();
     return;
   }
+  if (isPlaceholder(value)) return;
   if (Token.isUnresolved(value)) {
     // What is deployed depends on it.
     if (parameter.AllowedValues) throw refusal(prop, value, `${allowed(parameter)}, known at synthesis`, exampleOf(prop));

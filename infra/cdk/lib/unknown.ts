@@ -1,0 +1,21 @@
+// Values that the construct can't check yet.
+
+import { Token } from 'aws-cdk-lib';
+
+/** What the CDK gives for a parameter of SSM, and for a database's resource id, before it has looked them up. */
+const PLACEHOLDER = /dummy-value-for-|\bTESTID\b/;
+
+/** The CDK runs the app with placeholders first, then looks the values up and runs it again. Refusing one would prevent the look-up. */
+export function isPlaceholder(value: unknown): boolean {
+  return typeof value === 'string' && PLACEHOLDER.test(value);
+}
+
+/** Whether the value comes later, from CloudFormation or from a look-up. */
+export function isUnknown(value: unknown): boolean {
+  return Token.isUnresolved(value) || isPlaceholder(value);
+}
+
+/** Whether the end of a text is known, as it is in `arn:${Aws.PARTITION}:sqs:eu-west-1:123456789012:orders`. */
+export function hasKnownEnd(text: string): boolean {
+  return !isPlaceholder(text) && !(Token.isUnresolved(text) && text.endsWith('}'));
+}
