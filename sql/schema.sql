@@ -8,6 +8,7 @@ DECLARE
     messages_before text := current_setting('client_min_messages');
     timeout_before  text := current_setting('lock_timeout');
     is_new          boolean := to_regprocedure('outbox.schema_version()') IS NULL;
+    found_version   integer;
 BEGIN
 
 IF current_setting('server_encoding') <> 'UTF8' THEN
@@ -15,17 +16,21 @@ IF current_setting('server_encoding') <> 'UTF8' THEN
 END IF;
 IF NOT is_new THEN
     BEGIN
-        IF outbox.schema_version() < 20 THEN
-            RAISE object_not_in_prerequisite_state USING
-                MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', outbox.schema_version()),
-                HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', outbox.schema_version());
+        found_version := outbox.schema_version();
+        IF found_version >= 21 THEN
+            RETURN;
         END IF;
-        RETURN;
     EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
-        IF outbox.installed_version() <> 20 THEN
+        found_version := outbox.installed_version();
+        IF found_version > 21 THEN
             RAISE;
         END IF;
     END;
+    IF found_version < 21 THEN
+        RAISE object_not_in_prerequisite_state USING
+            MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', found_version),
+            HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', found_version);
+    END IF;
 ELSIF to_regclass('outbox.message') IS NOT NULL THEN
     RAISE duplicate_table USING MESSAGE = 'the table outbox.message exists, but not the function outbox.schema_version()',
         HINT = 'Use another schema. Or, if this is an outbox of version N, run: '
@@ -475,7 +480,7 @@ END IF;
 --
 -- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
 
-CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 20;
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 21;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 
 CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text

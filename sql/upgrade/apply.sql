@@ -1,4 +1,4 @@
--- Part of ../upgrade.sql: applies the migration that the psql variable `migration` names, unless it has been applied.
+-- Part of to_20.sql: applies the migration that the psql variable `migration` names, unless it has been applied.
 SELECT outbox.schema_version() < substring(:'migration', '[0-9]+')::integer AS is_pending,
        format('../migrations/%s.sql', :'migration') AS file \gset
 \if :is_pending

@@ -2,7 +2,9 @@
 //!
 //! The original is `acme`, and the other one is `sandbox`. The original's tables are locked, so even a read of them fails a test.
 
-use outbox_store::{SCHEMA_VERSION, Schema, install_sql, migrate, upgrade_sql};
+use outbox_store::{
+    Repairs, SCHEMA_VERSION, Schema, install_sql, lacking_in, migrate, upgrade_sql,
+};
 use outbox_tests::{Database, Process};
 use saphyr::{LoadableYamlNode, Yaml};
 use tokio_postgres::Client;
@@ -10,7 +12,7 @@ use tokio_postgres::Client;
 use crate::cli::command;
 use crate::pages::page;
 use crate::roles::connect_as;
-use crate::upgrade::{dump, run_psql};
+use crate::upgrade::{Tool, dump, run_psql};
 
 const RENAME: &str = "ALTER SCHEMA acme RENAME TO sandbox;";
 
@@ -200,7 +202,8 @@ async fn a_renamed_schema_of_a_later_version_is_left_to_the_newer_program() {
 
 #[tokio::test]
 async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
-    for (version, by_program) in [(8, false), (15, false), (15, true), (19, false)] {
+    let releases = [(8, false), (15, false), (15, true), (19, false), (20, false), (20, true)];
+    for (version, by_program) in releases {
         let db = Database::empty().await;
         let old = upgrade_sql(&Schema::new("acme").unwrap(), 0, version);
         for sql in [&old, "SELECT acme.enqueue('orders', 't', repeat('p', 3000))", RENAME, &old] {
@@ -216,6 +219,36 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
         assert_eq!(db.value::<i32>("SELECT length(payload) FROM sandbox.message").await, 3000);
         assert_names_only_itself(&db).await;
     }
+}
+
+/// The migration replaces the old name in the functions that it doesn't change, whatever characters the two names have.
+#[tokio::test]
+async fn the_upgrade_of_a_renamed_schema_changes_only_the_outboxs_functions() {
+    let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+    let db = Database::empty().await;
+    for (old, new) in [("outbox", "my_outbox"), ("m", r#"é \1 "&.(%"#), (r#"é \2 "[.*%"#, "outbox")] {
+        let [old_schema, new_schema] = [old, new].map(|name| Schema::new(name).unwrap());
+        let (old, new) = (quoted(old), quoted(new));
+        db.run(&upgrade_sql(&old_schema, 0, 20)).await;
+        db.run(&format!(
+            "CREATE FUNCTION {old}.mine() RETURNS text LANGUAGE sql AS $$ SELECT '{old}.message' $$;
+             ALTER SCHEMA {old} RENAME TO {new}"
+        ))
+        .await;
+        db.run(&upgrade_sql(&new_schema, 20, SCHEMA_VERSION)).await;
+        let repairs = lacking_in(&db.client, &new_schema).await.unwrap();
+        assert_eq!(repairs, Repairs::default(), "{old} to {new}");
+        assert_eq!(db.value::<String>(&format!("SELECT {new}.mine()")).await, old + ".message");
+    }
+}
+
+#[tokio::test]
+async fn psql_upgrades_a_schema_that_was_renamed_at_version_20() {
+    let db = Database::empty().await;
+    db.run(&upgrade_sql(&Schema::new("acme").unwrap(), 0, 20)).await;
+    db.run("ALTER SCHEMA acme RENAME TO outbox").await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+    assert_eq!(lacking_in(&db.client, &Schema::default()).await.unwrap(), Repairs::default());
 }
 
 fn sandbox() -> Schema {

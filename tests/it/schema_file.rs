@@ -1,5 +1,7 @@
 //! The install file, the migrations and the expected catalog all describe the same schema.
 
+use std::process::Command;
+
 use outbox_store::{SCHEMA_VERSION, Schema, install_sql, migrations};
 use outbox_tests::{Database, Process};
 use serde_json::Value;
@@ -9,17 +11,17 @@ use crate::pages::page;
 use crate::upgrade::{at_version, client_program};
 
 /// The last migration of a release, and a checksum of all up to it.
-const RELEASED: (usize, &str) = (19, "610dd5d242d08e811b816982bcde3118");
+const RELEASED: (usize, &str) = (20, "838d0dc2d30e32250ec99215396eb23b");
 
 #[test]
 fn the_copies_of_the_source_files_are_current() {
     let newest = migrations(&Schema::default()).pop().unwrap().name;
     for path in ["sql/schema.sql".to_owned(), format!("sql/migrations/{newest}.sql")] {
-        for part in page(&path).split("\n-- begin ").skip(1) {
-            let (source, rest) = part.split_once('\n').unwrap();
-            let is_current = rest.starts_with(&format!("{}-- end {source}\n", page(source)));
-            assert!(is_current, "{path} has an old copy of {source}: run `make schema`");
-        }
+        let mut copy = Command::new("awk");
+        copy.args(["-f", "tools/schema/copy.awk", &path]);
+        let fresh = copy.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().unwrap();
+        assert!(fresh.status.success(), "{}", String::from_utf8_lossy(&fresh.stderr));
+        assert!(fresh.stdout == page(&path).as_bytes(), "{path} has an old copy: run `make schema`");
     }
 }
 

@@ -51,12 +51,15 @@ impl Tool {
 
 #[test]
 fn the_psql_script_names_every_migration_after_version_8() {
-    let script = include_str!("../../sql/upgrade.sql");
+    let script = concat!(
+        include_str!("../../sql/upgrade/to_20.sql"),
+        include_str!("../../sql/upgrade.sql")
+    );
     let names = migrations(&Schema::default()).into_iter().skip(8).map(|file| file.name);
     let places: Vec<_> = names.map(|name| script.find(name).expect(name)).collect();
     assert!(places.is_sorted());
     let n_lines = |start: &str| script.matches(start).count();
-    assert_eq!(n_lines("\\ir upgrade/apply") + n_lines("\\ir migrations/"), places.len());
+    assert_eq!(n_lines("\\ir apply") + n_lines("migrations/V"), places.len());
 }
 
 /// An empty outbox of that schema version.

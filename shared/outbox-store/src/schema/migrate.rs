@@ -12,8 +12,8 @@ use crate::schema::installed::version;
 use crate::schema::name::Schema;
 use crate::schema::repair::{self, Repairs};
 use crate::schema::script::{
-    FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, PREPARE_SUBSCRIBER, USE_OWN_PAYLOADS,
-    install_sql, upgrade_sql,
+    FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, NEEDS_INDEX, PREPARE_SUBSCRIBER,
+    USE_OWN_PAYLOADS, install_sql, upgrade_sql,
 };
 
 /// Keeps two programs from migrating at once. The number is arbitrary.
@@ -119,9 +119,11 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
 
 /// Applies one migration. An index that it needs is built first, without blocking producers.
 async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), tokio_postgres::Error> {
-    let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
-    for row in client.query(&statements, &[]).await? {
-        client.batch_execute(row.get("statement")).await?;
+    if number == NEEDS_INDEX {
+        let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
+        for row in client.query(&statements, &[]).await? {
+            client.batch_execute(row.get("statement")).await?;
+        }
     }
     if number == MOVES_PAYLOADS {
         client.batch_execute(&schema.render(USE_OWN_PAYLOADS)).await?;

@@ -5,7 +5,7 @@
 use thiserror::Error;
 
 /// The number of the latest migration.
-pub const SCHEMA_VERSION: i32 = 20;
+pub const SCHEMA_VERSION: i32 = 21;
 
 /// The schema that holds the outbox; `outbox` unless configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

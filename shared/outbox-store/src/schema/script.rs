@@ -38,6 +38,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V18__producers"),
     migration!("V19__replay_and_erase"),
     migration!("V20__release_0_4"),
+    migration!("V21__release_0_5"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.
@@ -47,7 +48,7 @@ const FIRST_SELF_CONTAINED: i32 = 16;
 const SUBSCRIBER_WAITS_AT: i32 = 15;
 
 /// This migration needs an index that is built beforehand.
-const NEEDS_INDEX: i32 = 12;
+pub(crate) const NEEDS_INDEX: i32 = 12;
 
 /// This migration needs `USE_OWN_PAYLOADS` beforehand.
 pub(crate) const MOVES_PAYLOADS: i32 = 16;
