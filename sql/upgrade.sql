@@ -19,6 +19,8 @@ BEGIN
 END
 $start$;
 
+\ir upgrade/check.sql
+
 -- From version 20 on, schema_version() fails in a schema that was renamed or copied, until a migration has repaired it.
 SELECT to_regprocedure('outbox.installed_version()') IS NULL AS is_before_20 \gset
 \if :is_before_20

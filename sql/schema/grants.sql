@@ -80,6 +80,7 @@ GRANT SELECT, DELETE ON outbox.message, outbox.inbox TO outbox_admin;
 GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.message_with_payload,
                 outbox.payload, outbox.replay
     TO outbox_admin;
+GRANT SELECT ON outbox.wake, outbox.identity, outbox.place TO outbox_admin; -- Even a dump of the schema alone needs every table.
 GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until,
               claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
     ON outbox.message TO outbox_admin;

@@ -16,12 +16,13 @@ const RELEASED: (usize, &str) = (20, "838d0dc2d30e32250ec99215396eb23b");
 #[test]
 fn the_copies_of_the_source_files_are_current() {
     let newest = migrations(&Schema::default()).pop().unwrap().name;
-    for path in ["sql/schema.sql".to_owned(), format!("sql/migrations/{newest}.sql")] {
+    for path in ["sql/schema.sql", "sql/upgrade/check.sql", &format!("sql/migrations/{newest}.sql")]
+    {
         let mut copy = Command::new("awk");
-        copy.args(["-f", "tools/schema/copy.awk", &path]);
+        copy.args(["-f", "tools/schema/copy.awk", path]);
         let fresh = copy.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().unwrap();
         assert!(fresh.status.success(), "{}", String::from_utf8_lossy(&fresh.stderr));
-        assert!(fresh.stdout == page(&path).as_bytes(), "{path} has an old copy: run `make schema`");
+        assert!(fresh.stdout == page(path).as_bytes(), "{path} has an old copy: run `make schema`");
     }
 }
 

@@ -51,10 +51,8 @@ impl Tool {
 
 #[test]
 fn the_psql_script_names_every_migration_after_version_8() {
-    let script = concat!(
-        include_str!("../../sql/upgrade/to_20.sql"),
-        include_str!("../../sql/upgrade.sql")
-    );
+    let script =
+        concat!(include_str!("../../sql/upgrade/to_20.sql"), include_str!("../../sql/upgrade.sql"));
     let names = migrations(&Schema::default()).into_iter().skip(8).map(|file| file.name);
     let places: Vec<_> = names.map(|name| script.find(name).expect(name)).collect();
     assert!(places.is_sorted());

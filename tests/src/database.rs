@@ -37,6 +37,15 @@ impl Database {
         Self::with("").await
     }
 
+    /// A database without an outbox, as `tests/lived_in.sql` sets it up. [`Self::url_of`] gives its logins.
+    pub async fn lived_in() -> Self {
+        let db = Self::empty().await;
+        let logins = ["owner", "backup", "app", "relay", "operator"].map(|it| db.login_of(it));
+        db.logins.lock().unwrap_or_else(PoisonError::into_inner).extend(logins);
+        db.run(include_str!("../lived_in.sql")).await;
+        db
+    }
+
     /// A database made with these options of CREATE DATABASE.
     pub async fn with(options: &str) -> Self {
         Self::create(&connect(&server()).await, options).await
@@ -78,8 +87,22 @@ impl Database {
         let sql = format!("CREATE ROLE {login} LOGIN PASSWORD 'secret' IN ROLE {role}");
         self.client.batch_execute(&sql).await.unwrap();
         self.logins.lock().unwrap_or_else(PoisonError::into_inner).push(login.clone());
+        self.url_with(&login)
+    }
+
+    /// The name of a login of [`Self::lived_in`]: `owner`, `backup`, `app`, `relay` or `operator`.
+    pub fn login_of(&self, job: &str) -> String {
+        format!("{}_{job}", self.name)
+    }
+
+    /// Its URL for that login.
+    pub fn url_of(&self, job: &str) -> String {
+        self.url_with(&self.login_of(job))
+    }
+
+    fn url_with(&self, login: &str) -> String {
         let mut url = url::Url::parse(&self.url()).unwrap();
-        url.set_username(&login).unwrap();
+        url.set_username(login).unwrap();
         url.set_password(Some("secret")).unwrap();
         url.into()
     }

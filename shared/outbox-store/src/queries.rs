@@ -293,7 +293,7 @@ queries! {
         installed_version() -> [version];
         ids_behind() -> [table_name, statement];
         catalog(TEXT) -> [object];
-        hidden_rows(TEXT) -> [table_name, role_name, is_login, is_owner, statement];
+        hidden_rows(TEXT, TEXT_ARRAY) -> [table_name, role_name, is_login, is_owner, statement];
     }
     "." {
         schema_version() -> [version];

@@ -100,9 +100,6 @@ fn setting(name: &str, value: &str) -> Option<Finding> {
         }
         ("autovacuum", "off") => ("on", "the message table keeps growing and claims get slower"),
         ("track_counts", "off") => ("on", "autovacuum does not know what to vacuum"),
-        ("default_transaction_isolation", isolation) if isolation != "read committed" => {
-            ("read committed", "concurrent claims fail with 40001")
-        }
         _ => return None,
     };
     let mend = match name {
@@ -165,7 +162,6 @@ mod tests {
             ("setting", "synchronous_commit", "off", Problem, "synchronous_commit = 'on'"),
             ("setting", "synchronous_commit", "local", Ok, "setting"),
             ("setting", "track_counts", "off", Problem, "ALTER SYSTEM"),
-            ("setting", "default_transaction_isolation", "read committed", Ok, "setting"),
             ("cache", "message_id_seq", "100", Problem, "CACHE 1`"),
             ("shut_out", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
             ("tls", "TLSv1.3", "AES", Ok, "TLSv1.3"),

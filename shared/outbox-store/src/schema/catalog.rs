@@ -6,6 +6,7 @@ mod comments;
 mod cure;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use serde::Deserialize;
 use tokio_postgres::Row;
@@ -16,6 +17,12 @@ use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::store::Store;
 
 const EXPECTED: &str = include_str!("catalog/expected.ndjson");
+
+/// The outbox's tables. Others in its schema belong to the application.
+pub(crate) static TABLES: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let tables = EXPECTED.lines().map(read).filter(|object| object.kind == Kind::Table);
+    tables.map(|table| table.name).collect()
+});
 
 /// One way in which the database differs from a new install.
 #[doc(hidden)]
@@ -111,7 +118,6 @@ impl Store {
 
 /// The differences that the rows of `catalog.sql` show, in the order in which to repair them.
 pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
-    let read = |json: &str| serde_json::from_str::<Object>(json).expect("catalog.sql wrote it");
     let key = |object: &Object| (object.kind, comparable(&object.name, schema));
     let found = rows.iter().map(|row| read(row.get("object")));
     let mut found: BTreeMap<_, _> = found.map(|object| (key(&object), object)).collect();
@@ -142,6 +148,10 @@ pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
     let grants = found.values().filter(|object| object.kind == Kind::Grant).filter(is_on_ours);
     differences.extend(cure::extra_grants(&grants.collect::<Vec<_>>()));
     differences
+}
+
+fn read(json: &str) -> Object {
+    serde_json::from_str(json).expect("catalog.sql wrote it")
 }
 
 impl Object {

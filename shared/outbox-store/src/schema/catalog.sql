@@ -63,7 +63,9 @@ WITH place AS (
     FROM place
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relkind = 'S' AND c.relname = 'late_below'
     UNION ALL
-    SELECT 5, 'constraint', k.conname::text, r.name, pg_get_constraintdef(k.oid), NULL, NULL, NULL, NULL
+    -- Postgres gives a primary key another name if an index of the application has the usual one.
+    SELECT 5, 'constraint', CASE k.contype WHEN 'p' THEN r.name || '_pkey' ELSE k.conname::text END, r.name,
+           pg_get_constraintdef(k.oid), NULL, NULL, NULL, NULL
     FROM relations AS r
     JOIN pg_catalog.pg_constraint AS k ON k.conrelid = r.oid AND k.contype IN ('p', 'c')
     UNION ALL

@@ -3,6 +3,7 @@
 use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::schema::catalog::TABLES;
 use crate::store::Store;
 
 /// A table of which a role may not see every row.
@@ -29,7 +30,8 @@ impl Store {
     #[doc(hidden)]
     pub async fn hidden_rows(&self) -> Result<Vec<HiddenRows>, Error> {
         let schema = self.schema.name();
-        let rows = self.query(include_str!("hidden_rows.sql"), &[(&schema, Type::TEXT)]).await?;
+        let params = [(&schema as _, Type::TEXT), (&*TABLES as _, Type::TEXT_ARRAY)];
+        let rows = self.query(include_str!("hidden_rows.sql"), &params).await?;
         let hidden = rows.iter().map(|row| HiddenRows {
             table: row.get("table_name"),
             role: row.get("role_name"),

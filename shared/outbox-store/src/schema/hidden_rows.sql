@@ -1,7 +1,8 @@
 -- outbox.hidden_rows
 -- Find the tables whose row security may hide rows from this login, from outbox_relay or outbox_admin, or from their owner.
 -- Reads catalogs only, and works where there is no outbox too.
---   $1 text  name of the outbox's schema
+--   $1 text    name of the outbox's schema
+--   $2 text[]  the outbox's tables
 -- Returns the table and the role; whether that is the login, and whether it is the owner; and the statement that shows it all rows.
 -- A role sees all rows if each command that it may run has a permissive policy USING (true), and no restrictive one with a condition.
 -- A shared role is judged by the logins that use it here, if it has any, because policies and BYPASSRLS may have been given to those.
@@ -9,7 +10,7 @@ WITH secured AS MATERIALIZED (
     SELECT c.oid, c.relname, c.relnamespace, c.relowner, c.relforcerowsecurity, format('%I.%I', n.nspname, c.relname) AS place
     FROM pg_catalog.pg_namespace AS n
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = n.oid
-    WHERE n.nspname = $1::text AND c.relrowsecurity AND c.relname IN ('message', 'destination', 'inbox', 'audit', 'run', 'wake')
+    WHERE n.nspname = $1::text AND c.relrowsecurity AND c.relname = ANY ($2::text[])
 ), judged AS (
     SELECT t.oid, judged.oid AS role_oid, judged.rolname, acting.oid AS acting_oid,
            acting.rolsuper OR acting.rolbypassrls OR NOT t.relforcerowsecurity AND pg_has_role(acting.oid, t.relowner, 'USAGE') AS is_exempt

@@ -9,11 +9,11 @@ use tokio_postgres::error::SqlState;
 
 use crate::error::Error;
 use crate::schema::installed::version;
-use crate::schema::name::Schema;
+use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::schema::repair::{self, Repairs};
 use crate::schema::script::{
-    FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, NEEDS_INDEX, PREPARE_SUBSCRIBER,
-    USE_OWN_PAYLOADS, install_sql, upgrade_sql,
+    CHECK_NAMES, FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, NEEDS_INDEX,
+    PREPARE_SUBSCRIBER, USE_OWN_PAYLOADS, install_sql, upgrade_sql,
 };
 
 /// Keeps two programs from migrating at once. The number is arbitrary.
@@ -99,7 +99,9 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
             installed => installed.migration_err("error installing the outbox", None)?,
         }
         done.applied = pending(0).map(|(_, name)| name.to_owned()).collect();
-    } else {
+    } else if found < SCHEMA_VERSION {
+        let checked = client.batch_execute(&schema.render(CHECK_NAMES)).await;
+        checked.migration_err("cannot upgrade the outbox", None)?;
         for (number, name) in pending(found) {
             let applied = apply(client, schema, number).await;
             applied.migration_err(&format!("error applying migration {name}"), None)?;
@@ -111,7 +113,7 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
             }
             done.applied.push(name.to_owned());
         }
-        done.finished = !done.applied.is_empty();
+        done.finished = true;
     }
     done.repaired = repair::repair(client, schema).await?;
     Ok(done)

@@ -53,6 +53,7 @@ pub(crate) const NEEDS_INDEX: i32 = 12;
 /// This migration needs `USE_OWN_PAYLOADS` beforehand.
 pub(crate) const MOVES_PAYLOADS: i32 = 16;
 
+pub(crate) const CHECK_NAMES: &str = sql!("upgrade/check");
 pub(crate) const USE_OWN_PAYLOADS: &str = sql!("upgrade/own_payloads");
 pub(crate) const LOCK_TABLES: &str = sql!("upgrade/lock");
 pub(crate) const RESTORE_LATE_BELOW: &str = sql!("upgrade/late_below");
@@ -97,6 +98,9 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
     }
     let mut steps: Vec<_> =
         pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
+    if from < to && to == SCHEMA_VERSION {
+        steps.insert(0, schema.render(CHECK_NAMES));
+    }
     if from <= SUBSCRIBER_WAITS_AT && to == SCHEMA_VERSION {
         let is_waiting = format!("outbox.schema_version() = {SUBSCRIBER_WAITS_AT}");
         steps.push(schema.render(&format!("IF {is_waiting} THEN\n{PREPARE_SUBSCRIBER}END IF;\n")));

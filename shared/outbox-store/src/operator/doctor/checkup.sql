@@ -15,8 +15,7 @@ WITH place AS (
 )
 SELECT 'setting' AS aspect, s.name, s.setting AS value
 FROM pg_catalog.pg_settings AS s
-WHERE s.name IN ('synchronous_commit', 'autovacuum', 'track_counts',
-                 'default_transaction_isolation')
+WHERE s.name IN ('synchronous_commit', 'autovacuum', 'track_counts')
 UNION ALL
 SELECT 'trigger', t.tgname::text, 'enabled'
 FROM place

@@ -1,0 +1,52 @@
+-- Stops before anything changes if an object of the application has a name that the outbox is about to use. Some would be replaced or
+-- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
+DECLARE
+    own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
+    prepared_until integer;
+    obstacles      text;
+BEGIN
+    -- A logical subscriber gets tables and columns ahead of its version, from migration 16 and from subscriber.sql.
+    SELECT coalesce(max(CASE a.attname WHEN 'moved_by' THEN 19 ELSE 999 END), 0) INTO prepared_until
+    FROM pg_catalog.pg_attribute AS a
+    WHERE found_version >= 15
+      AND (a.attrelid, a.attname) IN ((to_regclass('outbox.relay_bookmark'), 'moved_by'), (to_regclass('outbox.identity'), 'unsure_ids'));
+
+    -- The kind `table` includes views and domains, and `index` includes sequences. Only the first has a type of the same name.
+    WITH coming AS (
+        SELECT entry ->> 1 AS kind, name::name, to_regclass(own_schema::regnamespace || '.' || split_part(name, '.', 1)) AS relation,
+               split_part(name, '.', 2)::name AS part
+        FROM jsonb_array_elements(own_names) AS entry
+        CROSS JOIN CAST(entry ->> 0 AS integer) AS since
+        CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
+        WHERE (found_version = 0 OR since > greatest(found_version, 8))
+          AND NOT (entry ->> 1 = 'column' AND since <= prepared_until OR entry ->> 1 = 'table' AND since <= least(prepared_until, 20))
+    ), taken (catalog, id, column_number) AS (
+        SELECT 'pg_catalog.pg_class'::regclass::oid, relation::oid, 0 FROM coming WHERE kind IN ('table', 'index') AND relation IS NOT NULL
+        UNION
+        SELECT t.tableoid, t.oid, 0
+        FROM coming JOIN pg_catalog.pg_type AS t ON (t.typnamespace, t.typname, t.typrelid, 'table') = (own_schema, name, 0, kind)
+        UNION
+        SELECT f.tableoid, f.oid, 0
+        FROM coming JOIN pg_catalog.pg_proc AS f ON (f.pronamespace, f.proname, 'function') = (own_schema, name, kind)
+        UNION
+        SELECT t.tableoid, t.oid, 0
+        FROM coming JOIN pg_catalog.pg_trigger AS t ON (t.tgrelid, t.tgname, 'trigger') = (relation, part, kind)
+        UNION
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
+        UNION
+        -- Migration 16 drops this table, in which earlier releases kept their history.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, 0
+        FROM pg_catalog.pg_attribute AS a
+        WHERE found_version BETWEEN 1 AND 15 AND a.attrelid = to_regclass('outbox.migration_history') AND a.attnum > 0
+          AND NOT a.attisdropped AND a.attname NOT IN ('version', 'name', 'applied_on', 'checksum')
+    )
+    SELECT string_agg(described, ', ' ORDER BY described) INTO obstacles
+    FROM taken CROSS JOIN pg_describe_object(catalog, id, column_number) AS described;
+
+    IF obstacles IS NOT NULL THEN
+        RAISE duplicate_object USING MESSAGE = 'the outbox needs the names of these objects, so it has changed nothing: ' || obstacles,
+            HINT = CASE WHEN found_version = 0 THEN 'Give the outbox a schema of its own with OUTBOX_SCHEMA, or rename them.'
+                        ELSE 'Rename them or move them to another schema, and migrate again.' END;
+    END IF;
+END;
