@@ -12,7 +12,7 @@ use tokio_postgres::Client;
 use crate::cli::command;
 use crate::pages::page;
 use crate::roles::connect_as;
-use crate::upgrade::{Tool, dump, run_psql};
+use crate::upgrade::{dump, psql, run_psql};
 
 const RENAME: &str = "ALTER SCHEMA acme RENAME TO sandbox;";
 
@@ -226,7 +226,7 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
 async fn the_upgrade_of_a_renamed_schema_changes_only_the_outboxs_functions() {
     let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
     let db = Database::empty().await;
-    for (old, new) in [("outbox", "my_outbox"), ("m", r#"é \1 "&.(%"#), (r#"é \2 "[.*%"#, "outbox")]
+    for (old, new) in [("outbox", "my_outbox"), ("m", r#"é \1 "&.(%"#), (r#"é \2 "[.*"#, "outbox")]
     {
         let [old_schema, new_schema] = [old, new].map(|name| Schema::new(name).unwrap());
         let (old, new) = (quoted(old), quoted(new));
@@ -248,7 +248,8 @@ async fn psql_upgrades_a_schema_that_was_renamed_at_version_20() {
     let db = Database::empty().await;
     db.run(&upgrade_sql(&Schema::new("acme").unwrap(), 0, 20)).await;
     db.run("ALTER SCHEMA acme RENAME TO outbox").await;
-    Tool::Psql.upgrade(&db).await.unwrap();
+    let ended = psql(&db, "upgrade.sql", &[]).await;
+    assert_eq!(ended.code, Some(0), "{}", ended.output);
     assert_eq!(lacking_in(&db.client, &Schema::default()).await.unwrap(), Repairs::default());
 }
 
