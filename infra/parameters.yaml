@@ -207,6 +207,7 @@ Groups:
             detail            = optional(string)
             type_attribute    = optional(string)
             subject_from      = optional(string)
+            binary_headers    = optional(list(string))
             claim_check       = optional(string)
             claim_check_above = optional(number)
           }))
@@ -236,6 +237,8 @@ Groups:
             Message: detail needs an event bus, and must be wrapped, payload or payload_with_id.
           - Condition: 'alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.type_attribute != null])'
             Message: type_attribute needs a queue or a topic.
+          - Condition: 'alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.binary_headers != null])'
+            Message: binary_headers needs a queue or a topic.
           - Condition: |-
               alltrue([
                 for it in var.destinations :
@@ -248,6 +251,7 @@ Groups:
                 for name in concat(
                   [for it in var.destinations : it.type_attribute if it.type_attribute != null],
                   [for it in var.destinations : trimprefix(it.subject_from, "header:") if it.subject_from != null],
+                  flatten([for it in var.destinations : it.binary_headers if it.binary_headers != null]),
                   ) : alltrue([
                     length(name) <= 256,
                     can(regex("^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$", replace(name, "{source}", "SOURCE"))),
@@ -256,7 +260,7 @@ Groups:
                     !contains(["outbox_source", "content_transfer_encoding", "ExtendedPayloadSize", "SQSLargePayloadSize"], name),
                 ])
               ])
-            Message: The name in type_attribute or subject_from must be an attribute name that AWS allows and the relay doesn't use, such as eventType.
+            Message: A name in type_attribute, subject_from or binary_headers must be an attribute name that AWS allows and the relay doesn't use, such as eventType.
           - Condition: |-
               alltrue([
                 for it in var.destinations :

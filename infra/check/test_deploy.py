@@ -75,7 +75,7 @@ class Deploy(unittest.TestCase):
         for case in json.loads((INFRA / "check/destination-options.json").read_bytes()):
             option, destination = case["option"], case["destination"]
             accepted += [destination | {option: value} for value in case["accepted"]]
-            for value in [*case["refused"], 0, []]:
+            for value in [*case["refused"], 0, [[]]]:
                 with self.subTest(value=value), self.assertRaisesRegex(Error, f"^destination 'a': {option} "):
                     grants({"Destinations": json.dumps({"a": destination | {option: value}})}, None)
         self.config.write_text(filled(dict(enumerate(accepted))))

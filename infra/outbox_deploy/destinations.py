@@ -11,7 +11,7 @@ from .common import Error, check_names
 # The fields of Given in shared/outbox/src/destinations/given.rs. Any other key stops the relay from starting.
 DESTINATION_KEYS = [
     "target", "max_bytes", "fair", "envelope", "source", "detail_type", "claim_check", "claim_check_above", "batch_groups", "max_age",
-    "on_dead", "detail", "type_attribute", "subject_from", "ordered_groups",
+    "on_dead", "detail", "type_attribute", "subject_from", "ordered_groups", "binary_headers",
 ]
 CHOICES = {"on_dead": ["continue", "hold"], "envelope": ["raw", "cloudevents"]}
 MAX_AGE = re.compile(r"([1-9][0-9]*[smhd] ?)+")
@@ -116,6 +116,11 @@ def shape_problem(destination: dict[str, Any], arn: str) -> str | None:
         kind, _, header = str(subject).partition(":")
         if subject != "type" and not (kind == "header" and is_attribute_name(header)):
             return f"subject_from must be type or header:NAME, not {subject!r}. NAME is {allowed_name}"
+    if (headers := destination.get("binary_headers")) is not None:
+        if service == "events":
+            return "binary_headers needs a queue or a topic"
+        if not isinstance(headers, list) or not all(map(is_attribute_name, headers)):
+            return f'binary_headers must be a list such as ["_datadog"], not {headers!r}. Each item is {allowed_name}'
     return None
 
 

@@ -331,6 +331,7 @@ variable "destinations" {
     detail            = optional(string)
     type_attribute    = optional(string)
     subject_from      = optional(string)
+    binary_headers    = optional(list(string))
     claim_check       = optional(string)
     claim_check_above = optional(number)
   }))
@@ -377,6 +378,11 @@ variable "destinations" {
   }
 
   validation {
+    condition     = alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.binary_headers != null])
+    error_message = "binary_headers needs a queue or a topic."
+  }
+
+  validation {
     condition = alltrue([
       for it in var.destinations :
       can(regex("^arn:[^:]+:sns:", it.target)) && (it.subject_from == "type" || startswith(it.subject_from, "header:"))
@@ -390,6 +396,7 @@ variable "destinations" {
       for name in concat(
         [for it in var.destinations : it.type_attribute if it.type_attribute != null],
         [for it in var.destinations : trimprefix(it.subject_from, "header:") if it.subject_from != null],
+        flatten([for it in var.destinations : it.binary_headers if it.binary_headers != null]),
         ) : alltrue([
           length(name) <= 256,
           can(regex("^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$", replace(name, "{source}", "SOURCE"))),
@@ -398,7 +405,7 @@ variable "destinations" {
           !contains(["outbox_source", "content_transfer_encoding", "ExtendedPayloadSize", "SQSLargePayloadSize"], name),
       ])
     ])
-    error_message = "The name in type_attribute or subject_from must be an attribute name that AWS allows and the relay doesn't use, such as eventType."
+    error_message = "A name in type_attribute, subject_from or binary_headers must be an attribute name that AWS allows and the relay doesn't use, such as eventType."
   }
 
   validation {

@@ -35,17 +35,21 @@ export function checkOptions(name: string, settings: DestinationSettings, { kind
   const refuse = (option: keyof DestinationSettings, allowed: string, example: string): never => {
     throw refusal(`destinations.${name}.${option}`, settings[option], allowed, example);
   };
-  const { maxAge, detail, typeAttribute, subjectFrom, orderedGroups, fair, onDead } = settings;
+  const { maxAge, detail, typeAttribute, subjectFrom, binaryHeaders, orderedGroups, fair, onDead } = settings;
 
   if (detail !== undefined && kind !== 'bus') refuse('detail', 'only for an event bus', 'target: bus');
   if (typeAttribute !== undefined && kind === 'bus') refuse('typeAttribute', 'only for a queue or topic', 'target: topic');
   if (subjectFrom !== undefined && kind !== 'topic') refuse('subjectFrom', 'only for a topic', 'target: topic');
+  if (binaryHeaders !== undefined && kind === 'bus') refuse('binaryHeaders', 'only for a queue or topic', 'target: topic');
 
   if (isKnown(maxAge) && !MAX_AGE.test(maxAge)) refuse('maxAge', 'a duration in s, m, h or d', "'10m'");
   if (isKnown(detail) && !DETAILS.includes(detail)) refuse('detail', DETAILS.join(', '), "'payload'");
   if (isKnown(typeAttribute) && !isAttributeName(typeAttribute)) refuse('typeAttribute', ALLOWED_NAME, "'eventType'");
   if (isKnown(subjectFrom) && !isSubjectSource(subjectFrom)) {
     refuse('subjectFrom', `type, or header:NAME with ${ALLOWED_NAME}`, "'header:subject'");
+  }
+  if (binaryHeaders?.some((header) => isKnown(header) && !isAttributeName(header))) {
+    refuse('binaryHeaders', `a list, each item ${ALLOWED_NAME}`, "['_datadog']");
   }
   if (orderedGroups === false && (!fair || kind === 'bus' || isFifo || onDead === 'hold')) {
     refuse('orderedGroups', "false only with fair, on a standard queue or topic, and without onDead 'hold'", 'fair: true');
@@ -76,6 +80,7 @@ export function inJson(settings: DestinationSettings): Record<string, unknown> {
     detail: settings.detail,
     type_attribute: settings.typeAttribute,
     subject_from: settings.subjectFrom,
+    binary_headers: settings.binaryHeaders,
     claim_check: settings.claimCheck,
     claim_check_above: settings.claimCheckAbove,
     on_dead: settings.onDead,

@@ -25,6 +25,8 @@ export interface DestinationSettings {
   readonly typeAttribute?: string;
   /** For a topic, where the subject comes from: the message type or a header. */
   readonly subjectFrom?: 'type' | `header:${string}`;
+  /** For a queue or topic, the headers to send with the type `Binary`, such as `_datadog`. A topic's filters can't read JSON in a `String`. */
+  readonly binaryHeaders?: readonly string[];
   /** Where the bodies of large messages go, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end. */
   readonly claimCheck?: string;
   /** Most bytes of a message that is sent whole; by default maxBytes. */

@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use outbox::{Entry, Failure, Outcome};
+use outbox::{Attribute, Entry, Failure, Outcome};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
@@ -96,7 +96,7 @@ fn without(text: &str, request: &[Entry]) -> String {
 fn secrets(entry: &Entry) -> impl Iterator<Item = &str> {
     let headers = entry.attributes.iter().filter(|it| !OWN_ATTRIBUTES.contains(&it.name.as_str()));
     let payload = [entry.message.payload.as_str()].into_iter().chain(entry.envelope.as_deref());
-    headers.map(|header| header.value.as_str()).chain(payload)
+    headers.map(Attribute::text).chain(payload)
 }
 
 /// Where each stretch of a text stands.

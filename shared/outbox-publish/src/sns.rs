@@ -4,6 +4,7 @@ use aws_sdk_sns::Client;
 use aws_sdk_sns::config::{Config, Region};
 use aws_sdk_sns::error::BuildError;
 use aws_sdk_sns::operation::RequestId;
+use aws_sdk_sns::primitives::Blob;
 use aws_sdk_sns::types::{MessageAttributeValue, PublishBatchRequestEntry};
 use outbox::{Attribute, Entry, Outcome, Target};
 
@@ -61,9 +62,11 @@ fn wire_entry(
 }
 
 fn wire_attribute(attribute: &Attribute) -> Result<(String, MessageAttributeValue), BuildError> {
-    let value = MessageAttributeValue::builder()
-        .data_type(attribute.data_type.as_str())
-        .string_value(&attribute.value)
-        .build()?;
-    Ok((attribute.name.clone(), value))
+    let typed = MessageAttributeValue::builder().data_type(attribute.type_name());
+    let value = if attribute.is_binary() {
+        typed.binary_value(Blob::new(attribute.text()))
+    } else {
+        typed.string_value(attribute.text())
+    };
+    Ok((attribute.name.clone(), value.build()?))
 }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::error::BuildError;
 use aws_sdk_sqs::operation::RequestId;
+use aws_sdk_sqs::primitives::Blob;
 use aws_sdk_sqs::types::{
     MessageAttributeValue, MessageSystemAttributeNameForSends, MessageSystemAttributeValue,
     SendMessageBatchRequestEntry,
@@ -69,9 +70,11 @@ fn system_attributes(entry: &Entry) -> Result<Option<SystemAttributes>, BuildErr
 }
 
 fn wire_attribute(attribute: &Attribute) -> Result<(String, MessageAttributeValue), BuildError> {
-    let value = MessageAttributeValue::builder()
-        .data_type(attribute.data_type.as_str())
-        .string_value(&attribute.value)
-        .build()?;
-    Ok((attribute.name.clone(), value))
+    let typed = MessageAttributeValue::builder().data_type(attribute.type_name());
+    let value = if attribute.is_binary() {
+        typed.binary_value(Blob::new(attribute.text()))
+    } else {
+        typed.string_value(attribute.text())
+    };
+    Ok((attribute.name.clone(), value.build()?))
 }

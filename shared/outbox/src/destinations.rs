@@ -17,7 +17,6 @@ use uuid::Uuid;
 use crate::destination::Destination;
 use crate::entry::EntryContext;
 use crate::envelope::Envelope;
-use crate::json::problem_in;
 use crate::shape::{DEFAULT_SHAPE, Shape};
 
 pub use error::DestinationError;
@@ -38,9 +37,7 @@ impl Destinations {
     /// # Errors
     /// [`DestinationError`] names the destination, the value, what is allowed and an example.
     pub fn from_json(text: &str) -> Result<Self, DestinationError> {
-        let malformed = |error: serde_json::Error| DestinationError::Malformed {
-            problem: problem_in(text, &error),
-        };
+        let malformed = |error| DestinationError::no_object(text, &error);
         let Pairs(given) = serde_json::from_str(text).map_err(malformed)?;
         if given.is_empty() {
             return Err(DestinationError::Empty);

@@ -70,7 +70,7 @@ impl Default for EntryContext<'_> {
 
 impl Entry {
     /// Makes a message ready for its destination, in the default shape. A [`Destination`] does not carry the options `detail`,
-    /// `type_attribute` and `subject_from`. The relay takes them from its [`Destinations`](crate::Destinations).
+    /// `type_attribute`, `subject_from` and `binary_headers`. The relay takes them from its [`Destinations`](crate::Destinations).
     ///
     /// # Errors
     /// [`Rejected`] gives the message back with the first [`Defect`] found; it would be refused by AWS
@@ -196,6 +196,7 @@ impl Entry {
                 attributes.own.push(tracestate);
             }
         }
+        context.shape.make_binary(&mut attributes.headers);
         Ok(Parts { envelope, pointer, attributes: attributes.into_vec(), subject, bytes })
     }
 

@@ -3,9 +3,23 @@
 use serde::Deserialize;
 
 use crate::attribute::Attribute;
+use crate::check;
+use crate::claim_check::RESERVED_ATTRIBUTES;
 use crate::defect::Defect;
 use crate::limits::MAX_SUBJECT_CHARS;
 use crate::message::Message;
+
+/// Attributes that have a meaning for the relay or the consumer libraries.
+const OWN_ATTRIBUTES: [&str; 8] = [
+    "message_id",
+    "message_type",
+    "content_type",
+    "correlation_id",
+    "traceparent",
+    "tracestate",
+    "outbox_source",
+    "content_transfer_encoding",
+];
 
 /// How a destination's messages differ from the default form.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +31,8 @@ pub struct Shape {
     pub type_attribute: Option<String>,
     /// Where a topic's `Subject` comes from.
     pub subject_from: Option<SubjectFrom>,
+    /// The headers that are sent with the type `Binary`.
+    pub binary_headers: Vec<String>,
     /// Whether a group is only a label for a fair queue, and orders nothing.
     pub group_is_label: bool,
 }
@@ -26,6 +42,7 @@ pub(crate) const DEFAULT_SHAPE: &Shape = &Shape {
     detail: Detail::Wrapped,
     type_attribute: None,
     subject_from: None,
+    binary_headers: Vec::new(),
     group_is_label: false,
 };
 
@@ -51,6 +68,11 @@ pub enum SubjectFrom {
 }
 
 impl Shape {
+    /// Whether `binary_headers` may name this attribute. The relay's own are always text.
+    pub fn can_be_binary(name: &str) -> bool {
+        name_problem(name).is_none()
+    }
+
     /// Adds the `type_attribute` to a message's headers, unless its producer has already set it to the same text.
     pub(crate) fn add_type_attribute(
         &self,
@@ -65,6 +87,12 @@ impl Shape {
             Some(_) => return Err(Defect::type_clash(name)),
         }
         Ok(())
+    }
+
+    /// Gives the `binary_headers` their type. This doesn't change a message's size.
+    pub(crate) fn make_binary(&self, headers: &mut [Attribute]) {
+        let named = headers.iter_mut().filter(|header| self.binary_headers.contains(&header.name));
+        named.for_each(Attribute::make_binary);
     }
 
     /// A message's `Subject`. Consumers may route by it, so it is never shortened or left out.
@@ -87,6 +115,14 @@ impl Shape {
         }
         Ok(Some(text.clone()))
     }
+}
+
+/// Why an option can't name this attribute.
+pub(crate) fn name_problem(name: &str) -> Option<&'static str> {
+    if OWN_ATTRIBUTES.contains(&name) || RESERVED_ATTRIBUTES.contains(&name) {
+        return Some("is reserved for one of the relay's own attributes");
+    }
+    check::name_problem(name)
 }
 
 #[cfg(test)]

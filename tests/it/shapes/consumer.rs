@@ -81,7 +81,16 @@ fn raw(message: &Message) -> Value {
     let attributes = message.message_attributes.iter().flatten();
     let attributes: BTreeMap<_, _> = attributes
         .filter(|(name, _)| !ADDED_ATTRIBUTES.contains(&name.as_str()))
-        .map(|(name, value)| (name, (value.data_type(), value.string_value())))
+        .map(|(name, value)| {
+            (
+                name,
+                (
+                    value.data_type(),
+                    value.string_value(),
+                    value.binary_value().map(AsRef::<[u8]>::as_ref),
+                ),
+            )
+        })
         .collect();
     let group = message.attributes().unwrap().get(&MessageSystemAttributeName::MessageGroupId);
     json!({"body": message.body, "attributes": attributes, "group": group})

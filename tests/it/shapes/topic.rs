@@ -1,12 +1,13 @@
 //! What applications publish to topics.
 
 use aws_sdk_sns::operation::publish::builders::PublishFluentBuilder;
+use aws_sdk_sns::primitives::Blob;
 use aws_sdk_sns::types::MessageAttributeValue;
 use outbox::NewMessage;
-use outbox_tests::Topic;
+use outbox_tests::{Queue, Topic};
 use serde_json::json;
 
-use super::consumer::{Delivery, direct_and_relayed, sns, subscribed};
+use super::consumer::{Delivery, direct_and_relayed, sns, sqs, subscribed};
 use super::{DELIVERED, LOST, message};
 
 fn publish(topic: &Topic, body: &str, attributes: &[(&str, &str)]) -> PublishFluentBuilder {
@@ -77,5 +78,32 @@ async fn a_header_becomes_the_subject_and_stays_an_attribute() {
     let to = json!({"target": topic.arn(), "subject_from": "header:title"});
     let messages = [message("parcel.delivered", DELIVERED, &headers)];
     let (direct, relayed) = direct_and_relayed(&queue, Delivery::Wrapped, to, messages).await;
+    assert_eq!(relayed, direct);
+}
+
+#[tokio::test]
+async fn a_binary_header_arrives_as_a_tracer_sends_it() {
+    let context = r#"{"x-datadog-trace-id": "1", "name": "Zoë"}"#;
+    let messages = || [message("parcel.delivered", DELIVERED, &[("_datadog", context)])];
+    for (delivery, is_raw) in [(Delivery::Wrapped, "false"), (Delivery::Raw, "true")] {
+        let (topic, queue) = subscribed(&[("RawMessageDelivery", is_raw)]).await;
+        let value =
+            MessageAttributeValue::builder().data_type("Binary").binary_value(Blob::new(context));
+        let direct =
+            publish(&topic, DELIVERED, &[]).message_attributes("_datadog", value.build().unwrap());
+        direct.send().await.unwrap();
+        let to = json!({"target": topic.arn(), "binary_headers": ["_datadog"]});
+        let (direct, relayed) = direct_and_relayed(&queue, delivery, to, messages()).await;
+        assert_eq!(relayed, direct);
+    }
+
+    let queue = Queue::standard().await;
+    let value = aws_sdk_sqs::types::MessageAttributeValue::builder()
+        .data_type("Binary")
+        .binary_value(Blob::new(context));
+    let send = sqs().send_message().queue_url(queue.url()).message_body(DELIVERED);
+    send.message_attributes("_datadog", value.build().unwrap()).send().await.unwrap();
+    let to = json!({"target": queue.url(), "binary_headers": ["_datadog"]});
+    let (direct, relayed) = direct_and_relayed(&queue, Delivery::Raw, to, messages()).await;
     assert_eq!(relayed, direct);
 }

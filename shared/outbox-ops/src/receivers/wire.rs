@@ -53,7 +53,7 @@ pub struct WireForm {
 pub struct WireAttribute {
     /// Its name.
     pub name: String,
-    /// `String` or `Number`.
+    /// `String`, `Number` or `Binary`.
     pub data_type: String,
     /// Its value, unless it is hidden.
     pub value: Option<String>,
@@ -161,8 +161,8 @@ impl WireForm {
             |name: &str| show.headers || headers.as_ref().is_some_and(|it| !it.contains_key(name));
         let attributes = wire.attributes.iter().map(|it| WireAttribute {
             name: it.name.clone(),
-            data_type: it.data_type.as_str().to_owned(),
-            value: may_show(&it.name).then(|| it.value.clone()),
+            data_type: it.type_name().to_owned(),
+            value: may_show(&it.name).then(|| it.text().to_owned()),
         });
 
         let event = wire.event.as_ref();

@@ -6,6 +6,7 @@ use thiserror::Error;
 
 use crate::claim_check::ClaimCheckError;
 use crate::envelope::SourceError;
+use crate::json::problem_in;
 use crate::target::TargetError;
 
 /// Range of `max_bytes`: what AWS lets a queue's or topic's `MaximumMessageSize` be.
@@ -16,15 +17,10 @@ const EXAMPLE: &str = r#"{"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}
 /// Why the map of destinations was refused.
 #[derive(Debug, Error)]
 pub enum DestinationError {
-    /// The text is not a JSON object of strings and objects.
-    #[error(
-        "not a JSON object of destinations ({problem}); allowed: each name maps to a target, or \
-         to an object with the keys target, max_bytes, envelope, source, claim_check, \
-         claim_check_above, fair, on_dead, batch_groups, max_age, detail_type, detail, type_attribute, \
-         subject_from, ordered_groups; for example {EXAMPLE}"
-    )]
+    /// The text is not a JSON object of strings and objects, or an entry has a wrong key or type.
+    #[error("{problem}")]
     Malformed {
-        /// What the parser says, with line and column; it does not repeat a value.
+        /// What is wrong, with the line and column or the destination and key. It does not repeat a value.
         problem: String,
     },
     /// The object has no entry at all.
@@ -102,4 +98,15 @@ pub enum DestinationError {
         /// The destination's name.
         name: String,
     },
+}
+
+impl DestinationError {
+    pub(super) fn no_object(text: &str, error: &serde_json::Error) -> Self {
+        let problem = format!(
+            "not a JSON object of destinations ({}); allowed: each name maps to a target, or to an object with a target and \
+             options; for example {EXAMPLE}",
+            problem_in(text, error)
+        );
+        Self::Malformed { problem }
+    }
 }

@@ -1,5 +1,6 @@
 //! One entry of the map as it was given: a target alone, or an object with limits and more.
 
+mod keys;
 mod shape;
 
 use std::ops::RangeInclusive;
@@ -7,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde::de::Error as _;
 use serde_json::value::RawValue;
 
 use super::error::{DestinationError, MAX_BYTES_RANGE};
@@ -15,7 +15,6 @@ use crate::claim_check::ClaimCheck;
 use crate::destination::{Destination, OnDead};
 use crate::duration::ambiguous_duration;
 use crate::envelope::{Envelope, Source};
-use crate::json::problem_in;
 use crate::shape::{DEFAULT_SHAPE, Detail, Shape};
 use crate::target::{Target, TargetError};
 
@@ -67,6 +66,7 @@ struct Given {
     type_attribute: Option<String>,
     subject_from: Option<String>,
     ordered_groups: Option<bool>,
+    binary_headers: Option<Vec<String>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -83,8 +83,8 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     if name.is_empty() || name == "*" || name.chars().count() > 128 {
         return Err(DestinationError::Name { name });
     }
-    let given = Given::read(value).map_err(|error| DestinationError::Malformed {
-        problem: format!("destination {name:?}: {}", problem_in(value.get(), &error)),
+    let given = Given::read(value).ok_or_else(|| DestinationError::Malformed {
+        problem: format!("destination {name:?}: {}", keys::problem_in(value)),
     })?;
     let of_target = |source| DestinationError::Target { name: name.clone(), source };
     let target = given.target(&name).map_err(of_target)?;
@@ -130,11 +130,11 @@ fn has_placeholder(text: &str) -> bool {
 
 impl Given {
     /// Reads by the first character: serde would take an array for an object, and of two equal keys the last.
-    fn read(value: &RawValue) -> Result<Self, serde_json::Error> {
+    fn read(value: &RawValue) -> Option<Self> {
         match value.get().as_bytes().first() {
-            Some(b'"') => serde_json::from_str(value.get()).map(Self::plain),
-            Some(b'{') => serde_json::from_str(value.get()),
-            _ => Err(serde_json::Error::custom("neither a string nor an object")),
+            Some(b'"') => serde_json::from_str(value.get()).map(Self::plain).ok(),
+            Some(b'{') => serde_json::from_str(value.get()).ok(),
+            _ => None,
         }
     }
 

@@ -110,16 +110,23 @@ fn a_bad_map_is_refused_with_name_value_allowed_range_and_example() {
         (r#"{"a": "nowhere"}"#, "neither a URL nor an ARN"),
         (r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "max_bytes": 7}}"#, "1024 to 1048576"),
         (r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "max_byte": 7}}"#, "max_byte"),
-        (r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "fa\nir": true}}"#, "`fa ir`"),
+        (
+            r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "fa\nir": true}}"#,
+            r#"unknown key "fa\nir""#,
+        ),
         (r#"{"a": ["arn:aws:sqs:eu-west-1:1:q", null, true]}"#, "neither"),
-        (r#"{"a": {"target": "x", "target": "arn:aws:sqs:eu-west-1:1:q"}}"#, "duplicate field"),
+        (
+            r#"{"a": {"target": "x", "target": "arn:aws:sqs:eu-west-1:1:q"}}"#,
+            "target is given twice",
+        ),
+        (r#"{"a": {"fair": true}}"#, "target is missing"),
         (
             r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "on_dead": "stop"}}"#,
-            "`continue` or `hold`",
+            r#"on_dead must be "continue" or "hold""#,
         ),
         (
             r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "xml"}}"#,
-            "`raw` or `cloudevents`",
+            r#"envelope must be "raw" or "cloudevents""#,
         ),
         (
             r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "cloudevents", "source": "a b"}}"#,
@@ -167,15 +174,12 @@ fn no_value_of_a_bad_map_is_shown() {
     for (text, said) in [
         (
             r#"{"a": {"target": "x", "max_bytes": "s3cret, expected u64"}}"#,
-            "invalid type: string, expected u64",
+            "max_bytes must be a whole number of bytes, without quotes",
         ),
-        (r#"{"a": {"target": "x", "fair": "s3cret"}}"#, "invalid type: string, expected a boolean"),
-        (r#"{"a": {"target": "x", "max_bytes": -531337}}"#, "invalid value: integer, expected u64"),
-        (
-            r#"{"a": {"target": "x", "on_dead": "s3`cret"}}"#,
-            "unknown variant (not shown), expected `continue`",
-        ),
-        (r#"{"a": {"target": 531337}}"#, "invalid type: integer, expected a string"),
+        (r#"{"a": {"target": "x", "fair": "s3cret"}}"#, "fair must be true or false"),
+        (r#"{"a": {"target": "x", "max_bytes": -531337}}"#, "max_bytes must be a whole number"),
+        (r#"{"a": {"target": "x", "on_dead": "s3`cret"}}"#, "on_dead must be"),
+        (r#"{"a": {"target": 531337}}"#, "target must be a text"),
         (r#""s3cret""#, "invalid type: string, expected a map"),
         (r#"{"password": "s3cret"}"#, "target (not shown) is neither a URL nor an ARN"),
         (

@@ -55,7 +55,10 @@ fn an_option_that_the_target_cannot_follow_is_refused_with_the_reason() {
     for (target, options, reason) in [
         (QUEUE, json!({"detail": "payload"}), "takes no detail"),
         (TOPIC, json!({"detail": "wrapped"}), "takes no detail"),
-        (BUS, json!({"detail": "raw"}), "`wrapped`, `payload`, `payload_with_id`"),
+        (BUS, json!({"detail": "raw"}), r#"detail must be "wrapped", "payload" or"#),
+        (BUS, json!({"binary_headers": ["_datadog"]}), "takes no binary_headers"),
+        (TOPIC, json!({"binary_headers": "_datadog"}), "must be a list of header names"),
+        (TOPIC, json!({"binary_headers": ["a", "message_id"]}), "is reserved"),
         (BUS, json!({"type_attribute": "eventType"}), "takes no type_attribute"),
         (QUEUE, json!({"type_attribute": ""}), "type_attribute that is empty"),
         (QUEUE, json!({"type_attribute": "event type"}), "has a character other than"),
@@ -268,4 +271,40 @@ fn the_wire_form_of_an_event_has_its_names_and_time_but_no_attributes() {
     let event = WireEvent { source: "shop".into(), detail_type: "order.placed.v1".into(), time };
     assert_eq!((sent.event, sent.attributes), (Some(event), Vec::new()));
     assert_eq!(wire(&to, Message { destination: "other".into(), ..message(7) }), Err("no_route"));
+}
+
+#[test]
+fn only_the_named_headers_are_binary_and_nothing_else_changes() {
+    let message =
+        with_headers(&json!({"json": r#"{"é": 1}"#, "n": 7, "plain": "a\"b", "title": "Hi"}));
+    let options =
+        json!({"binary_headers": ["json", "n", "title", "absent"], "subject_from": "header:title"});
+    let binary = wire(&destinations(TOPIC, options), message.clone()).unwrap();
+    let usual =
+        wire(&destinations(TOPIC, json!({"subject_from": "header:title"})), message).unwrap();
+
+    let headers = binary.attributes[3..].iter().map(|it| (&*it.name, it.type_name(), it.text()));
+    assert_eq!(
+        headers.collect::<Vec<_>>(),
+        [
+            ("json", "Binary", r#"{"é": 1}"#),
+            ("n", "Binary", "7"),
+            ("plain", "String", "a\"b"),
+            ("title", "Binary", "Hi")
+        ]
+    );
+    assert!(!usual.attributes.iter().any(Attribute::is_binary));
+    assert_eq!(
+        binary.bytes,
+        binary.body.len()
+            + "Hi".len()
+            + binary.attributes.iter().map(Attribute::bytes).sum::<usize>()
+    );
+    assert_eq!(Wire { attributes: Vec::new(), ..binary }, Wire { attributes: Vec::new(), ..usual });
+}
+
+#[test]
+fn a_header_cannot_make_itself_binary() {
+    let message = with_headers(&json!({"a": "\0b"}));
+    assert_eq!(wire(&destinations(TOPIC, json!({})), message), Err("invalid_character"));
 }

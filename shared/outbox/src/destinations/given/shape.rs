@@ -1,23 +1,9 @@
 //! Reads the options of a [`Shape`], and refuses those that the target can't follow.
 
 use super::Given;
-use crate::check;
-use crate::claim_check::RESERVED_ATTRIBUTES;
 use crate::destination::OnDead;
-use crate::shape::{Detail, Shape, SubjectFrom};
+use crate::shape::{Detail, Shape, SubjectFrom, name_problem};
 use crate::target::{Target, TargetError};
-
-/// Attributes that have a meaning for the relay or the consumer libraries.
-const OWN_ATTRIBUTES: [&str; 8] = [
-    "message_id",
-    "message_type",
-    "content_type",
-    "correlation_id",
-    "traceparent",
-    "tracestate",
-    "outbox_source",
-    "content_transfer_encoding",
-];
 
 impl Given {
     pub(super) fn shape(&self, target: &Target) -> Result<Shape, TargetError> {
@@ -25,6 +11,7 @@ impl Given {
             detail: self.detail(target)?,
             type_attribute: self.type_attribute(target)?,
             subject_from: self.subject_from(target)?,
+            binary_headers: self.binary_headers(target)?,
             group_is_label: self.group_is_label(target)?,
         })
     }
@@ -66,6 +53,20 @@ impl Given {
         Err(TargetError::new(self.target.trim(), &problem, allowed))
     }
 
+    fn binary_headers(&self, target: &Target) -> Result<Vec<String>, TargetError> {
+        let Some(names) = &self.binary_headers else { return Ok(Vec::new()) };
+        let problem = if target.bus().is_some() {
+            "an event bus, which has no attributes and takes no binary_headers".to_owned()
+        } else if let Some(problem) = names.iter().find_map(|name| name_problem(name)) {
+            format!("set to binary_headers with a name that {problem}")
+        } else {
+            return Ok(names.clone());
+        };
+        let allowed =
+            "names of headers for a queue or topic, for example \"binary_headers\": [\"_datadog\"]";
+        Err(TargetError::new(self.target.trim(), &problem, allowed))
+    }
+
     fn group_is_label(&self, target: &Target) -> Result<bool, TargetError> {
         if self.ordered_groups != Some(false) {
             return Ok(false);
@@ -83,11 +84,4 @@ impl Given {
                        \"fair\": true, \"ordered_groups\": false";
         Err(TargetError::new(self.target.trim(), problem, allowed))
     }
-}
-
-fn name_problem(name: &str) -> Option<&'static str> {
-    if OWN_ATTRIBUTES.contains(&name) || RESERVED_ATTRIBUTES.contains(&name) {
-        return Some("is reserved for one of the relay's own attributes");
-    }
-    check::name_problem(name)
 }
