@@ -122,11 +122,11 @@ fn a_bad_map_is_refused_with_name_value_allowed_range_and_example() {
         (r#"{"a": {"fair": true}}"#, "target is missing"),
         (
             r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "on_dead": "stop"}}"#,
-            r#"on_dead must be "continue" or "hold""#,
+            r#"on_dead has a wrong value; allowed: "continue" or "hold""#,
         ),
         (
             r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "xml"}}"#,
-            r#"envelope must be "raw" or "cloudevents""#,
+            r#"envelope has a wrong value; allowed: "raw" or "cloudevents""#,
         ),
         (
             r#"{"a": {"target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "cloudevents", "source": "a b"}}"#,
@@ -174,12 +174,18 @@ fn no_value_of_a_bad_map_is_shown() {
     for (text, said) in [
         (
             r#"{"a": {"target": "x", "max_bytes": "s3cret, expected u64"}}"#,
-            "max_bytes must be a whole number of bytes, without quotes",
+            "max_bytes has a wrong value; allowed: a whole number of bytes, without quotes",
         ),
-        (r#"{"a": {"target": "x", "fair": "s3cret"}}"#, "fair must be true or false"),
-        (r#"{"a": {"target": "x", "max_bytes": -531337}}"#, "max_bytes must be a whole number"),
-        (r#"{"a": {"target": "x", "on_dead": "s3`cret"}}"#, "on_dead must be"),
-        (r#"{"a": {"target": 531337}}"#, "target must be a text"),
+        (
+            r#"{"a": {"target": "x", "fair": "s3cret"}}"#,
+            "fair has a wrong value; allowed: true or false",
+        ),
+        (
+            r#"{"a": {"target": "x", "max_bytes": -531337}}"#,
+            "max_bytes has a wrong value; allowed: a whole number",
+        ),
+        (r#"{"a": {"target": "x", "on_dead": "s3`cret"}}"#, "on_dead has a wrong value; allowed:"),
+        (r#"{"a": {"target": 531337}}"#, "target has a wrong value; allowed: a text"),
         (r#""s3cret""#, "invalid type: string, expected a map"),
         (r#"{"password": "s3cret"}"#, "target (not shown) is neither a URL nor an ARN"),
         (

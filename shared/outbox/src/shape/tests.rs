@@ -55,9 +55,13 @@ fn an_option_that_the_target_cannot_follow_is_refused_with_the_reason() {
     for (target, options, reason) in [
         (QUEUE, json!({"detail": "payload"}), "takes no detail"),
         (TOPIC, json!({"detail": "wrapped"}), "takes no detail"),
-        (BUS, json!({"detail": "raw"}), r#"detail must be "wrapped", "payload" or"#),
+        (
+            BUS,
+            json!({"detail": "raw"}),
+            r#"detail has a wrong value; allowed: "wrapped", "payload" or"#,
+        ),
         (BUS, json!({"binary_headers": ["_datadog"]}), "takes no binary_headers"),
-        (TOPIC, json!({"binary_headers": "_datadog"}), "must be a list of header names"),
+        (TOPIC, json!({"binary_headers": "_datadog"}), "allowed: a list of header names"),
         (TOPIC, json!({"binary_headers": ["a", "message_id"]}), "is reserved"),
         (BUS, json!({"type_attribute": "eventType"}), "takes no type_attribute"),
         (QUEUE, json!({"type_attribute": ""}), "type_attribute that is empty"),

@@ -12,7 +12,7 @@ const BYTES: &str = "a whole number of bytes, without quotes";
 const BOOLEAN: &str = "true or false, without quotes";
 const TARGET: &str = r#""arn:aws:sqs:eu-west-1:123456789012:orders""#;
 
-/// Each field of [`Given`], what it must be, and an example.
+/// Each field of [`Given`], what it allows, and an example.
 const KEYS: [(&str, &str, &str); 16] = [
     ("target", TEXT, TARGET),
     ("max_bytes", BYTES, "262144"),
@@ -50,7 +50,9 @@ pub(super) fn problem_in(entry: &RawValue) -> String {
             return format!("{key} is given twice; allowed: each key once, {example}");
         }
         if !accepts(key, value.get()) {
-            return format!(r#"{key} must be {allowed}, for example "{key}": {sample}"#);
+            return format!(
+                r#"{key} has a wrong value; allowed: {allowed}, for example "{key}": {sample}"#
+            );
         }
     }
     format!("target is missing; allowed: a queue, topic or event bus, {example}")
@@ -84,7 +86,7 @@ mod tests {
             let error = crate::Destinations::from_json(&text).unwrap_err().to_string();
             let cause = error.split("for example").next().unwrap();
             assert!(cause.starts_with(r#"destination "b": "#) && cause.contains(key), "{error}");
-            assert!(!error.contains("s3cret"), "{error}");
+            assert!(error.contains("allowed: ") && !error.contains("s3cret"), "{error}");
         }
     }
 }
