@@ -35,7 +35,7 @@ Definers:
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
   record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it.
-  record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds an S3 location.
+  record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds or confirms an S3 location.
   record_purge: No role may write `outbox.identity`. This changes only the purge's settings.
   record_run: Programs may not edit the history in `outbox.run`. This records one run, and deletes only old or idle ones.
   reroute: Operators may not change a message's destination. This changes it together with an audit row.

@@ -63,7 +63,8 @@ DECLARE
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
-        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
+        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
+        [21, "column", ["place.stamp"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -235,6 +236,47 @@ END;
 
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
+
+-- Earlier places stay unconfirmed, because this may be a copy already.
+ALTER TABLE outbox.place ADD COLUMN IF NOT EXISTS stamp text;
+COMMENT ON COLUMN outbox.place.stamp IS 'The running server, database and table in which a relay or purge last confirmed the place. A copy never matches it.';
+
+-- begin sql/schema/identity.sql identity_history record_place
+CREATE OR REPLACE VIEW outbox.identity_history AS
+SELECT i.id, i.created_ms, i.names, i.unsure_ids, i.purge,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND p.is_own) AS archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND p.is_own) AS bodies,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND NOT p.is_own) AS unsure_archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND NOT p.is_own) AS unsure_bodies,
+       EXISTS (SELECT FROM outbox.run AS r WHERE r.function = 'purge') AS was_purged,
+       least(now(), (SELECT m.created_at FROM outbox.message AS m ORDER BY m.id LIMIT 1),
+             (SELECT r.started_at FROM outbox.run AS r ORDER BY r.id LIMIT 1)) AS first_sign_at,
+       live.stamp,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND p.is_own AND p.stamp = live.stamp) AS confirmed_archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND p.is_own AND p.stamp = live.stamp) AS confirmed_bodies
+FROM (
+    SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), d.oid, 'outbox.place'::regclass::oid) AS stamp
+    FROM pg_catalog.pg_database AS d
+    WHERE d.datname = current_database()
+) AS live
+LEFT JOIN outbox.identity AS i ON true
+ORDER BY i.first_used_at
+LIMIT 1;
+COMMENT ON VIEW outbox.identity_history IS 'The names, ids and places in S3 that the outbox has had.';
+CREATE OR REPLACE FUNCTION outbox.record_place(kind text, address text) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    UPDATE outbox.place AS p SET stamp = live.stamp
+    FROM outbox.identity_history AS live
+    WHERE p.kind = record_place.kind AND p.address = record_place.address AND p.is_own AND p.stamp IS DISTINCT FROM live.stamp;
+
+    INSERT INTO outbox.place (kind, address, stamp)
+    SELECT record_place.kind, record_place.address, live.stamp
+    FROM outbox.identity_history AS live
+    WHERE NOT EXISTS (SELECT FROM outbox.place AS p WHERE p.kind = record_place.kind AND p.address = record_place.address AND p.is_own)
+$function$;
+COMMENT ON FUNCTION outbox.record_place IS 'Records an archive or a place for large bodies, and confirms that this database uses it.';
+-- end sql/schema/identity.sql
 
 -- begin sql/schema/guard.sql installed_version
 CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 21;

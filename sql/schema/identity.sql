@@ -37,6 +37,7 @@ CREATE TABLE IF NOT EXISTS outbox.place (
     kind    text NOT NULL,
     address text NOT NULL,
     is_own  boolean NOT NULL DEFAULT true,
+    stamp   text,
     PRIMARY KEY (id)
 );
 COMMENT ON TABLE outbox.place IS 'Every place in S3 that this outbox has used. Delete a row only when its place is gone for good.';
@@ -44,6 +45,7 @@ COMMENT ON COLUMN outbox.place.id IS 'A random key. A place may have several row
 COMMENT ON COLUMN outbox.place.kind IS 'What is there: archive or bodies.';
 COMMENT ON COLUMN outbox.place.address IS 'The bucket and the prefix, with the source''s folder.';
 COMMENT ON COLUMN outbox.place.is_own IS 'False if the place may belong to an outbox that this one was copied from.';
+COMMENT ON COLUMN outbox.place.stamp IS 'The running server, database and table in which a relay or purge last confirmed the place. A copy never matches it.';
 
 -- A view finds its functions by oid. Calling schema_version by name is slow in a new session among many schemas.
 CREATE OR REPLACE VIEW outbox.identity_state AS
@@ -55,6 +57,8 @@ LEFT JOIN outbox.identity AS i ON true
 WHERE d.datname = current_database();
 COMMENT ON VIEW outbox.identity_state IS 'Where the outbox was last used, where it is now, and its version.';
 
+-- A copy from a snapshot has the original's oids, and may have its address. Only the start of its server differs, so the stamp has that.
+-- A restart therefore looks like a copy, until the relay and the purge confirm their places again.
 CREATE OR REPLACE VIEW outbox.identity_history AS
 SELECT i.id, i.created_ms, i.names, i.unsure_ids, i.purge,
        ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND p.is_own) AS archives,
@@ -63,8 +67,15 @@ SELECT i.id, i.created_ms, i.names, i.unsure_ids, i.purge,
        ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND NOT p.is_own) AS unsure_bodies,
        EXISTS (SELECT FROM outbox.run AS r WHERE r.function = 'purge') AS was_purged,
        least(now(), (SELECT m.created_at FROM outbox.message AS m ORDER BY m.id LIMIT 1),
-             (SELECT r.started_at FROM outbox.run AS r ORDER BY r.id LIMIT 1)) AS first_sign_at
-FROM (SELECT) AS one_row
+             (SELECT r.started_at FROM outbox.run AS r ORDER BY r.id LIMIT 1)) AS first_sign_at,
+       live.stamp,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'archive' AND p.is_own AND p.stamp = live.stamp) AS confirmed_archives,
+       ARRAY(SELECT DISTINCT p.address FROM outbox.place AS p WHERE p.kind = 'bodies' AND p.is_own AND p.stamp = live.stamp) AS confirmed_bodies
+FROM (
+    SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), d.oid, 'outbox.place'::regclass::oid) AS stamp
+    FROM pg_catalog.pg_database AS d
+    WHERE d.datname = current_database()
+) AS live
 LEFT JOIN outbox.identity AS i ON true
 ORDER BY i.first_used_at
 LIMIT 1;
@@ -114,11 +125,16 @@ COMMENT ON FUNCTION outbox.record_identity IS 'Records a first use, a move, a ne
 CREATE OR REPLACE FUNCTION outbox.record_place(kind text, address text) RETURNS void
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
-    INSERT INTO outbox.place (kind, address)
-    SELECT record_place.kind, record_place.address
+    UPDATE outbox.place AS p SET stamp = live.stamp
+    FROM outbox.identity_history AS live
+    WHERE p.kind = record_place.kind AND p.address = record_place.address AND p.is_own AND p.stamp IS DISTINCT FROM live.stamp;
+
+    INSERT INTO outbox.place (kind, address, stamp)
+    SELECT record_place.kind, record_place.address, live.stamp
+    FROM outbox.identity_history AS live
     WHERE NOT EXISTS (SELECT FROM outbox.place AS p WHERE p.kind = record_place.kind AND p.address = record_place.address AND p.is_own)
 $function$;
-COMMENT ON FUNCTION outbox.record_place IS 'Records an archive or a place for large bodies, before an object goes there.';
+COMMENT ON FUNCTION outbox.record_place IS 'Records an archive or a place for large bodies, and confirms that this database uses it.';
 
 CREATE OR REPLACE FUNCTION outbox.record_purge(settings jsonb) RETURNS void
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
@@ -136,7 +152,8 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
 
--- It takes the schema from its table, so it also works in a schema that was renamed or copied.
+-- It takes the schema from its table, so it also works in a schema that was renamed or copied. It confirms nothing, because it also
+-- fires for rows that a restore or a subscription copies.
 CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$

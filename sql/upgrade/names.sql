@@ -48,5 +48,6 @@
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
-        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
+        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
+        [21, "column", ["place.stamp"]]
     ]';

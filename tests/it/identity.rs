@@ -85,6 +85,13 @@ impl Fleet {
 
 impl Past {
     #[track_caller]
+    fn assert_is_unsure_copy_of(&self, original: &Self) {
+        assert!(self.id != original.id && self.archives.is_empty(), "{self:?}");
+        assert_eq!(self.unsure_ids, [original.id]);
+        assert_eq!(self.unsure_archives, original.archives);
+    }
+
+    #[track_caller]
     fn assert_has_nothing_of(&self, original: &Self) {
         assert_ne!(self.id, original.id);
         assert_eq!(

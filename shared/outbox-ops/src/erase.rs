@@ -29,7 +29,7 @@ pub struct Erase {
     pub dry_run: bool,
     /// Why; it is kept in `outbox.audit`.
     pub reason: String,
-    /// Archives to search, besides those that purges have recorded.
+    /// Archives to search, besides those that purges have recorded. A recorded one that is not confirmed changes only if it is named here.
     pub archives: Vec<String>,
     /// Places of large bodies, besides those that relays have recorded.
     pub bodies: Vec<String>,
@@ -62,7 +62,7 @@ pub enum ErasureEnd {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     operation: Uuid,
-    /// Says which objects are this outbox's.
+    /// Says which objects are this outbox's, and which places may be changed.
     pub identity: Identity,
     /// Uploads to the archive that began before the rows were erased, and have not ended.
     pub uploads: Vec<Uuid>,

@@ -11,6 +11,7 @@ use outbox_runtime::settings::{SourceList, Sources};
 use outbox_runtime::{Database, describe};
 use outbox_store::{Admitted, ListedSource, LiveTable, Refused, Schema, Sighting};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::listing::{Listing, Outbox, Place, Resembles, UNFINISHED};
 use crate::reader::Reader;
@@ -107,6 +108,13 @@ impl ListedSource for Candidate {
                 None if self.name == DEFAULT_SOURCE => Ok(Admitted::AsDefault),
                 None => self.admit_to_unnamed(outbox).await,
             }
+        })
+    }
+
+    fn id_of<'a>(&'a self, other: &'a str) -> BoxFuture<'a, Option<Uuid>> {
+        Box::pin(async move {
+            let other = self.rivals.fresh_listing().await.ok()?.find(other).ok()?;
+            self.rivals.look_at(&other.database, other.schema.clone()).await.ok()??.id
         })
     }
 }

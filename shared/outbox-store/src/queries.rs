@@ -133,7 +133,7 @@ queries! {
         erasure_obstacles(TEXT, TEXT) -> [replay_ids, sampled_columns];
         erasure_rows(INT8_ARRAY) -> [id, message_id, destination, is_erased, holds_group];
         finish_erasure(UUID) -> [];
-        unfinished_places(TEXT) -> [archives, bodies];
+        unfinished_places(TEXT) -> [archives, bodies, is_confirmed];
         unfinished_erasures() -> [id, is_group, destination, actor, reason, idle_seconds];
         announce_upload(UUID, INT8) -> [];
         end_upload(UUID) -> [];
@@ -276,7 +276,8 @@ queries! {
         ];
         former_home(OID, TEXT, OID) -> [has_database, schemas];
         identity_history() -> [
-            id, created_ms, names, unsure_ids, purge, archives, bodies, unsure_archives, unsure_bodies, now_ms
+            id, created_ms, names, unsure_ids, purge, archives, bodies, unsure_archives, unsure_bodies,
+            confirmed_archives, confirmed_bodies, now_ms
         ];
         is_subscriber() -> [is_subscriber];
         record_identity(UUID, BYTEA, UUID, BYTEA, TEXT, OID, BYTEA, OID, INT8, JSONB, UUID_ARRAY, TEXT_ARRAY, TEXT_ARRAY) -> [

@@ -1,5 +1,6 @@
 //! `outbox erase`, with an operator's login.
 
+mod copies;
 mod database;
 mod denying;
 mod in_s3;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use outbox_tests::{Bucket, Database, Ended, Function, Queue, program};
+use outbox_tests::{Bucket, Database, Ended, Function, Process, Queue, eventually, program};
 use serde_json::json;
 use tokio::process::Command;
 
@@ -101,4 +101,23 @@ async fn each_source_follows_its_own_record_and_a_renamed_one_replays_both_folde
     assert_eq!([left(&db, "acme").await, left(&db, "globex").await], ["30 2 30 2", "100 30 2"]);
     assert!(bucket.objects().await.keys().any(|key| key.contains("/apex/dispatched/")));
     assert!(by_hand(&db, &replay, &after, 0).await.stdout.contains("would replay 2 "));
+}
+
+#[tokio::test]
+async fn a_purge_by_hand_uses_the_same_folder_as_a_service_for_one_source() {
+    let (db, bucket, queue) = tokio::join!(tenants(&["acme"]), Bucket::create(), Queue::standard());
+    let sources = ("OUTBOX_SOURCES", r#"[{"name": "acme", "schema": "acme"}]"#);
+    let mut service = set_up("outbox", &db, &[sources, (ARCHIVE, &bucket.archive_url())]).await;
+    service.args(["relay", "--source", "acme"]).env("OUTBOX_DATABASE_URL", db.url());
+    service.env("OUTBOX_PURGE_DATABASE_URL", db.url());
+    service.env("OUTBOX_DESTINATIONS", json!({"orders": queue.url()}).to_string());
+    let _service = Process::start(service);
+    let has_purged = "SELECT EXISTS (SELECT FROM acme.run WHERE function = 'purge')";
+    eventually("the first purge", async || db.value::<bool>(has_purged).await.then_some(())).await;
+
+    fill(&db, "acme").await;
+    by_hand(&db, "--source acme purge", &[sources], 0).await;
+    let keys: Vec<_> = bucket.objects().await.into_keys().collect();
+    let is_in_folder = |key: &String| key.starts_with("outbox/acme/dispatched/");
+    assert!(keys.len() == 2 && keys.iter().all(is_in_folder), "{keys:?}");
 }

@@ -45,7 +45,7 @@ async fn a_schema_beside_its_original_is_a_copy_without_sources_and_a_reader_see
     sandbox.adopt().await.unwrap();
     let original = past(&db, "outbox").await;
     assert_eq!(original.id, id);
-    past(&db, "sandbox").await.assert_has_nothing_of(&original);
+    past(&db, "sandbox").await.assert_is_unsure_copy_of(&original);
 }
 
 #[tokio::test]
@@ -59,7 +59,7 @@ async fn a_dump_that_returns_after_its_original_was_renamed_is_a_copy() {
     restore(db, &dumped).await;
     fleet.drain("acme").await;
     assert_eq!(past(db, "globex").await, acme);
-    past(db, "acme").await.assert_has_nothing_of(&acme);
+    past(db, "acme").await.assert_is_unsure_copy_of(&acme);
 }
 
 #[tokio::test]
@@ -76,7 +76,7 @@ async fn a_database_from_a_used_template_gets_its_own_id_with_no_step() {
     fleet.outbox("migrate --check --source globex", 0).await;
     assert_eq!(past(&copy, "acme").await, acme, "readers and dry runs record nothing");
     fleet.drain("globex").await;
-    past(&copy, "acme").await.assert_has_nothing_of(&acme);
+    past(&copy, "acme").await.assert_is_unsure_copy_of(&acme);
 }
 
 #[tokio::test]
@@ -101,9 +101,28 @@ async fn an_outbox_that_is_moved_and_renamed_at_once_is_unsure_of_its_past() {
     moved.store_in(Schema::new("acme").unwrap()).adopt().await.unwrap();
     fleet.list(&[("globex", &moved, "acme")]).await;
     fleet.drain("globex").await;
-    let globex = past(&moved, "acme").await;
-    assert!(globex.id != acme.id && globex.archives.is_empty(), "{globex:?}");
-    assert_eq!((globex.unsure_ids, globex.unsure_archives), (vec![acme.id], acme.archives));
+    past(&moved, "acme").await.assert_is_unsure_copy_of(&acme);
+}
+
+#[tokio::test]
+async fn a_copy_leaves_the_past_to_its_original_only_while_that_is_a_source() {
+    let (fleet, _) = Fleet::with_acme().await;
+    let db = &fleet.db;
+    let dumped = dump(db, &["--schema", "acme"]).await;
+    restore(db, &format!("ALTER SCHEMA acme RENAME TO backup;\n{dumped}")).await;
+    let searched = async |source: &str, code| {
+        let erase = format!("erase --group g --dry-run --skip-s3 --source {source}");
+        fleet.outbox(&erase, code).await.contains(ARCHIVE)
+    };
+    fleet.list(&[("acme", db, "acme"), ("checked", db, "backup")]).await;
+    fleet.outbox("migrate --source checked", 0).await;
+    assert!(!searched("checked", 0).await);
+
+    for name in ["checked", "acme"] {
+        fleet.list(&[(name, db, "backup")]).await;
+        fleet.outbox("migrate", 0).await;
+        assert!(searched(name, 1).await, "{name}");
+    }
 }
 
 #[tokio::test]

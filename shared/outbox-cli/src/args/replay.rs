@@ -111,10 +111,10 @@ pub(crate) struct Erase {
     /// Only in this destination
     #[arg(long, value_name = "NAME")]
     pub(crate) destination: Option<String>,
-    /// Also search this archive; may be repeated
+    /// Also search this archive, or confirm that it is this database's; may be repeated
     #[arg(long, value_name = "s3://BUCKET/PREFIX")]
     pub(crate) archive: Vec<String>,
-    /// Also search this S3 location of large bodies; may be repeated
+    /// The same for an S3 location of large bodies; may be repeated
     #[arg(long, value_name = "s3://BUCKET/PREFIX")]
     pub(crate) bodies: Vec<String>,
     /// Also erase what other outboxes stored in these S3 locations, such as a deleted one of the same name

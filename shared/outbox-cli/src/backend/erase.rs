@@ -6,11 +6,11 @@ mod archives;
 mod bodies;
 mod findings;
 mod job;
+mod place;
 
 use std::collections::HashSet;
 use std::time::Duration;
 
-use outbox_archive::Archive;
 use outbox_ops::{Erase, Erased, ErasureEnd, Failure, Request};
 use outbox_runtime::aws_access::sign_in;
 use outbox_sources::wake::DEFAULT_SOURCE;
@@ -24,6 +24,7 @@ use archives::ArchiveEraser;
 use bodies::BodyEraser;
 use findings::Findings;
 use job::Job;
+use place::Place;
 
 impl Backend {
     /// Erases, or counts in a dry run. `show` gets a line of progress.
@@ -104,6 +105,7 @@ async fn erase_in_s3(
     add_places(&mut erased.bodies, &new_bodies);
     let own_bodies = own_places_of_bodies(&erased.bodies, identity, source);
     add_places(&mut erased.bodies, &own_bodies);
+    let confirmed = confirmed_places(job)?;
 
     let mut findings = Findings::default();
     if !job.wait_for_uploads().await? {
@@ -115,17 +117,16 @@ async fn erase_in_s3(
             findings.leave(format!("cannot search {places}: {message}"));
         }
         Ok(aws) => {
-            let open = |addresses: &[String]| -> Result<Vec<_>, Failure> {
-                addresses.iter().map(|it| Ok(Archive::new(&aws, location(it)?))).collect()
-            };
-            let places = open(&erased.bodies)?;
+            let places = Place::open_all(&aws, "--bodies", &erased.bodies, &confirmed.bodies)?;
             let mut bodies = BodyEraser::new(job, body_names, &own_bodies);
             for place in &places {
                 show(format!("searching {}", place.location()));
                 bodies.search(place, &mut findings).await?;
             }
             let mut existing = Vec::new();
-            for archive in &open(&erased.archives)? {
+            let archives =
+                Place::open_all(&aws, "--archive", &erased.archives, &confirmed.archives)?;
+            for archive in &archives {
                 let of_archive =
                     ArchiveEraser { job, archive, bodies: &mut bodies, findings: &mut findings };
                 if of_archive.search(show).await {
@@ -139,12 +140,15 @@ async fn erase_in_s3(
         }
     }
 
-    let unrecorded = |places: &[String]| {
+    // An unconfirmed place is on record already. Recording it again would confirm it.
+    let unrecorded = |places: &[String], confirmed: &[String]| {
         let with_copies = places.iter().filter(|it| findings.has_copies_at(it));
-        with_copies.filter(|it| !recorded.contains(it)).cloned().collect()
+        with_copies.filter(|it| confirmed.contains(it) && !recorded.contains(it)).cloned().collect()
     };
-    let left_at =
-        PlacesInS3 { archives: unrecorded(&erased.archives), bodies: unrecorded(&erased.bodies) };
+    let left_at = PlacesInS3 {
+        archives: unrecorded(&erased.archives, &confirmed.archives),
+        bodies: unrecorded(&erased.bodies, &confirmed.bodies),
+    };
     findings.add_to(erased);
     if erased.is_complete() {
         job.record(ErasureEnd::Complete).await?;
@@ -152,6 +156,26 @@ async fn erase_in_s3(
         job.record(ErasureEnd::LeftAt(left_at)).await?;
     }
     Ok(())
+}
+
+/// The places that this database's programs have used, and those in the operator's options and settings.
+fn confirmed_places(job: &Job<'_>) -> Result<PlacesInS3, Failure> {
+    let as_typed = |typed: &[String]| -> Result<Vec<_>, Failure> {
+        typed.iter().map(|it| Ok(location(it)?.to_string())).collect()
+    };
+    let (typed, erase) = (job.typed, job.erase);
+    let mut confirmed = job.identity.confirmed.clone();
+    confirmed.extend(PlacesInS3 { archives: erase.archives.clone(), bodies: erase.bodies.clone() });
+    confirmed.archives.extend(as_typed(&typed.archives)?);
+    confirmed.bodies.extend(as_typed(&typed.bodies)?);
+    if let Backend::Database { context, .. } = job.backend {
+        let destinations = context.settings.relay.destinations.iter();
+        let claim_checks = destinations.filter_map(|it| it.claim_check.as_ref());
+        confirmed.bodies.extend(claim_checks.map(|it| it.location.to_string()));
+    }
+    let above = above_default_folders(&confirmed.bodies, job.backend.source());
+    confirmed.bodies.extend(above);
+    Ok(confirmed)
 }
 
 fn recorded_places(identity: &Identity) -> Vec<String> {
@@ -186,10 +210,13 @@ fn own_places_of_bodies(
     identity: &Identity,
     source: Option<&str>,
 ) -> Vec<String> {
-    let folders =
-        places.iter().filter(|it| is_own(it, source) && !identity.unsure_bodies.contains(it));
-    // The default source was the only outbox once, and then stored its bodies above its folder.
-    let of_default = folders.clone().filter(|_| source == Some(DEFAULT_SOURCE));
-    let above = of_default.filter_map(|it| Some(it.rsplit_once('/')?.0.to_owned()));
-    folders.chain(&identity.bodies).cloned().chain(above).collect()
+    let is_sure = |it: &&String| is_own(it, source) && !identity.unsure_bodies.contains(it);
+    let folders: Vec<_> = places.iter().filter(is_sure).cloned().collect();
+    [above_default_folders(&folders, source), folders, identity.bodies.clone()].concat()
+}
+
+/// The default source was the only outbox once, and then stored its bodies above its folder.
+fn above_default_folders(places: &[String], source: Option<&str>) -> Vec<String> {
+    let folders = places.iter().filter(|it| source == Some(DEFAULT_SOURCE) && is_own(it, source));
+    folders.filter_map(|it| Some(it.rsplit_once('/')?.0.to_owned())).collect()
 }

@@ -79,7 +79,7 @@ impl Erase {
                 .erase_batch(&[], self.erasure(operation, actor), Some(&PlacesInS3::default()))
                 .await?;
         }
-        let unfinished = store.unfinished_places(self.key()).await?;
+        let (unfinished, _) = store.unfinished_places(self.key()).await?;
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
             bodies: [self.bodies.clone(), unfinished.bodies].concat(),
@@ -90,7 +90,7 @@ impl Erase {
             }),
             ..Erased::default()
         };
-        erased.add_places(&store.identity().await?);
+        erased.add_places(&store.own_past().await?);
         Ok(erased)
     }
 
@@ -180,8 +180,10 @@ impl Erase {
         }
         // A purge or a relay may have begun to use another place since the first step.
         let uploads = store.uploads().await?;
-        let identity = store.identity().await?;
+        let mut identity = store.own_past().await?;
         erased.add_places(&identity);
+        let (_, named_earlier) = store.unfinished_places(self.key()).await?;
+        identity.confirmed.extend(named_earlier);
         // Releases before 0.3 did not record where they archived. A copy has a known age, and its original's purges don't count.
         if erased.archives.is_empty()
             && identity.created_ms.is_none()

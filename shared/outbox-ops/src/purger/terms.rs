@@ -1,4 +1,4 @@
-//! The retention and the archive for one outbox. A purge by hand never guesses either.
+//! The retention and the archive for one outbox. A purge by hand never guesses either, and never follows a copied record into S3.
 
 use std::time::Duration;
 
@@ -70,6 +70,9 @@ impl Terms {
                 "an older release has purged this outbox, and did not record its settings"
             }
             None => "no deployed purge has recorded its settings in this outbox",
+            Some(record) if !given.is_archive_given && !is_confirmed(record, identity) => {
+                return Err(Failure::usage(ask_about_archive(record)));
+            }
             Some(record) => return Self::following(given, record, source),
         };
         let may_have_archived = history.is_none_or(|it| it.has_archived)
@@ -112,14 +115,28 @@ impl Terms {
     }
 }
 
+/// Whether the recorded archive, if there is one, was used from this very database.
+fn is_confirmed(record: &Record, identity: &Identity) -> bool {
+    record.settings.folder().is_none_or(|it| identity.confirmed.archives.contains(&it.to_string()))
+}
+
+fn ask_about_archive(record: &Record) -> String {
+    let archive = record.settings.archive.as_deref().unwrap_or_default();
+    format!(
+        "the recorded archive {archive} may be another database's: no purge has used it since this \
+         database was started, restored or copied. If it is this database's, set OUTBOX_ARCHIVE={archive}. \
+         In a copy, set OUTBOX_ARCHIVE to the copy's own archive, or to off"
+    )
+}
+
 const SET_RETENTION: &str = "Set OUTBOX_RETENTION_HOURS, such as 168 for seven days";
 const SET_ARCHIVE: &str = "Set OUTBOX_ARCHIVE to s3://BUCKET/PREFIX, or to off to keep no copy";
 
-/// Names them as the setting takes them, without the source's folder.
+/// Names the confirmed ones as the setting takes them, without the source's folder.
 fn earlier_archives(identity: &Identity, source: Option<&str>) -> Option<String> {
     let folder = source.map(|name| format!("/{name}")).unwrap_or_default();
     let archives: Vec<_> =
-        identity.archives.iter().filter_map(|it| it.strip_suffix(&folder)).collect();
+        identity.confirmed.archives.iter().filter_map(|it| it.strip_suffix(&folder)).collect();
     (!archives.is_empty()).then(|| format!("Earlier purges used {}", archives.join(" and ")))
 }
 
@@ -143,7 +160,19 @@ mod tests {
     fn recorded() -> Identity {
         let id = Uuid::from_u128(1);
         let record = json!({"outbox": id, "retention_seconds": 7_200, "archive": "s3://old", "source": "acme"});
-        Identity { id, purge: Some(record), ..Identity::default() }
+        let mut identity = Identity { id, purge: Some(record), ..Identity::default() };
+        identity.confirmed.archives.push("s3://old/acme".to_owned());
+        identity
+    }
+
+    #[test]
+    fn an_archive_that_is_not_confirmed_must_be_given() {
+        let mut copy = recorded();
+        copy.confirmed.archives = vec!["s3://staging/acme".to_owned()];
+        let choose = |given| Terms::choose(&given, &copy, Some(PurgeHistory::default()), None);
+        let said = choose(given(Some(0), None)).unwrap_err().message;
+        assert!(said.contains("OUTBOX_ARCHIVE=s3://old."), "{said}");
+        assert_eq!(choose(given(None, Some("off"))).unwrap().retention, Duration::from_hours(2));
     }
 
     #[test]

@@ -90,7 +90,7 @@ impl Replay {
             None => Plan::of(self.selection(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
-        let identity = store.identity().await?;
+        let identity = store.own_past().await?;
         let mut notes = notes(&plan.selection, first_created_ms, &identity, store).await?;
         notes.extend(self.until.and_then(Moment::day_left_out));
         notes.extend(other_unfinished(unfinished, store).await?);

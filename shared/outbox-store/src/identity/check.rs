@@ -112,12 +112,9 @@ impl Store {
         }
         let is_renamed = admitted == Some(Admitted::Unrivalled);
         let keeps_source = self.source.is_some() && !is_renamed;
-        if let Some(copy) = self.find_original_nearby(seen, home, keeps_source).await? {
-            return Ok(Some(copy));
-        } else if is_renamed && !home.is_same_table(&seen.here) {
-            return Ok(Some(Change::CopyOrMove));
-        }
-        Ok(update)
+        let is_copy = (is_renamed && !home.is_same_table(&seen.here))
+            || self.has_original_nearby(seen, home, keeps_source).await?;
+        Ok(if is_copy { Some(Change::Copy) } else { update })
     }
 
     /// `None` if the store has no source, or the one that the outbox has recorded.
@@ -141,12 +138,12 @@ impl Store {
     }
 
     /// Recognises a copy without the list of sources, because its original is on the same server.
-    async fn find_original_nearby(
+    async fn has_original_nearby(
         &self,
         seen: &Sighting,
         home: &Location,
         keeps_source: bool,
-    ) -> Result<Option<Change>, Error> {
+    ) -> Result<bool, Error> {
         let params = [
             (&home.database_oid as _, Type::OID),
             (&home.schema as _, Type::TEXT),
@@ -160,18 +157,15 @@ impl Store {
             let twin = match Self::new(self.pool.clone(), schema).sighting().await {
                 Ok(other) => other.filter(|other| other.id == seen.id),
                 Err(error) if !error.is_forbidden() => return Err(error),
-                Err(_) if has_new_name && !home.is_same_table(&seen.here) => {
-                    return Ok(Some(Change::CopyOrMove));
-                }
+                Err(_) if has_new_name && !home.is_same_table(&seen.here) => return Ok(true),
                 Err(_) => None,
             };
             // The second case is a dump that was restored after its original had taken the id to another source.
             if twin.is_some_and(|twin| has_new_name || twin.has_left(seen)) {
-                return Ok(Some(Change::Copy));
+                return Ok(true);
             }
         }
-        let has_template = home.is_template_of(&seen.here) && rows[0].get("has_database");
-        Ok((has_template && !keeps_source).then_some(Change::CopyOrMove))
+        Ok(!keeps_source && home.is_template_of(&seen.here) && rows[0].get("has_database"))
     }
 }
 

@@ -1,9 +1,11 @@
 //! The names, ids and places that an outbox has had, and what each change makes of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use crate::operator::erase::PlacesInS3;
 
 /// What an outbox knows about its past.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +23,10 @@ pub struct Identity {
     pub archives: Vec<String>,
     /// Every place for large bodies that it has used.
     pub bodies: Vec<String>,
-    /// Ids that are either its own or those of an outbox that it was copied from.
+    /// The places that a relay or purge has used in this very database, since its server started. It may have copied all others from
+    /// another database, so no command changes them unless the operator names them.
+    pub confirmed: PlacesInS3,
+    /// Ids that are either its own or those of an outbox that it was copied from, oldest first.
     pub unsure_ids: Vec<Uuid>,
     /// The same for archives.
     pub unsure_archives: Vec<String>,
@@ -37,14 +42,11 @@ pub struct Identity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     /// It has no id yet. If earlier releases gave its source folders in S3, any other place may be an original's.
-    FirstUse {
-        had_own_folders: bool,
-    },
+    FirstUse { had_own_folders: bool },
     /// It is the same outbox, with another name or in another place.
     Update,
+    /// It gets a new id. It keeps the original's past as unsure, because a copy may be a restore that later replaces the original.
     Copy,
-    /// It is treated as a copy, but remembers what may be its own past.
-    CopyOrMove,
 }
 
 impl Identity {
@@ -68,20 +70,16 @@ impl Identity {
         source: Option<&str>,
         now_ms: i64,
     ) -> Vec<String> {
-        let mut disowned = match change {
+        let disowned = match change {
             Change::Update | Change::FirstUse { had_own_folders: false } => Vec::new(),
             _ => self.doubt_places(source.filter(|_| source != self.source.as_deref())),
         };
-        if let Change::Copy | Change::CopyOrMove = change {
+        if change == Change::Copy {
             self.unsure_ids.push(std::mem::take(&mut self.id));
             self.names.clear();
             self.source = None;
             self.created_ms = Some(now_ms);
             self.is_new_copy = true;
-        }
-        if change == Change::Copy {
-            self.unsure_ids.clear();
-            disowned = self.unsure_archives.drain(..).chain(self.unsure_bodies.drain(..)).collect();
         }
         if let Some(name) = source {
             let since = if self.names.is_empty() { self.created_ms } else { Some(now_ms) };
@@ -99,7 +97,15 @@ impl Identity {
         let bodies: Vec<_> = self.bodies.extract_if(.., is_doubted).collect();
         self.unsure_archives.extend_from_slice(&archives);
         self.unsure_bodies.extend_from_slice(&bodies);
+        self.confirmed.archives.retain(|it| !archives.contains(it));
+        self.confirmed.bodies.retain(|it| !bodies.contains(it));
         [archives, bodies].concat()
+    }
+
+    /// The source names that its original may have. A source's places end in its name.
+    pub(super) fn names_of_original(&self) -> BTreeSet<String> {
+        let places = self.unsure_archives.iter().chain(&self.unsure_bodies);
+        places.filter_map(|it| folders(it).next_back()).map(str::to_owned).collect()
     }
 }
 

@@ -6,5 +6,5 @@ SELECT id,
             WHEN NOT was_purged AND archives = '{}' THEN floor(extract(epoch FROM greatest(first_sign_at, 'epoch')) * 1000)::bigint
        END AS created_ms,
        coalesce(names, '{}') AS names, coalesce(unsure_ids, '{}') AS unsure_ids, purge, archives, bodies, unsure_archives, unsure_bodies,
-       floor(extract(epoch FROM now()) * 1000)::bigint AS now_ms
+       confirmed_archives, confirmed_bodies, floor(extract(epoch FROM now()) * 1000)::bigint AS now_ms
 FROM outbox.identity_history

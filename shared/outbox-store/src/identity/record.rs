@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::history::{Change, Identity};
 use super::sighting::{Refused, Sighting};
 use crate::error::Error;
+use crate::operator::erase::PlacesInS3;
 use crate::store::Store;
 
 /// How long a relay relies on a check. It is longer than a turn.
@@ -29,6 +30,23 @@ impl Store {
             }
         }
         Err(self.keeps_changing().await)
+    }
+
+    /// Like [`Store::identity`], for a search in S3. While a copy's original is still a source, the unsure past is the original's alone.
+    pub async fn own_past(&self) -> Result<Identity, Error> {
+        let mut identity = self.identity().await?;
+        let (Some(source), Some(&original)) = (&self.source, identity.unsure_ids.last()) else {
+            return Ok(identity);
+        };
+        for name in identity.names_of_original() {
+            if name != source.name() && source.id_of(&name).await == Some(original) {
+                identity.unsure_ids.clear();
+                identity.unsure_archives.clear();
+                identity.unsure_bodies.clear();
+                break;
+            }
+        }
+        Ok(identity)
     }
 
     /// Checks the outbox, and records a first use, a move, a new name or a copy. A read-only database is only checked.
@@ -56,7 +74,7 @@ impl Store {
         self.adopted.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Records an archive before an object goes there. Returns the id that marks the objects.
+    /// Records and confirms an archive before an object goes there. Returns the id that marks the objects.
     pub async fn record_archive(&self, address: &str) -> Result<Uuid, Error> {
         self.record_place("archive", address).await
     }
@@ -151,6 +169,10 @@ impl Store {
             names: row.try_get::<_, Json<_>>("names")?.0,
             archives: row.try_get("archives")?,
             bodies: row.try_get("bodies")?,
+            confirmed: PlacesInS3 {
+                archives: row.try_get("confirmed_archives")?,
+                bodies: row.try_get("confirmed_bodies")?,
+            },
             unsure_ids: row.try_get("unsure_ids")?,
             unsure_archives: row.try_get("unsure_archives")?,
             unsure_bodies: row.try_get("unsure_bodies")?,

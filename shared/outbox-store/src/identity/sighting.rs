@@ -1,4 +1,4 @@
-//! What an outbox says about itself, and the question that only the list of sources can answer.
+//! What an outbox says about itself, and the questions that only the list of sources can answer.
 
 use std::net::IpAddr;
 use std::time::SystemTime;
@@ -47,6 +47,9 @@ pub trait ListedSource: Send + Sync {
 
     /// Decides whether it may have an outbox that has recorded another source, or none.
     fn admit<'a>(&'a self, outbox: &'a Sighting) -> BoxFuture<'a, Result<Admitted, Refused>>;
+
+    /// The id of another source's outbox. `None` if that source is not listed, or can't be reached.
+    fn id_of<'a>(&'a self, other: &'a str) -> BoxFuture<'a, Option<Uuid>>;
 }
 
 /// Why a source may have an outbox.

@@ -33,6 +33,14 @@ pub struct PlacesInS3 {
     pub bodies: Vec<String>,
 }
 
+impl PlacesInS3 {
+    /// Adds those places.
+    pub fn extend(&mut self, more: Self) {
+        self.archives.extend(more.archives);
+        self.bodies.extend(more.bodies);
+    }
+}
+
 /// A message that is still in the table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the columns of erasure_rows.sql")]
@@ -148,13 +156,19 @@ impl Store {
         Ok(rows.iter().map(|row| (row.get("message_id"), row.get("id"))).collect())
     }
 
-    /// Where unfinished erasures of this group or correlation id have left copies.
-    pub async fn unfinished_places(&self, key: &str) -> Result<PlacesInS3, Error> {
+    /// Where unfinished erasures of this group or correlation id have left copies: all those places, and the confirmed ones.
+    pub async fn unfinished_places(&self, key: &str) -> Result<(PlacesInS3, PlacesInS3), Error> {
         let params = [(&key as _, Type::TEXT)];
         let [rows] = self.guarded([(include_str!("erase/unfinished_places.sql"), &params)]).await?;
-        let all =
-            |column: &str| rows.iter().flat_map(|row| row.get::<_, Vec<String>>(column)).collect();
-        Ok(PlacesInS3 { archives: all("archives"), bodies: all("bodies") })
+        let (mut all, mut confirmed) = (PlacesInS3::default(), PlacesInS3::default());
+        for row in &rows {
+            let places = PlacesInS3 { archives: row.get("archives"), bodies: row.get("bodies") };
+            if row.get("is_confirmed") {
+                confirmed.extend(places.clone());
+            }
+            all.extend(places);
+        }
+        Ok((all, confirmed))
     }
 
     /// Records that an erasure has left nothing behind.

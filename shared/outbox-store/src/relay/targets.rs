@@ -1,5 +1,7 @@
 //! Relays record the destinations of their settings, so that operators see idle ones too.
 
+use std::collections::BTreeSet;
+
 use outbox::{Destinations, Target};
 use tokio_postgres::types::Type;
 
@@ -8,7 +10,8 @@ use crate::error::Error;
 use crate::store::Store;
 
 impl Store {
-    /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also ends the holds on unordered groups.
+    /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also confirms the places for large
+    /// bodies, and ends the holds on unordered groups.
     /// Returns `false` if it skipped a locked destination, or the database takes no writes.
     ///
     /// # Errors
@@ -27,7 +30,14 @@ impl Store {
             (&places as _, Type::TEXT_ARRAY),
             (&unordered as _, Type::TEXT_ARRAY),
         ];
-        let mut statements = vec![(include_str!("record_targets.sql"), &params[..])];
+        // The places come first and in order, so that this can't deadlock with another relay or with `record_identity`.
+        let distinct_places: BTreeSet<_> = places.iter().flatten().collect();
+        let of_places: Vec<_> = (distinct_places.into_iter())
+            .map(|place| [(&"bodies" as _, Type::TEXT), (place as _, Type::TEXT)])
+            .collect();
+        let record_place = include_str!("../identity/record_place.sql");
+        let mut statements: Vec<_> = of_places.iter().map(|it| (record_place, &it[..])).collect();
+        statements.push((include_str!("record_targets.sql"), &params[..]));
         let of_unordered = [(&unordered as _, Type::TEXT_ARRAY)];
         if !unordered.is_empty() {
             statements.push((include_str!("end_holds.sql"), &of_unordered));
@@ -36,7 +46,8 @@ impl Store {
             Err(error) if error.is_read_only() => return Ok(false),
             answer => answer?,
         };
-        Ok(usize::try_from(answers[0][0].get::<_, i64>("n_recorded")) == Ok(names.len()))
+        let n_recorded: i64 = answers[of_places.len()][0].get("n_recorded");
+        Ok(usize::try_from(n_recorded) == Ok(names.len()))
     }
 }
 

@@ -30,6 +30,7 @@ impl World {
         };
         run_psql(&db.url(), &sql, &["-1"]).await.unwrap();
         let clone = Tenant { name, database: *database, schema, model: model.copied() };
+        self.tenants[tenant].model.was_restored |= sql.starts_with("ALTER");
         self.migrate_and_add(clone).await;
         self.traffic(tenant).await;
     }
@@ -69,6 +70,7 @@ impl World {
         run_psql(&new.url(), &dumped, &["-1"]).await.unwrap();
         self.drop_schema(tenant).await;
         self.tenants[tenant].database = self.keep(new);
+        self.tenants[tenant].model.was_restored = true;
         self.traffic(tenant).await;
     }
 
@@ -107,6 +109,7 @@ impl World {
 
     async fn remove(&mut self, tenant: usize) -> Tenant {
         self.drop_schema(tenant).await;
+        self.a_name_is_gone();
         self.left_behind.append(&mut self.tenants[tenant].model.stored);
         self.tenants.remove(tenant)
     }
@@ -121,7 +124,14 @@ impl World {
         self.databases.len() - 1
     }
 
+    fn a_name_is_gone(&mut self) {
+        for Tenant { model, .. } in &mut self.tenants {
+            model.may_have_lost_original = model.is_clone;
+        }
+    }
+
     fn change_name(&mut self, tenant: usize) {
+        self.a_name_is_gone();
         let name = self.any_name();
         self.free_names.push(std::mem::replace(&mut self.tenants[tenant].name, name));
     }

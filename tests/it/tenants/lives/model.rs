@@ -11,6 +11,11 @@ pub(super) struct Model {
     pub(super) rows: Vec<(Message, Status)>,
     pub(super) stored: Vec<Stored>,
     pub(super) is_paused: bool,
+    pub(super) is_clone: bool,
+    /// A clone can't know that it is one after its original has been renamed or deleted.
+    pub(super) may_have_lost_original: bool,
+    /// Its tables have been restored, so its earlier places are unconfirmed.
+    pub(super) was_restored: bool,
     /// Numbers the message ids, so that they are equal among tenants.
     pub(super) n_enqueued: u128,
 }
@@ -58,7 +63,7 @@ impl Message {
 impl Model {
     /// A copy of the database has the rows, and owns none of the objects.
     pub(super) fn copied(&self) -> Self {
-        Self { stored: Vec::new(), ..self.clone() }
+        Self { stored: Vec::new(), is_clone: true, was_restored: false, ..self.clone() }
     }
 
     pub(super) fn with_status(&self, status: Status) -> Vec<Message> {

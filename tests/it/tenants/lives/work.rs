@@ -1,10 +1,12 @@
 //! What producers, relays and operators do for a tenant. Each method does it to the real outbox and to the model.
 
+use std::collections::BTreeSet;
+
 use outbox_tests::Process;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::model::{ARCHIVE, Kind, Message, Status};
+use super::model::{ARCHIVE, Kind, Message, Status, Stored};
 use super::world::{Tenant, World};
 
 const GROUPS: [&str; 2] = ["customer-ada", "customer-bob"];
@@ -76,13 +78,14 @@ impl World {
         self.database_of(tenant)
             .run(&format!("ANALYZE {schema}.message, {schema}.audit, {schema}.replay"))
             .await;
-        let erase = format!("erase {option} {key} --yes --reason request");
+        let whose = format!("{option} {key}{}", self.answer_questions(tenant).await);
+        let erase = format!("erase {whose} --yes --reason request");
         if model.with_status(Status::Pending).iter().any(|it| it.has(key)) {
             self.outbox(tenant, &erase, 1).await;
             self.cases.insert("refused success while a message was pending");
             self.resume(tenant).await;
         } else {
-            self.outbox(tenant, &format!("erase {option} {key} --dry-run"), 0).await;
+            self.outbox(tenant, &format!("erase {whose} --dry-run"), 0).await;
             self.check_tables().await;
             self.check_bucket().await;
         }
@@ -90,6 +93,23 @@ impl World {
         self.note_cases_of_erasure(tenant, key);
         self.tenants[tenant].model.erase(key);
         self.check_database(tenant, key).await;
+    }
+
+    /// Does what the manual says about unconfirmed places. Returns the options that name the tenant's own.
+    async fn answer_questions(&self, tenant: usize) -> String {
+        let Tenant { schema, model, .. } = &self.tenants[tenant];
+        if model.may_have_lost_original {
+            let forget = format!(
+                "DELETE FROM {schema}.place WHERE NOT is_own; UPDATE {schema}.identity SET unsure_ids = '{{}}'"
+            );
+            self.database_of(tenant).run(&forget).await;
+        }
+        let unconfirmed = model.stored.iter().filter(|_| model.was_restored);
+        let options = unconfirmed.map(|Stored { place, name, .. }| {
+            let option = if *place == ARCHIVE { "--archive" } else { "--bodies" };
+            format!(" {option} {}/{name}", self.address(place))
+        });
+        options.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     fn note_cases_of_erasure(&mut self, tenant: usize, key: &str) {

@@ -1,12 +1,13 @@
 //! Removes a customer's lines from every version of an archive's objects. One version is in memory at a time.
 
-use outbox_archive::{Archive, Contents, History, StoredObject};
+use outbox_archive::{Contents, History, StoredObject};
 use outbox_ops::Erase;
 use uuid::Uuid;
 
 use super::bodies::BodyEraser;
 use super::findings::Findings;
 use super::job::Job;
+use super::place::Place;
 use crate::archive::{Line, Whose, fits, lines, whose};
 
 /// An object is listed and read again after each change, whether this erasure made it or another.
@@ -14,7 +15,7 @@ const MOST_PASSES: usize = 12;
 
 pub(super) struct ArchiveEraser<'a, 'b> {
     pub(super) job: &'a Job<'a>,
-    pub(super) archive: &'a Archive,
+    pub(super) archive: &'a Place,
     pub(super) bodies: &'a mut BodyEraser<'b>,
     pub(super) findings: &'a mut Findings,
 }
@@ -39,7 +40,7 @@ impl ArchiveEraser<'_, '_> {
         let listing = match self.archive.histories().await {
             Ok(listing) => listing,
             Err(problem) => {
-                self.findings.leave(problem);
+                self.findings.leave_unsearched(self.archive, problem);
                 return true;
             }
         };
@@ -148,7 +149,7 @@ impl ArchiveEraser<'_, '_> {
                 bodies.extend(its_bodies);
             } else {
                 split.kept.push(text);
-                self.findings.skip_foreign(self.archive, &object.key, owner());
+                job.skip(self.archive, &object.key, owner(), self.findings);
             }
         }
         self.bodies.delete(bodies, self.findings).await;
@@ -158,7 +159,7 @@ impl ArchiveEraser<'_, '_> {
     /// Another outbox's object holds no copy of this one's messages.
     fn report_unreadable(&mut self, object: &StoredObject, problem: String) {
         let owner = object.outbox.map(|id| self.job.whose_mark(self.archive, |it| it == id));
-        if owner == Some(Whose::Other) && !self.job.takes(self.archive, Whose::Other) {
+        if owner == Some(Whose::Other) && !self.job.wants(self.archive, Whose::Other) {
             self.findings.note(problem);
         } else {
             self.findings.leave_at(self.archive, [problem]);

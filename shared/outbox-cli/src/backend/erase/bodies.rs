@@ -6,12 +6,13 @@ use std::collections::{HashMap, HashSet};
 
 use futures_util::{StreamExt, stream};
 use outbox::{BodyName, BodyTags};
-use outbox_archive::{Archive, History};
+use outbox_archive::History;
 use outbox_ops::{Failure, body_name};
 use outbox_store::ErasureRow;
 
 use super::findings::Findings;
 use super::job::Job;
+use super::place::Place;
 use crate::archive::{Line, Whose, fits};
 
 const REQUESTS_AT_ONCE: usize = 16;
@@ -30,7 +31,7 @@ pub(super) struct BodyEraser<'a> {
 }
 
 pub(super) struct Body<'a> {
-    place: &'a Archive,
+    place: &'a Place,
     key: String,
     name: BodyName,
     history: History,
@@ -50,7 +51,7 @@ impl<'a> BodyEraser<'a> {
 
     pub(super) async fn search(
         &mut self,
-        place: &'a Archive,
+        place: &'a Place,
         findings: &mut Findings,
     ) -> Result<(), Failure> {
         let mut candidates = self.list(place, findings).await.into_iter().peekable();
@@ -78,7 +79,7 @@ impl<'a> BodyEraser<'a> {
     }
 
     /// Lists the bodies that may be the customer's.
-    async fn list(&mut self, place: &'a Archive, findings: &mut Findings) -> Vec<Body<'a>> {
+    async fn list(&mut self, place: &'a Place, findings: &mut Findings) -> Vec<Body<'a>> {
         let (erase, erased_names) = (self.job.erase, self.erased_names);
         let has_key = |tags: BodyTags| {
             erase.message_group.as_ref().is_some_and(|group| tags.has_group(group))
@@ -90,7 +91,8 @@ impl<'a> BodyEraser<'a> {
         let listing =
             place.histories_of(|key| BodyName::of_key(key).is_some_and(is_candidate)).await;
         self.needs_lines |= listing.is_err();
-        let listing = listing.map_err(|problem| findings.leave(problem)).unwrap_or_default();
+        let listing =
+            listing.map_err(|it| findings.leave_unsearched(place, it)).unwrap_or_default();
         findings.check(place, &listing);
 
         let is_own_place = self.own_places.contains(&place.location().to_string());
@@ -145,12 +147,13 @@ impl<'a> BodyEraser<'a> {
         bodies.extract_if(.., is_its).collect()
     }
 
-    /// Deletes all versions of these bodies, unless they are another outbox's.
+    /// Deletes all versions of these bodies, unless they may be another outbox's or another database's.
     pub(super) async fn delete(&mut self, bodies: Vec<Body<'_>>, findings: &mut Findings) {
-        let (taken, foreign): (Vec<_>, Vec<_>) =
+        let (taken, skipped): (Vec<_>, Vec<_>) =
             bodies.into_iter().partition(|body| self.job.takes(body.place, body.whose));
-        for body in foreign.iter().filter(|body| !body.history.versions.is_empty()) {
-            findings.skip_foreign(body.place, &body.key, body.whose);
+        for body in skipped.iter().filter(|body| !body.history.versions.is_empty()) {
+            self.job.skip(body.place, &body.key, body.whose, findings);
+            self.needs_lines |= !body.place.is_confirmed && body.name.tags.is_none();
         }
         let is_dry_run = self.job.erase.dry_run;
         let deletions = stream::iter(taken).map(|body| async move {
@@ -176,6 +179,10 @@ impl<'a> BodyEraser<'a> {
         }
         for body in self.orphans.into_values().flatten() {
             for version in &body.history.versions {
+                if !body.place.is_confirmed {
+                    findings.ask_about(body.place);
+                    continue;
+                }
                 let address = body.place.address_of(&body.key, version.id.as_deref());
                 findings.leave(format!("{address} may be anyone's, because its message is gone: delete it, or let it expire"));
             }

@@ -6,6 +6,7 @@ use outbox_archive::{Archive, Listing};
 use outbox_ops::{Erased, ErasedInS3};
 use uuid::Uuid;
 
+use super::place::Place;
 use crate::archive::Whose;
 
 #[derive(Default)]
@@ -24,11 +25,23 @@ impl Findings {
         self.left.insert(problem.into());
     }
 
-    /// The same for objects that were seen. Later erasures search that place again.
-    pub(super) fn leave_at(&mut self, place: &Archive, problems: impl IntoIterator<Item = String>) {
+    /// The same for a place that may be another database's. It does nothing for a confirmed one.
+    pub(super) fn ask_about(&mut self, place: &Place) {
+        self.left.extend(place.question());
+    }
+
+    /// Names a place that could not be searched.
+    pub(super) fn leave_unsearched(&mut self, place: &Place, problem: String) {
+        self.leave(problem);
+        self.ask_about(place);
+    }
+
+    /// Names objects that were seen. Later erasures search that place again.
+    pub(super) fn leave_at(&mut self, place: &Place, problems: impl IntoIterator<Item = String>) {
         for problem in problems {
             self.places_with_copies.insert(place.location().to_string());
             self.leave(problem);
+            self.ask_about(place);
         }
     }
 
@@ -54,12 +67,13 @@ impl Findings {
     }
 
     /// Reports what a listing could not show.
-    pub(super) fn check(&mut self, place: &Archive, listing: &Listing) {
-        let place = place.location();
+    pub(super) fn check(&mut self, place: &Place, listing: &Listing) {
         if let Some(cause) = &listing.why_partial {
-            self.leave(format!(
-                "cannot list old versions at {place}: {cause}; it needs s3:ListBucketVersions"
-            ));
+            let address = place.location();
+            let problem = format!(
+                "cannot list old versions at {address}: {cause}; it needs s3:ListBucketVersions"
+            );
+            self.leave_unsearched(place, problem);
         }
     }
 

@@ -8,6 +8,8 @@ use outbox_store::Identity;
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use super::findings::Findings;
+use super::place::Place;
 use crate::archive::{Whose, is_own, whose_mark};
 use crate::backend::Backend;
 
@@ -26,8 +28,24 @@ pub(super) struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// Whether it erases a match with this owner. A folder with an earlier name may have a new tenant, so the operator must type it.
-    pub(super) fn takes(&self, place: &Archive, whose: Whose) -> bool {
+    /// Whether it erases a match with this owner. Every change in S3 depends on this.
+    pub(super) fn takes(&self, place: &Place, whose: Whose) -> bool {
+        place.is_confirmed && self.wants(place, whose)
+    }
+
+    /// Reports a match that it doesn't take.
+    pub(super) fn skip(&self, place: &Place, key: &str, whose: Whose, findings: &mut Findings) {
+        let is_wanted = self.wants(place, whose);
+        if !is_wanted {
+            findings.skip_foreign(place, key, whose);
+        }
+        if is_wanted || whose == Whose::Unsure {
+            findings.ask_about(place);
+        }
+    }
+
+    /// Whether the request covers this owner. A folder with an earlier name may have a new tenant, so the operator must type it.
+    pub(super) fn wants(&self, place: &Archive, whose: Whose) -> bool {
         let is_asked_for = || {
             let address = place.location().to_string();
             let mut typed = self.typed.archives.iter().chain(&self.typed.bodies);

@@ -1,0 +1,143 @@
+//! A copy of the database lists the original's places in S3. The fault campaign also makes copies by base backup.
+
+use std::time::Duration;
+
+use outbox_tests::{Bucket, Database, Function, Process, Queue, program};
+use serde_json::json;
+
+use super::denying::reply_denying;
+use super::{SECRET, n_with, send, send_large};
+use crate::cli::replay::{operator, reply, run};
+use crate::pages::page;
+use crate::upgrade::{dump, run_psql};
+
+const ERASE: &str = "erase --yes --reason request --group ada";
+
+/// Its bucket has a body of `ada`, one of `bob`, and an archive object with both messages.
+async fn production() -> (Database, Bucket) {
+    let (db, bucket, queue) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
+    send_large(&db, &bucket, &queue).await;
+    deployed_purge(&db, &bucket).await;
+    (db, bucket)
+}
+
+async fn deployed_purge(db: &Database, bucket: &Bucket) {
+    let mut purge = program("purge");
+    purge.env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await);
+    purge.env("OUTBOX_ARCHIVE", bucket.archive_url()).env("OUTBOX_RETENTION_HOURS", "0");
+    purge.env("AWS_ENDPOINT_URL", Queue::endpoint_url());
+    Function::start(purge).await.invoke(&json!({}), Duration::from_mins(2)).await.unwrap();
+}
+
+async fn restored(db: &Database) -> Database {
+    let copy = Database::empty().await;
+    run_psql(&copy.url(), &dump(db, &[]).await, &[]).await.unwrap();
+    copy
+}
+
+async fn contents(bucket: &Bucket) -> Vec<(String, String)> {
+    bucket.versions().await.into_iter().map(|it| (it.key, it.text)).collect()
+}
+
+#[tokio::test]
+async fn a_copy_purges_and_erases_without_changing_the_originals_bucket() {
+    let (mut db, bucket) = production().await;
+    let before = contents(&bucket).await;
+    for copy in [restored(&db).await, db.copy().await] {
+        let (own_bucket, queue) = tokio::join!(Bucket::create(), Queue::standard());
+        send_large(&copy, &own_bucket, &queue).await;
+        for args in ["purge --dry-run", "purge"] {
+            let ended = run(&copy, args).await;
+            assert!(ended.code == Some(2) && ended.output.contains("OUTBOX_ARCHIVE"), "{args}");
+        }
+        deployed_purge(&copy, &own_bucket).await;
+        reply(&copy, "purge", 0).await;
+
+        for args in [ERASE.to_owned(), format!("{ERASE} --other-outboxes")] {
+            let left = reply(&copy, &args, 1).await["in_s3"]["left"].to_string();
+            for option in ["--archive", "--bodies"] {
+                assert!(left.contains(&format!("{option} {}", bucket.archive_url())), "{left}");
+            }
+        }
+        assert_eq!(n_with(&own_bucket, SECRET).await, 0);
+        assert_eq!(contents(&bucket).await, before);
+    }
+}
+
+#[tokio::test]
+async fn a_restore_erases_everything_once_the_operator_has_named_its_places() {
+    let (db, bucket) = production().await;
+    let (restore, place) = (restored(&db).await, bucket.archive_url());
+    reply(&restore, "erase --yes --reason request --group nobody", 0).await;
+    reply(&restore, &format!("{ERASE} --archive {place}"), 1).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 1);
+    reply(&restore, &format!("{ERASE} --bodies {place}"), 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    reply(&restore, "erase --yes --reason request --group bob", 1).await;
+}
+
+#[tokio::test]
+async fn a_restores_own_relay_and_purge_confirm_its_places_with_nothing_to_store() {
+    let (db, bucket) = production().await;
+    let restore = restored(&db).await;
+    send(&restore, &bucket, &Queue::standard().await).await;
+    deployed_purge(&restore, &bucket).await;
+    reply(&restore, "purge", 0).await;
+    reply(&restore, ERASE, 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 0);
+}
+
+#[tokio::test]
+async fn the_operators_settings_name_places_too() {
+    let (db, bucket) = production().await;
+    let (restore, queue) = tokio::join!(restored(&db), Queue::standard());
+    let orders = json!({"target": queue.url(), "claim_check": bucket.archive_url()});
+    let mut erase = operator(&restore, ERASE).await;
+    erase.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
+    erase.env("OUTBOX_ARCHIVE", bucket.archive_url());
+    let ended = Process::start(erase).ended().await;
+    assert_eq!((ended.code, n_with(&bucket, SECRET).await), (Some(0), 0), "{}", ended.output);
+}
+
+#[tokio::test]
+async fn a_copy_does_not_finish_the_originals_erasure_in_a_place_that_was_typed_there() {
+    let (db, bucket) = production().await;
+    db.run("DELETE FROM outbox.place").await;
+    let typed = format!("{ERASE} --bodies {}", bucket.archive_url());
+    reply_denying(|line| line.starts_with("DELETE"), &db, &typed, 1).await;
+    let copy = restored(&db).await;
+    for _ in 0..2 {
+        let left = reply(&copy, ERASE, 1).await["in_s3"]["left"].to_string();
+        assert!(left.contains("--bodies"), "{left}");
+    }
+    assert_eq!(n_with(&bucket, SECRET).await, 2);
+}
+
+#[tokio::test]
+async fn rows_that_are_copied_into_an_outbox_confirm_nothing() {
+    let (db, bucket) = production().await;
+    let copy = Database::fresh().await;
+    let rows = dump(&db, &["--data-only", "--exclude-table", "outbox.place"]).await;
+    run_psql(&copy.url(), &rows, &[]).await.unwrap();
+    let left = reply(&copy, ERASE, 1).await["in_s3"]["left"].to_string();
+    assert!(left.contains("add --archive") && left.contains("add --bodies"), "{left}");
+    assert_eq!(n_with(&bucket, SECRET).await, 2);
+}
+
+#[tokio::test]
+async fn after_the_manuals_step_for_staging_a_copy_may_even_share_the_originals_bucket() {
+    let (db, bucket) = production().await;
+    let (staging, before) = (restored(&db).await, contents(&bucket).await);
+    let manual = page("docs/database.md");
+    let (_, section) = manual.split_once("## A copy for staging").unwrap();
+    let step = section.split("```").nth(1).unwrap().trim_start_matches("sql");
+    staging.run(step).await;
+    reply(&staging, ERASE, 0).await;
+
+    send_large(&staging, &bucket, &Queue::standard().await).await;
+    deployed_purge(&staging, &bucket).await;
+    reply(&staging, ERASE, 1).await;
+    let after = contents(&bucket).await;
+    assert!(before.iter().all(|it| after.contains(it)));
+    assert_eq!(n_with(&bucket, SECRET).await, 2);
+}
