@@ -14,6 +14,7 @@ use outbox_tests::proxy::Proxy;
 mod impostor;
 mod logged;
 pub(crate) mod server;
+mod standby;
 mod tls;
 
 /// The password of every connection that is to fail. It must not turn up anywhere.
@@ -145,6 +146,17 @@ async fn a_connection_closed_by_the_server_is_replaced_without_an_error_or_a_war
     assert_eq!(pool.status().size, 1);
     let logged = logged::text();
     assert!(!logged.contains("WARN") && !logged.contains("ERROR"), "{logged}");
+}
+
+#[tokio::test]
+async fn a_connection_that_the_pool_drops_says_goodbye() {
+    let db = Database::empty().await;
+    let pool = pool(&database(&db.url(), &[])).unwrap();
+    pool.get().await.unwrap().query_one("SELECT 1", &[]).await.unwrap();
+    pool.retain(|_, _| false);
+    db.sessions_end().await;
+    let lost = "SELECT sessions_abandoned FROM pg_stat_database WHERE datname = current_database()";
+    assert_eq!(db.value::<i64>(lost).await, 0);
 }
 
 /// From a thread of its own: this one waits for it, so that nothing notices before the thaw.

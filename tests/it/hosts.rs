@@ -28,3 +28,4 @@ mod released;
 mod scene;
 mod sending;
 mod signals;
+mod switchover;

@@ -1,5 +1,6 @@
 //! Programs whose wall clock is wrong.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
@@ -29,11 +30,24 @@ impl ClockShift {
     /// Has a program begin with its clock so far ahead of the machine's, or behind if negative.
     pub fn shift(&self, command: &mut Command, seconds: i64) {
         command.env("LD_PRELOAD", &self.0).env("CLOCK_SHIFT_SECONDS", seconds.to_string());
+        command.env("CLOCK_SHIFT_FILE", self.skipped());
+    }
+
+    /// Puts the clocks of those programs this much further ahead, while they run.
+    pub fn skip(&self, seconds: u64) {
+        let file = File::options().create(true).append(true).open(self.skipped()).unwrap();
+        file.set_len(file.metadata().unwrap().len() + seconds).unwrap();
+    }
+
+    /// Its length is the number of skipped seconds.
+    fn skipped(&self) -> PathBuf {
+        self.0.with_extension("skipped")
     }
 }
 
 impl Drop for ClockShift {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.0);
+        let _ = std::fs::remove_file(self.skipped());
     }
 }

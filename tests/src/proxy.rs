@@ -53,6 +53,9 @@ pub enum Side {
 }
 
 struct Shared {
+    server: Mutex<String>,
+    /// The name of a database, and the one that new connections get in its place.
+    swap: Mutex<Option<(String, String)>>,
     way: watch::Sender<Way>,
     cuts: watch::Sender<u64>,
     silences: watch::Sender<u64>,
@@ -87,19 +90,32 @@ impl Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let shared = Arc::new(Shared {
+            server: Mutex::new(server),
+            swap: Mutex::default(),
             way: watch::Sender::new(Way::Open),
             cuts: watch::Sender::default(),
             silences: watch::Sender::default(),
             armed: Mutex::default(),
             seen: Mutex::default(),
         });
-        let listening = tokio::spawn(listen(listener, server, Arc::clone(&shared)));
+        let listening = tokio::spawn(listen(listener, Arc::clone(&shared)));
         Self { port, shared, listening }
     }
 
     /// From now on bytes pass so, also those of connections that there are.
     pub fn way(&self, way: Way) {
         self.shared.way.send_replace(way);
+    }
+
+    /// Leads new connections to another server, as a host name does after a switchover. Open ones stay where they are.
+    pub fn lead_to(&self, server: String) {
+        *lock(&self.shared.server) = server;
+    }
+
+    /// The same within one server: new connections get the database `to` in place of `from`. The names must be equally long.
+    pub fn swap_database(&self, from: &str, to: &str) {
+        assert_eq!(from.len(), to.len());
+        *lock(&self.shared.swap) = Some((from.to_owned(), to.to_owned()));
     }
 
     /// Closes every connection.
@@ -220,9 +236,9 @@ impl Shared {
     }
 }
 
-async fn listen(listener: TcpListener, server: String, shared: Arc<Shared>) {
+async fn listen(listener: TcpListener, shared: Arc<Shared>) {
     while let Ok((here, _)) = listener.accept().await {
-        let (server, shared) = (server.clone(), Arc::clone(&shared));
+        let (server, shared) = (lock(&shared.server).clone(), Arc::clone(&shared));
         tokio::spawn(async move {
             let is_closed = *shared.way.borrow() == Way::Closed;
             if !is_closed && let Ok(there) = TcpStream::connect(server).await {
@@ -268,6 +284,13 @@ async fn requests(
             return to.shutdown().await;
         }
         shared.passable().await;
+        if let Some((from, to)) = &*lock(&shared.swap)
+            && steps::is_start(&buffer[..n])
+        {
+            for at in steps::places(&buffer[..n], from.as_bytes()) {
+                buffer[at..at + to.len()].copy_from_slice(to.as_bytes());
+            }
+        }
         prepared.learn(&buffer[..n]);
         match shared.passes(&buffer[..n], &prepared) {
             Some(snare) if snare.side == Side::Request => snare.hold().await?,

@@ -271,7 +271,7 @@ pub(crate) struct Health {
     /// The relay's --health-port
     #[arg(long)]
     pub(crate) port: u16,
-    /// Also exit 1 until the relay has reached a writable database once, to stop a bad rollout
+    /// Also exit 1 unless the relay can write to its database, to stop a bad rollout
     #[arg(long)]
     pub(crate) ready: bool,
 }

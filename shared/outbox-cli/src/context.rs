@@ -87,9 +87,8 @@ impl Context {
 
     /// The store; nothing is connected yet.
     pub(crate) fn store(&self) -> Result<Store, Failure> {
-        let pool = outbox_runtime::pool(&self.settings.database)?;
-        let store = Store::new(pool, self.schema.clone()).for_source(self.listed.clone());
-        Ok(store.with_run_interval(run_interval()))
+        let store = outbox_runtime::store(&self.settings.database, self.schema.clone())?;
+        Ok(store.for_source(self.listed.clone()).with_run_interval(run_interval()))
     }
 
     /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.

@@ -119,7 +119,7 @@ impl Pace {
         }
     }
 
-    /// The run claimed something, or found that there is nothing. A scan alone proves too little: a standby answers it.
+    /// The run claimed something, or found that there is nothing. A scan alone proves too little, because the claim after it may fail.
     pub(crate) fn succeeded(&mut self) {
         self.has_succeeded = true;
         self.n_failed = 0;

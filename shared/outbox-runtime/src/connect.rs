@@ -12,5 +12,6 @@ pub(crate) mod explain;
 mod failure;
 pub(crate) mod hashed_login;
 mod idle;
+mod lifetime;
 mod refusal;
 pub(crate) mod tls;

@@ -33,7 +33,7 @@ pub use aws_config::SdkConfig;
 pub use connect::aws::{aws_config, aws_config_in, sign_in};
 pub use connect::closable::{ClosablePool, Connectors};
 pub use connect::credentials::{Asked, Credentials, CredentialsError, Login};
-pub use connect::database::{cancel_statement, connect, pool, pool_with};
+pub use connect::database::{cancel_statement, connect, pool, pool_with, store};
 pub use connect::describe::{Cause, describe};
 pub use connect::direct::connect_directly;
 pub use connect::error::Error;

@@ -1,7 +1,9 @@
 //! Whether the relay is alive and ready. Also `outbox health`, and the listener in `outbox relay` that answers it with one word.
 //!
-//! A failed probe restarts the relay, so it fails only if a restart can help. It uses a port and not a
+//! A failed liveness probe restarts the relay, so it fails only if a restart can help. It uses a port and not a
 //! file, because containers often have no writable folder.
+
+mod writable;
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -10,7 +12,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
-use outbox_store::Store;
+use outbox_sources::scheduler::Name;
+
+pub(crate) use writable::Evidence;
+use writable::Writable;
 
 /// For connecting, and again for the answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,8 +31,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub enum State {
     /// It has not reached a writable database yet.
     Starting,
-    /// It has.
+    /// It can write to a database.
     Running,
+    /// It could, but the database has become read-only or has been failing for minutes.
+    CannotWrite,
     /// It is meant to send nothing.
     Disabled,
     /// A visit doesn't end.
@@ -35,13 +42,15 @@ pub enum State {
 }
 
 impl State {
-    const ALL: [Self; 4] = [Self::Starting, Self::Running, Self::Disabled, Self::Stuck];
+    const ALL: [Self; 5] =
+        [Self::Starting, Self::Running, Self::CannotWrite, Self::Disabled, Self::Stuck];
 
     /// What the relay sends to a probe.
     pub fn word(self) -> &'static str {
         match self {
             Self::Starting => "starting",
             Self::Running => "running",
+            Self::CannotWrite => "cannot_write",
             Self::Disabled => "disabled",
             Self::Stuck => "stuck",
         }
@@ -52,6 +61,7 @@ impl State {
         let meaning = match self {
             Self::Starting => "the relay has not reached a writable database yet",
             Self::Running => "for the backlog and the database, see outbox status",
+            Self::CannotWrite => "the relay can't write to its database; its log says why",
             Self::Disabled => "OUTBOX_ENABLED is false",
             Self::Stuck => "no run has ended for too long; restart the relay",
         };
@@ -124,12 +134,12 @@ pub(crate) struct Heartbeat {
 
 struct Progress {
     last_beat: Instant,
-    reached_database: bool,
+    writable: Writable,
 }
 
 impl Heartbeat {
     pub(crate) fn new(is_enabled: bool, lease: Duration) -> Self {
-        let progress = Progress { last_beat: Instant::now(), reached_database: false };
+        let progress = Progress { last_beat: Instant::now(), writable: Writable::default() };
         Self {
             is_enabled,
             stuck_after: STUCK_AFTER + lease,
@@ -142,17 +152,14 @@ impl Heartbeat {
         self.progress().last_beat = now;
     }
 
-    /// Makes the relay ready without waiting a minute for its first run. The runs log the errors.
-    pub(crate) async fn wait_for_database(self, store: Store) {
-        while store.check_version().await.is_err() || store.check_takes_writes().await.is_err() {
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-        self.becomes_ready();
+    /// Records what a visit has shown about its database.
+    pub(crate) fn visited(&self, source: &Name, evidence: Evidence) {
+        self.progress().writable.note(source, evidence, Instant::now());
     }
 
-    /// Records that the relay has reached a writable database. With sources, any of them will do.
-    pub(crate) fn becomes_ready(&self) {
-        self.progress().reached_database = true;
+    /// Forgets the sources that have left the list.
+    pub(crate) fn keep_only(&self, is_listed: impl Fn(&str) -> bool) {
+        self.progress().writable.keep_only(is_listed);
     }
 
     pub(crate) fn state(&self, now: Instant) -> State {
@@ -161,8 +168,10 @@ impl Heartbeat {
             State::Disabled
         } else if now > progress.last_beat + self.stuck_after {
             State::Stuck
-        } else if progress.reached_database {
+        } else if progress.writable.is_any(now) {
             State::Running
+        } else if progress.writable.has_ever_written {
+            State::CannotWrite
         } else {
             State::Starting
         }
@@ -186,7 +195,7 @@ mod tests {
         assert_eq!(heartbeat.state(minute(65)), State::Starting);
         assert_eq!(heartbeat.state(minute(66)), State::Stuck);
 
-        heartbeat.progress().reached_database = true;
+        heartbeat.visited(&"a".into(), Evidence::Wrote);
         assert_eq!(heartbeat.state(minute(66)), State::Stuck);
         heartbeat.beat(minute(66));
         assert_eq!(heartbeat.state(minute(67)), State::Running);

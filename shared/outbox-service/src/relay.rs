@@ -26,13 +26,16 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::health::Heartbeat;
+use crate::health::{Evidence, Heartbeat};
 use crate::metrics::Metrics;
 use crate::publisher::Counted;
 use crate::reload::Watched;
 
 /// A single outbox's run is stopped after this, so that there is a report a minute.
 const RUN: Duration = Duration::from_mins(1);
+
+/// A run after a failed one is shorter. Its row shows the probes and `outbox status` that the relay works again.
+const RUN_AFTER_TROUBLE: Duration = Duration::from_secs(5);
 
 const RETRIES: Retries = Retries {
     first: Duration::from_secs(1),
@@ -73,6 +76,8 @@ struct Relay {
     sweep_now: Notify,
     /// Whether a wake for an unknown source was logged since the last sweep.
     has_warned_of_wake: Cell<bool>,
+    /// Whether the last visit failed, or could not write its row.
+    had_trouble: Cell<bool>,
     /// Why the service must end.
     fatal: Cell<Option<Failure>>,
     stop: CancellationToken,
@@ -96,6 +101,7 @@ impl Parts {
             totals: RefCell::default(),
             sweep_now: Notify::new(),
             has_warned_of_wake: Cell::default(),
+            had_trouble: Cell::default(),
             fatal: Cell::default(),
             stop: stop.child_token(),
         };
@@ -151,6 +157,9 @@ impl Relay {
             let unread = catalogue.read_for_sweep().await.err();
             has_had_list |= unread.as_ref().is_none_or(|it| it.code == EMPTY_CATALOGUE);
             let listing = catalogue.last();
+            if !listing.outboxes.is_empty() {
+                self.parts.heartbeat.keep_only(|name| listing.outboxes.contains_key(name));
+            }
             self.totals.borrow_mut().start_sweep(&listing);
             self.has_warned_of_wake.set(false);
             self.driver.with(|scheduler, now| {
@@ -261,10 +270,11 @@ impl Relay {
         }
         // The copy sees a change here, and the original still sees it before the next run.
         let mut destinations = self.destinations.borrow().clone();
+        let length = if self.had_trouble.get() { RUN_AFTER_TROUBLE } else { RUN };
         let mut run = Box::pin(self.visit_until(outbox, visit, &stop));
         tokio::select! {
             turn = &mut run => return turn,
-            () = sleep(RUN) => {}
+            () = sleep(length) => {}
             Ok(()) = destinations.changed() => {
                 tracing::info!("destinations changed, switching after the requests in flight finish");
             }
@@ -333,8 +343,10 @@ impl Host for Relay {
             }
             turn.outcome = Outcome::Failed(failure);
         }
-        if turn.is_recorded && !matches!(turn.outcome, Outcome::Failed(_)) {
-            heartbeat.becomes_ready();
+        let evidence = Evidence::of(&turn);
+        self.had_trouble.set(evidence != Some(Evidence::Wrote));
+        if let Some(evidence) = evidence {
+            heartbeat.visited(&visit.source, evidence);
         }
         self.totals.borrow_mut().add(&visit.source, &turn);
         turn.outcome

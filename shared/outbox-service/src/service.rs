@@ -103,11 +103,6 @@ impl Service<'_> {
             purge = purges_as,
             "relay started"
         );
-        if let Some(store) = catalogue.single_store()
-            && (self.health_port.is_some() || self.listen.is_some())
-        {
-            tokio::spawn(heartbeat.clone().wait_for_database(store));
-        }
         let policy = relay.policy.clone();
         let parts = Parts { catalogue, aws, publisher, policy, name, file, heartbeat, metrics };
         Box::pin(parts.serve(hangup, stop)).await

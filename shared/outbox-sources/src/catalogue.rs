@@ -97,7 +97,7 @@ impl Catalogue {
     ) -> Result<Self, Failure> {
         let database = settings.database.clone();
         let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
-        let store = Store::new(outbox_runtime::pool(&database)?, schema.clone());
+        let store = outbox_runtime::store(&database, schema.clone())?;
         let kept = Some(store.for_source(listed.clone()));
         let (source, resembles) = (Source::default(), Resembles::default());
         let outbox = Arc::new(Outbox { source, database, schema, listed, resembles, kept });

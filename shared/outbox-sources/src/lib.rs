@@ -41,4 +41,4 @@ pub use listing::{Listing, Outbox, UNNAMED};
 #[cfg(feature = "relay")]
 pub use totals::{Health, Totals, Trouble};
 #[cfg(feature = "relay")]
-pub use visitor::{Terms, Turn, Visitor, run_failure};
+pub use visitor::{TIME_TO_CANCEL, Terms, Turn, Visitor, run_failure};

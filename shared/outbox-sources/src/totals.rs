@@ -181,8 +181,12 @@ mod tests {
         for (source, drained, are_all_drained) in
             [("a", false, false), ("b", true, false), ("a", true, true)]
         {
-            let mut turn =
-                Turn { report: FullReport::default(), outcome: Outcome::DONE, is_recorded: true };
+            let mut turn = Turn {
+                report: FullReport::default(),
+                outcome: Outcome::DONE,
+                is_recorded: true,
+                is_read_only: false,
+            };
             turn.report.counts.drained = drained;
             totals.add(&source.into(), &turn);
             assert_eq!(totals.of_sources().counts.drained, are_all_drained);

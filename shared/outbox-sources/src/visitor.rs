@@ -30,6 +30,9 @@ const LONGEST_VISIT: Duration = Duration::from_secs(40);
 /// A query leaves this much time before the deadline.
 const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 
+/// How long a relay waits for the server to cancel a statement that has timed out.
+pub const TIME_TO_CANCEL: Duration = Duration::from_secs(1);
+
 /// A slow server gets up to this many times [`Terms::connect_within`]. That stays below the full time limit, after which sweeps would
 /// skip the database too.
 const MOST_PATIENCE: u32 = 4;
@@ -93,6 +96,8 @@ pub struct Turn {
     pub outcome: Outcome,
     /// Whether its row was written, which shows that the database takes writes.
     pub is_recorded: bool,
+    /// Whether it failed because the database is read-only.
+    pub is_read_only: bool,
 }
 
 impl<P: Publish + Clone> Visitor<P> {
@@ -141,11 +146,15 @@ impl<P: Publish + Clone> Visitor<P> {
         let store = slot.store.clone().with_run_interval(self.run_interval);
         store.record_runs_as_woken(terms.is_woken);
         let served = Box::pin(self.serve(outbox, &store, &terms)).await;
-        let mut turn = served.unwrap_or_else(|it| Turn::without_work(Outcome::Failed(it)));
+        let mut turn = served.unwrap_or_else(|error| Turn {
+            is_read_only: error.is_read_only(),
+            ..Turn::without_work(failed(outbox, &error))
+        });
         if matches!(turn.outcome, Outcome::Done { .. } | Outcome::More) {
-            let planned = self.query(outbox, &terms, Box::pin(plan(&store, &turn))).await;
-            turn.outcome = planned.unwrap_or_else(Outcome::Failed);
+            let planned = self.query(&terms, Box::pin(plan(&store, &turn))).await;
+            turn.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
         }
+        store.finish_cancels(self.time_left(&terms).min(TIME_TO_CANCEL)).await;
         slot.leave(turn.failure()).await;
         turn
     }
@@ -173,17 +182,18 @@ impl<P: Publish + Clone> Visitor<P> {
         outbox: &Arc<Outbox>,
         store: &Store,
         terms: &Terms<'_>,
-    ) -> Result<Turn, Failure> {
+    ) -> Result<Turn, outbox_store::Error> {
         let started = Instant::now();
-        if !outbox.is_single() && self.query(outbox, terms, store.is_idle_source()).await? {
+        if !outbox.is_single() && self.query(terms, store.is_idle_source()).await? {
             return Ok(self.record_idle(store, started).await);
         }
-        if terms.skips_slow
-            && self.query(outbox, terms, store.has_slow_claim(self.policy.lease)).await?
-        {
+        if terms.skips_slow && self.query(terms, store.has_slow_claim(self.policy.lease)).await? {
             return Ok(Turn::without_work(Outcome::Skipped));
         }
-        let mut engine = self.engine(outbox, store)?;
+        let mut engine = match self.engine(outbox, store) {
+            Ok(engine) => engine,
+            Err(failure) => return Ok(Turn::without_work(Outcome::Failed(failure))),
+        };
         let turn = if outbox.is_single() {
             Turn::of(outbox, engine.run_and_report(terms.linger, terms.deadline, terms.stop).await)
         } else {
@@ -257,7 +267,7 @@ impl<P: Publish + Clone> Visitor<P> {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
             false
         });
-        Turn { report, outcome: Outcome::DONE, is_recorded }
+        Turn { report, outcome: Outcome::DONE, is_recorded, is_read_only: false }
     }
 
     /// The engine of the outbox's last turn, unless its source has changed or leads to another outbox now.
@@ -286,14 +296,16 @@ impl<P: Publish + Clone> Visitor<P> {
 
     async fn query<T>(
         &self,
-        outbox: &Outbox,
         terms: &Terms<'_>,
         query: impl Future<Output = Result<T, outbox_store::Error>>,
-    ) -> Result<T, Failure> {
-        let time = self.deadline(terms).saturating_duration_since(Instant::now() + TIME_TO_ANSWER);
+    ) -> Result<T, outbox_store::Error> {
+        let time = self.time_left(terms);
         let answer = tokio::time::timeout(time, query).await;
-        let answer = answer.unwrap_or(Err(outbox_store::Error::Timeout(time)));
-        answer.map_err(|error| outbox.database.failure(&error, ROLE))
+        answer.unwrap_or(Err(outbox_store::Error::Timeout(time)))
+    }
+
+    fn time_left(&self, terms: &Terms<'_>) -> Duration {
+        self.deadline(terms).saturating_duration_since(Instant::now() + TIME_TO_ANSWER)
     }
 
     /// For work that starts now. The engine sends nothing during its margin.
@@ -331,7 +343,7 @@ impl<'a> Terms<'a> {
 
 impl Turn {
     fn without_work(outcome: Outcome) -> Self {
-        Self { report: FullReport::default(), outcome, is_recorded: false }
+        Self { report: FullReport::default(), outcome, is_recorded: false, is_read_only: false }
     }
 
     fn of(outbox: &Outbox, FinishedRun { report, error, is_recorded, .. }: FinishedRun) -> Self {
@@ -340,7 +352,8 @@ impl Turn {
             (None, Some(fault)) => Outcome::Failed(Failure::new(&fault.code, fault.detail.clone())),
             (None, None) => Outcome::DONE,
         };
-        Self { report, outcome, is_recorded }
+        let is_read_only = error.is_some_and(|error| error.store().is_read_only());
+        Self { report, outcome, is_recorded, is_read_only }
     }
 
     /// Whether it got any message further.
@@ -366,6 +379,10 @@ pub fn run_failure(database: &Database, error: &Error) -> Failure {
             failure.and(&format!("{n_messages} messages are not marked and may be sent again"))
         }
     }
+}
+
+fn failed(outbox: &Outbox, error: &outbox_store::Error) -> Outcome {
+    Outcome::Failed(outbox.database.failure(error, ROLE))
 }
 
 fn last_seen(store: &Store) -> Option<Sighting> {

@@ -2,21 +2,22 @@
 
 mod direct;
 mod kept;
+pub(crate) mod lent;
 mod whole_bounds;
 
-use std::ops::Deref;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use deadpool_postgres::{Object, Pool};
+use deadpool_postgres::Object;
 use futures_util::future;
-use tokio::runtime::Handle;
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
 use crate::error::Error;
 use crate::queries::BEGIN_GUARDED;
 use crate::store::Store;
+
+use lent::{IfAbandoned, Lent};
 
 /// A parameter and its type: with types given, a statement needs no name and no preparing, so that it goes
 /// through a transaction pooler.
@@ -35,9 +36,9 @@ impl Store {
     /// Takes a connection and runs one statement outside a transaction of ours.
     pub(crate) async fn query(&self, file: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
         let sql = self.schema.statement(file);
-        let connection = Lent::of(&self.pool).await?;
+        let connection = Lent::of(self, IfAbandoned::Cancel).await?;
         let answer = within_time(async { Ok(connection.query_typed(&sql, params).await?) }).await;
-        connection.give_back(&self.pool, answer)
+        connection.give_back(answer)
     }
 
     /// Takes a connection and runs statements in one guarded transaction: all of them or none.
@@ -57,22 +58,22 @@ impl Store {
         &self,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let connection = Lent::of(&self.pool).await?;
+        let connection = Lent::of(self, IfAbandoned::Cancel).await?;
         let answer = within_time(self.plan_and_run(&connection, statements)).await;
-        connection.give_back(&self.pool, answer)
+        connection.give_back(answer)
     }
 
-    /// Runs one guarded statement with short time limits, so that a source whose table is locked soon frees its connection.
+    /// Runs guarded statements with short time limits, so that a source whose table is locked soon frees its connection.
+    /// Returns the rows of the last one.
     pub(crate) async fn guarded_briefly(
         &self,
-        file: &str,
-        params: &[Param<'_>],
+        statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Row>, Error> {
         // One `set_config` query could set both, but RDS Proxy may pin the connection for it.
         let lock_timeout = (include_str!("relay/short_lock_timeout.sql"), &[][..]);
         let statement_timeout = (include_str!("relay/short_statement_timeout.sql"), &[][..]);
-        let [_, _, rows] = self.guarded([lock_timeout, statement_timeout, (file, params)]).await?;
-        Ok(rows)
+        let all = [&[lock_timeout, statement_timeout], statements].concat();
+        Ok(self.guarded_all(&all).await?.pop().unwrap_or_default())
     }
 
     async fn plan_and_run(
@@ -111,53 +112,6 @@ async fn run_and_commit(
     let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
     committed?;
     Ok(rows)
-}
-
-/// A connection of the pool. It goes back only with an answer: where the caller gave up in the middle, the next one
-/// would wait behind a statement that nobody waits for. The server still carries out what it was sent: the connection is
-/// kept open for it, and closed after its answer, as a server gives up a statement whose client is gone.
-struct Lent(Option<Object>);
-
-impl Lent {
-    async fn of(pool: &Pool) -> Result<Self, Error> {
-        pool.get()
-            .await
-            .map(|object| Self(Some(object)))
-            .map_err(|source| Error::Connection { source })
-    }
-
-    /// Returns the connection to its pool, or drops it where it must not be used again.
-    fn give_back<T>(mut self, pool: &Pool, answer: Result<T, Error>) -> Result<T, Error> {
-        if !answer.as_ref().is_err_and(Error::condemns_connection) {
-            drop(self.0.take());
-        }
-        // After a fail-over the idle connections lead to the same server as this one. They pass every probe, and each would
-        // cost a run.
-        if answer.as_ref().is_err_and(Error::is_read_only) {
-            pool.retain(|_, _| false);
-        }
-        answer
-    }
-}
-
-impl Deref for Lent {
-    type Target = Object;
-
-    fn deref(&self) -> &Object {
-        self.0.as_ref().expect("it is there until it is given back")
-    }
-}
-
-impl Drop for Lent {
-    fn drop(&mut self) {
-        let Some(object) = self.0.take() else { return };
-        let client = Object::take(object);
-        if let (false, Ok(runtime)) = (client.is_closed(), Handle::try_current()) {
-            runtime.spawn(async move {
-                _ = tokio::time::timeout(ANSWER_WITHIN, client.batch_execute("")).await;
-            });
-        }
-    }
 }
 
 async fn within_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {

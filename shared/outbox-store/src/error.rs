@@ -169,7 +169,8 @@ impl Error {
     }
 
     /// Whether the server has become a replica, or is set to take no writes.
-    pub(crate) fn is_read_only(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_read_only(&self) -> bool {
         matches!(self, Self::Database(error) if error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION))
     }
 

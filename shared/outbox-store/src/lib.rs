@@ -40,6 +40,8 @@ mod schema;
 mod store;
 mod time_limits;
 
+#[doc(hidden)]
+pub use connection::lent::Cancel;
 pub use error::Error;
 #[doc(hidden)]
 pub use identity::history::Identity;

@@ -80,6 +80,7 @@ queries! {
         unlocked(INT8_ARRAY) -> [id];
         claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
         claimable_unordered(TEXT_ARRAY, INT8) -> [n_messages];
+        needs_writer() -> [];
         unfinished(BOOL) -> [any_unfinished, is_in_use, dead_entries, extra_pages];
         unfinished_destinations() -> [name];
         whole_bounds(TEXT_ARRAY) -> [destination, fresh_from, scheduled_from, since_from, groups, unlisted_from];

@@ -14,3 +14,7 @@ mod targets;
 mod unfinished;
 mod unordered;
 pub(crate) mod wake;
+
+/// Goes with each poll, in the same round trip. Without it, an idle relay would stay on a database that has become read-only.
+const NEEDS_WRITER: (&str, &[crate::connection::Param<'_>]) =
+    (include_str!("relay/needs_writer.sql"), &[]);

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use deadpool_postgres::Pool;
 
+use crate::connection::lent::Canceller;
 use crate::error::Error;
 use crate::identity::sighting::{ListedSource, Sighting};
 use crate::schema::name::Schema;
@@ -34,6 +35,8 @@ pub struct Store {
     pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Sighting)>>>,
     /// The destinations whose groups are unordered. See [`Store::for_destinations`].
     pub(crate) unordered: Arc<BTreeSet<String>>,
+    /// See [`Store::cancelling_with`].
+    pub(crate) canceller: Option<Canceller>,
 }
 
 impl Store {
@@ -50,6 +53,7 @@ impl Store {
             confirms_swap: false,
             adopted: Arc::default(),
             unordered: Arc::default(),
+            canceller: None,
         }
     }
 

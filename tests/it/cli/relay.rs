@@ -26,6 +26,16 @@ async fn drain(db: &Database, endpoint: &Endpoint) -> (Value, Option<i32>) {
     (sum.unwrap_or_else(|_| panic!("{}", ended.output)), ended.code)
 }
 
+/// A replica that lags looks the same.
+#[tokio::test]
+async fn until_drained_fails_on_a_read_only_database_although_nothing_waits_there() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;
+    let ended = Process::start(relay(&db.url(), &endpoint, &["--until-drained"])).ended().await;
+    assert_eq!(ended.code, Some(3), "{}", ended.output);
+    assert!(sentence(&ended).contains("connect to the primary"), "{}", ended.output);
+}
+
 #[tokio::test]
 async fn until_drained_waits_for_what_failed_and_not_for_what_is_scheduled() {
     let db = Database::fresh().await;

@@ -79,36 +79,37 @@ async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
     scene.proxy.record();
     let host = scene.start(scene.command()).await;
     let started = Instant::now();
-    // Both hosts make two idle runs. The service polls during its second one, and checks once whether it is ready.
-    let (n_scans, n_polls, n_readiness_checks) = match &host {
+    // Both hosts make two idle runs. The service polls during its second one.
+    let (n_scans, n_polls) = match &host {
         Host::Service(service) => {
             service.becomes_ready().await;
             host.run_until("a poll", async || count("unfinished") > 0).await;
-            (3, usize::MAX, 1) // A run that is stopped scans once more, for its report.
+            (3, usize::MAX) // A run that is stopped scans once more, for its report.
         }
         Host::Function(_) => {
             host.tick().await;
             host.tick().await;
-            (2, 0, 0)
+            (2, 0)
         }
     };
     host.stop_without_failures().await;
 
     // On a slow machine, a run records the targets on a second connection.
     let is_slow = started.elapsed() >= Duration::from_secs(2);
-    let n_connections = 1 + n_readiness_checks.max(usize::from(is_slow));
+    let n_connections = 1 + usize::from(is_slow);
     let steps = scene.proxy.steps();
     assert_eq!(count("record_run"), 2, "{steps:?}");
+    let is_alone = |pair: &[String]| pair[0] == "needs_writer" && pair[1] == "commit";
+    assert!(!steps.windows(2).any(is_alone), "{steps:?}");
     for step in &steps {
         let most = match step.as_str() {
             "begin" | "commit" => continue,
             "connect" | "backend" => n_connections,
-            "check_version" => 1 + n_readiness_checks,
-            "takes_writes" => n_readiness_checks,
+            "check_version" | "record_targets" => 1,
+            "needs_writer" => count("due") + count("unfinished"), // It shares their round trip.
             "unfinished" => n_polls,
             "due" | "bookmark_state" => n_scans,
             "record_run" => 2,
-            "record_targets" => 1,
             _ => 0,
         };
         assert!(count(step) <= most, "more than {most} of {step}: {steps:?}");

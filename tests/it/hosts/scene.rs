@@ -54,14 +54,16 @@ impl Scene {
     }
 
     async fn new(kind: Kind, schemas: &'static [&'static str]) -> Self {
-        let db = Database::fresh().await;
-        for &schema in &schemas[1..] {
-            db.run(&install_sql(&Schema::new(schema).unwrap())).await;
-        }
+        let db = database_with(schemas).await;
         let mut url = Url::parse(&db.url_as("outbox_relay").await).unwrap();
         let proxy = Proxy::to(format!("127.0.0.1:{}", url.port().unwrap())).await;
         url.set_port(Some(proxy.port)).unwrap();
         Self { kind, schemas, db, endpoint: Endpoint::start(), proxy, url }
+    }
+
+    /// Another database with the same outboxes.
+    pub(super) async fn twin(&self) -> Database {
+        database_with(self.schemas).await
     }
 
     /// The proxy stands still while the database is dropped. A sign-in that is stuck in it would delay every test's `DROP DATABASE`.
@@ -149,4 +151,12 @@ impl Scene {
         host.run_until("all messages to be sent", async || self.is_all_sent().await).await;
         assert_eq!(self.endpoint.accepted().len(), self.count(SENT).await);
     }
+}
+
+async fn database_with(schemas: &[&str]) -> Database {
+    let db = Database::fresh().await;
+    for &schema in &schemas[1..] {
+        db.run(&install_sql(&Schema::new(schema).unwrap())).await;
+    }
+    db
 }

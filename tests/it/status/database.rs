@@ -26,14 +26,14 @@ async fn a_database_that_takes_no_writes_is_a_problem() {
 }
 
 #[tokio::test]
-async fn a_run_on_a_database_that_takes_no_writes_leaves_no_row_and_does_not_fail_for_that() {
+async fn a_run_on_a_database_that_takes_no_writes_fails_and_leaves_no_row() {
     let db = Database::fresh().await;
     set_read_only(&db, true).await;
     let endpoint = outbox_tests::endpoint::Endpoint::start();
     let command = crate::function::set_up("relay", &db.url(), &endpoint);
     let relay = outbox_tests::Function::start(command).await;
-    let report = relay.invoke(&serde_json::json!({}), crate::function::MINUTE).await.unwrap();
-    assert_eq!(report["drained"], true);
+    let error = relay.invoke(&serde_json::json!({}), crate::function::MINUTE).await.unwrap_err();
+    assert_eq!(error["errorType"], "database_busy", "{error}");
     relay.process.terminate();
     let output = relay.process.ended().await.output;
     assert!(!output.contains("could not record"), "{output}");

@@ -1,15 +1,18 @@
-/* Shifts the wall clock of the program it is preloaded into by CLOCK_SHIFT_SECONDS. The monotonic clock runs on as it
- * is: no machine's clock is set there. */
+/* Shifts the wall clock of the program it is preloaded into by CLOCK_SHIFT_SECONDS, and by a second for each byte
+ * of the file CLOCK_SHIFT_FILE. The monotonic clock runs on as it is: no machine's clock is set there. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/time.h>
 #include <time.h>
 
 static time_t shift(void) {
     const char *seconds = getenv("CLOCK_SHIFT_SECONDS");
-    return seconds ? atoll(seconds) : 0;
+    const char *file = getenv("CLOCK_SHIFT_FILE");
+    struct stat skipped;
+    return (seconds ? atoll(seconds) : 0) + (file && !stat(file, &skipped) ? skipped.st_size : 0);
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now) {

@@ -41,8 +41,7 @@ fn step_of(statement: &[u8]) -> Option<String> {
 /// The steps that begin in these bytes, in their order. A step that is cut in two by the network is missed.
 pub(super) fn begun_in(bytes: &[u8], prepared: &Prepared) -> Vec<String> {
     let mut found: Vec<(usize, String)> = Vec::new();
-    // A connection's first message: its length, then version 3.0 of the protocol.
-    if bytes.get(4..8) == Some(&[0, 3, 0, 0]) {
+    if is_start(bytes) {
         found.push((0, "connect".to_owned()));
     }
     let named = messages(bytes, b'P').filter(|(_, name, _)| !name.is_empty());
@@ -67,7 +66,12 @@ pub(super) fn begun_in(bytes: &[u8], prepared: &Prepared) -> Vec<String> {
     found.into_iter().map(|(_, step)| step).collect()
 }
 
-fn places(bytes: &[u8], text: &[u8]) -> Vec<usize> {
+/// Whether this is a connection's first message: its length, then version 3.0 of the protocol.
+pub(super) fn is_start(bytes: &[u8]) -> bool {
+    bytes.get(4..8) == Some(&[0, 3, 0, 0])
+}
+
+pub(super) fn places(bytes: &[u8], text: &[u8]) -> Vec<usize> {
     let windows = bytes.windows(text.len()).enumerate();
     windows.filter(|(_, window)| *window == text).map(|(at, _)| at).collect()
 }

@@ -1,26 +1,22 @@
 //! Pools that are opened for a moment and then closed, for a process that visits many databases.
 //!
-//! An ordinary pool drops its connections without saying goodbye, and nobody can wait for that. A function must, because it is
+//! An ordinary pool closes its connections in the background, and nobody can wait for that. A function must, because it is
 //! frozen as soon as it has answered.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use deadpool_postgres::{Connect, Pool};
-use outbox_store::{Schema, Store};
+use outbox_store::{Cancel, Schema, Store};
 use tokio::task::JoinHandle;
 use tokio_postgres::Config;
 use tokio_postgres::types::Type;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::connect::database::{Connector, Opened, pool_on};
+use crate::connect::database::{CLOSE_WITHIN, Connector, Opened, pool_on};
 use crate::connect::error::Error;
 use crate::connect::{credentials, tls};
 use crate::settings::{Database, Security};
-
-/// How long a connection may take to say goodbye. One that still waits for an answer is cut then.
-const CLOSE_WITHIN: Duration = Duration::from_millis(200);
 
 /// Makes pools. They share certificates, secrets and AWS clients, so a new one costs almost nothing.
 #[derive(Default)]
@@ -32,6 +28,7 @@ pub struct Connectors {
 /// A pool of at most two connections. Dropping it cuts them without a goodbye.
 pub struct ClosablePool {
     pool: Pool,
+    cancel: Cancel,
     tasks: Tasks,
 }
 
@@ -54,6 +51,7 @@ impl Connectors {
         let connector = Connector::with_tls(database, self.credentials.source(database), tls);
         let tasks = Tasks::default();
         Ok(ClosablePool {
+            cancel: connector.cancel(),
             pool: pool_on(database, Tracked { connector, tasks: tasks.clone() }),
             tasks,
         })
@@ -72,7 +70,7 @@ impl Connectors {
 impl ClosablePool {
     /// The outbox in that schema, on this pool.
     pub fn store(&self, schema: Schema) -> Store {
-        Store::new(self.pool.clone(), schema)
+        Store::new(self.pool.clone(), schema).cancelling_with(Arc::clone(&self.cancel))
     }
 
     /// Makes sure that the pool has a connection.
@@ -131,9 +129,9 @@ impl Tasks {
 
 impl Connect for Tracked {
     fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Opened> + Send + '_>> {
-        let opening = self.connector.connect(config);
+        let config = config.clone();
         Box::pin(async move {
-            let (client, task) = opening.await?;
+            let (client, task) = self.connector.open_for_pool(&config).await?;
             self.tasks.lock().push(task);
             // The pool aborts the task that it gets, so it gets a stand-in.
             Ok((client, tokio::spawn(async {})))

@@ -7,12 +7,14 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use deadpool_postgres::{
     ClientWrapper, Connect, Hook, HookError, Manager, ManagerConfig, Metrics, Pool, QueueMode,
     RecyclingMethod, Runtime,
 };
+use outbox_store::{Cancel, Schema, Store};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
@@ -24,6 +26,7 @@ use crate::connect::credentials::{self, Asked, Credentials, Login};
 use crate::connect::error::Error;
 use crate::connect::explain::{explain_failure, may_be_resuming, refuses_login};
 use crate::connect::idle::Idle;
+use crate::connect::lifetime::Lifetime;
 use crate::connect::tls;
 use crate::settings::{CONNECTIONS, Database};
 
@@ -32,6 +35,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for a connection while all of them are in use.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a connection may take to say goodbye. One that still waits for an answer is cut then.
+pub(super) const CLOSE_WITHIN: Duration = Duration::from_millis(200);
 
 /// The wait between attempts to reach a database that is resuming.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -42,6 +48,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// A connection that has not been used for a second is asked for a sign of life before it is handed out: a thawed function
 /// finds its own closed by the server or forgotten by a firewall, and that must not cost a run. While a run is at
 /// work, the question would double the round trips of each claim and mark.
+///
+/// Connections are replaced after 30 seconds, so that they follow the host name to another database.
 ///
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
@@ -57,16 +65,34 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
     Ok(pool_on(database, Connector::new(database, credentials)?))
 }
 
+/// The outbox in that schema, on a new [`pool`]. It cancels the statements that time out.
+///
+/// # Errors
+/// [`Error::CaFile`] if the certificate authorities cannot be read.
+pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
+    let connector = Connector::new(database, credentials::source(database))?;
+    let cancel = connector.cancel();
+    Ok(Store::new(pool_on(database, connector), schema).cancelling_with(cancel))
+}
+
 pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) -> Pool {
     let unasked = ManagerConfig { recycling_method: RecyclingMethod::Fast };
     let manager = Manager::from_connect(database.connection.clone(), connector, unasked);
     let idle = Arc::new(Idle::new(database.idle_timeout));
+    let lifetime = Arc::new(Lifetime::default());
+    let of_new = Arc::clone(&lifetime);
+    let note_opening = Hook::sync_fn(move |_, _| {
+        of_new.opened(SystemTime::now());
+        Ok(())
+    });
     let ask = Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
         let must_be_asked = idle.must_be_asked(metrics);
-        let has_expired = must_be_asked && idle.has_expired(metrics);
+        let is_old =
+            lifetime.has_expired(metrics.created, std::time::Instant::now(), SystemTime::now());
+        let has_expired = is_old || (must_be_asked && idle.has_expired(metrics));
         Box::pin(async move {
             if has_expired {
-                return Err(HookError::message("idle for too long"));
+                return Err(HookError::message("open or idle for too long"));
             }
             if must_be_asked {
                 let answer = tokio::time::timeout(PROBE_TIMEOUT, client.simple_query("")).await;
@@ -82,6 +108,7 @@ pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) ->
         .max_size(CONNECTIONS)
         // The one used last is the one most likely alive.
         .queue_mode(QueueMode::Lifo)
+        .post_create(note_opening)
         .pre_recycle(ask)
         .wait_timeout(Some(WAIT_TIMEOUT + resuming))
         .runtime(Runtime::Tokio1)
@@ -106,8 +133,12 @@ pub async fn connect(database: &Database) -> Result<Client, Error> {
 /// Asks the server to cancel the statement that a connection is running. The server doesn't say whether it did.
 pub async fn cancel_statement(database: &Database, token: &CancelToken) {
     if let Ok(tls) = tls::connector(&database.security) {
-        _ = tokio::time::timeout(PROBE_TIMEOUT, token.cancel_query(tls)).await;
+        send_cancel(token.clone(), tls).await;
     }
+}
+
+async fn send_cancel(token: CancelToken, tls: MakeRustlsConnect) {
+    _ = tokio::time::timeout(PROBE_TIMEOUT, token.cancel_query(tls)).await;
 }
 
 /// Adds `NAME=VALUE` to the settings that a session starts with.
@@ -143,8 +174,22 @@ pub(super) type Opened = Result<(Client, JoinHandle<()>), tokio_postgres::Error>
 impl Connect for Connector {
     fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Opened> + Send + '_>> {
         let config = config.clone();
-        Box::pin(async move { self.open_for_pool(&config).await })
+        Box::pin(async move {
+            let (client, task) = self.open_for_pool(&config).await?;
+            Ok((client, with_time_for_goodbye(task)))
+        })
     }
+}
+
+/// The pool aborts the task of a connection that it drops, and the server would log each as lost. So the pool gets a stand-in.
+fn with_time_for_goodbye(task: JoinHandle<()>) -> JoinHandle<()> {
+    let (mut stand_in, aborted) = oneshot::channel::<()>();
+    tokio::spawn(async move {
+        _ = aborted.await;
+        tokio::time::sleep(CLOSE_WITHIN).await;
+        task.abort();
+    });
+    tokio::spawn(async move { stand_in.closed().await })
 }
 
 impl Connector {
@@ -169,10 +214,16 @@ impl Connector {
         }
     }
 
+    /// How a store cancels a statement on these connections.
+    pub(super) fn cancel(&self) -> Cancel {
+        let tls = self.tls.clone();
+        Arc::new(move |token| Box::pin(send_cancel(token, tls.clone())))
+    }
+
     /// Has the server close the connection when it is idle, because a frozen function can't.
     ///
     /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other clients share.
-    async fn open_for_pool(&self, settings: &Config) -> Opened {
+    pub(super) async fn open_for_pool(&self, settings: &Config) -> Opened {
         if let Some(timeout) = self.idle_timeout
             && !self.is_pooled.load(Ordering::Relaxed)
         {

@@ -9,7 +9,7 @@ use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
-use super::{Lent, Param, direct, run_and_commit, within_time};
+use super::{IfAbandoned, Lent, Param, direct, run_and_commit, within_time};
 use crate::error::Error;
 use crate::queries::{BEGIN_GUARDED, KEEP_PLANS};
 use crate::store::Store;
@@ -26,7 +26,7 @@ impl Store {
         &self,
         statements: [(&str, &[Param<'_>]); N],
     ) -> Result<[Vec<Row>; N], Error> {
-        let rows = self.kept_all(&statements).await?;
+        let rows = self.kept_all(&statements, IfAbandoned::Cancel).await?;
         Ok(rows.try_into().unwrap_or_else(|_| unreachable!("as many answers as statements")))
     }
 
@@ -34,8 +34,9 @@ impl Store {
     pub(crate) async fn kept_all(
         &self,
         statements: &[(&str, &[Param<'_>])],
+        if_abandoned: IfAbandoned,
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let connection = Lent::of(&self.pool).await?;
+        let connection = Lent::of(self, if_abandoned).await?;
         let answer = within_time(Box::pin(async {
             if self.may_keep_plans(&connection).await? {
                 match self.prepare_and_run(&connection, statements).await {
@@ -49,7 +50,7 @@ impl Store {
         if connection.statement_cache.size() > MOST_KEPT {
             connection.statement_cache.clear();
         }
-        connection.give_back(&self.pool, answer)
+        connection.give_back(answer)
     }
 
     async fn may_keep_plans(&self, connection: &Object) -> Result<bool, Error> {

@@ -158,7 +158,7 @@ impl Store {
     ) -> Result<Option<(Identity, Vec<String>)>, Error> {
         let file = include_str!("identity_history.sql");
         let [rows] = match self.source {
-            Some(_) => [self.guarded_briefly(file, &[]).await?],
+            Some(_) => [self.guarded_briefly(&[(file, &[])]).await?],
             None => self.guarded([(file, &[][..])]).await?,
         };
         let row = &rows[0];

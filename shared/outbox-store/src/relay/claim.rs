@@ -9,6 +9,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 use uuid::Uuid;
 
+use crate::connection::lent::IfAbandoned;
 use crate::connection::{self, Param};
 use crate::error::Error;
 use crate::store::Store;
@@ -191,7 +192,7 @@ impl Store {
 
         // The server starts the lease at its `now()`, which is after this moment: ours ends first.
         let leased_until = Instant::now() + terms.lease;
-        let answers = self.kept_all(&statements).await?;
+        let answers = self.kept_all(&statements, IfAbandoned::Cancel).await?;
         let is_probe = usize::from(!probes.is_empty());
         let (granted, claimed) = answers.split_at(is_probe);
         let ungrouped_rows = claimed.first().filter(|_| !ungrouped.is_empty());

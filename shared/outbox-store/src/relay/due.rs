@@ -1,10 +1,14 @@
 //! Due: which destinations have something to publish, since when, and what stands in the way.
 
+use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
+use super::NEEDS_WRITER;
 use super::bookmark::{Bookmark, STATE};
 use crate::error::Error;
 use crate::store::Store;
+
+const DUE: &str = include_str!("due.sql");
 
 /// A destination with due messages.
 #[derive(Clone, Debug, PartialEq)]
@@ -88,32 +92,36 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
-        Ok(self.scan().await?.0)
+        let [rows] = self.kept([(DUE, &[])]).await?;
+        Ok(rows.iter().map(due_destination).collect())
     }
 
-    /// Like [`Store::due`], and also returns the state of the bookmark.
+    /// Like [`Store::due`], for a relay. It also returns the state of the bookmark.
     ///
     /// # Errors
-    /// See [`Error`].
+    /// See [`Error`]. It fails on a read-only database.
     #[doc(hidden)]
     pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
-        let [rows, state] = self.kept([(include_str!("due.sql"), &[]), (STATE, &[])]).await?;
-        let due = rows.iter().map(|row| DueDestination {
-            destination: row.get("destination"),
-            oldest_due_seconds: row.get("oldest_due_seconds"),
-            first_fresh_id: row.get("first_fresh_id"),
-            has_ungrouped: row.get("has_ungrouped"),
-            has_groups: row.get("has_groups"),
-            has_suspects: row.get("has_suspects"),
-            held_groups: row.get("held_groups"),
-            paused: row.get("paused"),
-            failed_requests: row.get("failed_requests"),
-            breaker: match (row.get("breaker_open"), row.get("probe_due")) {
-                (false, _) => Breaker::Closed,
-                (true, false) => Breaker::Open,
-                (true, true) => Breaker::ProbeDue,
-            },
-        });
-        Ok((due.collect(), Bookmark::of(&state)))
+        let [_, rows, state] = self.kept([NEEDS_WRITER, (DUE, &[]), (STATE, &[])]).await?;
+        Ok((rows.iter().map(due_destination).collect(), Bookmark::of(&state)))
+    }
+}
+
+fn due_destination(row: &Row) -> DueDestination {
+    DueDestination {
+        destination: row.get("destination"),
+        oldest_due_seconds: row.get("oldest_due_seconds"),
+        first_fresh_id: row.get("first_fresh_id"),
+        has_ungrouped: row.get("has_ungrouped"),
+        has_groups: row.get("has_groups"),
+        has_suspects: row.get("has_suspects"),
+        held_groups: row.get("held_groups"),
+        paused: row.get("paused"),
+        failed_requests: row.get("failed_requests"),
+        breaker: match (row.get("breaker_open"), row.get("probe_due")) {
+            (false, _) => Breaker::Closed,
+            (true, false) => Breaker::Open,
+            (true, true) => Breaker::ProbeDue,
+        },
     }
 }

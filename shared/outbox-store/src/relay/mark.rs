@@ -7,6 +7,7 @@ use outbox::{ClaimToken, Mark};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
+use crate::connection::lent::IfAbandoned;
 use crate::connection::{Param, milliseconds};
 use crate::error::Error;
 use crate::store::Store;
@@ -140,7 +141,7 @@ impl Store {
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
         let statements: Vec<(&str, &[Param<'_>])> =
             places.iter().map(|&place| (texts[place], params[place])).collect();
-        let marked = self.kept_all(&statements).await?;
+        let marked = self.kept_all(&statements, IfAbandoned::LetFinish).await?;
         let mut written = [0; 4];
         for (&place, rows) in places.iter().zip(&marked) {
             written[place] = n_distinct(rows);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
+use super::NEEDS_WRITER;
 use super::bookmark::Bookmark;
 use crate::connection::{Param, milliseconds};
 use crate::error::Error;
@@ -27,10 +28,10 @@ impl Store {
     /// Returns whether a relay has nothing to do: the table has no unfinished message, and no bookmark is in use or wanted.
     ///
     /// # Errors
-    /// See [`Error`].
+    /// See [`Error`]. It fails on a read-only database.
     #[doc(hidden)]
     pub async fn is_idle(&self) -> Result<bool, Error> {
-        let [rows] = self.kept([(UNFINISHED, ONLY_IF_QUICK)]).await?;
+        let [_, rows] = self.kept([NEEDS_WRITER, (UNFINISHED, ONLY_IF_QUICK)]).await?;
         Ok(is_idle(&rows))
     }
 
@@ -41,7 +42,7 @@ impl Store {
     #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
-        match self.guarded_briefly(UNFINISHED, ONLY_IF_QUICK).await {
+        match self.guarded_briefly(&[NEEDS_WRITER, (UNFINISHED, ONLY_IF_QUICK)]).await {
             Ok(rows) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio_postgres::types::Type;
 
+use crate::connection::lent::IfAbandoned;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -47,7 +48,7 @@ impl Store {
         if !unordered.is_empty() {
             statements.push((include_str!("next_wake_unordered.sql"), &of_unordered));
         }
-        let answers = self.kept_all(&statements).await?;
+        let answers = self.kept_all(&statements, IfAbandoned::Cancel).await?;
         let earliest = answers.iter().flatten().min_by_key(|row| row.get::<_, i64>("key"));
         Ok(earliest.map(|row| NextWake {
             delay: Duration::from_secs(row.get::<_, i64>("delay_seconds").unsigned_abs()),

@@ -17,7 +17,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use outbox_advice::{Command, Failure};
 use outbox_engine::{FinishedRun, FullReport, Relay, RunReport};
 use outbox_service::Counted;
-use outbox_sources::run_failure;
+use outbox_sources::{TIME_TO_CANCEL, run_failure};
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
@@ -76,6 +76,7 @@ pub(crate) async fn drain(
             engine.run_and_report(Duration::ZERO, None, stop).await;
         add(&mut sum, &report);
         if let Some(error) = &error {
+            store.finish_cancels(TIME_TO_CANCEL).await;
             return Err(with_totals(run_failure(&context.settings.database, error), &sum));
         }
         if let Some(fault) = &report.own_fault {

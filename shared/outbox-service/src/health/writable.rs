@@ -1,0 +1,98 @@
+//! Whether the relay can write to a database. Only the row of a visit proves it, because a replica answers queries too.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use outbox_sources::Turn;
+use outbox_sources::scheduler::{Name, Outcome};
+
+/// Longer than a restart or a failover of the database. ECS replaces a relay that is not ready, which would not help then.
+const LONGEST_OUTAGE: Duration = Duration::from_mins(2);
+
+/// What a visit has shown about its database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    Wrote,
+    ReadOnly,
+    /// The visit failed in another way, or its row was not written.
+    Trouble,
+}
+
+impl Evidence {
+    /// `None` if the visit says nothing about the database.
+    pub(crate) fn of(turn: &Turn) -> Option<Self> {
+        match turn.outcome {
+            _ if turn.is_read_only => Some(Self::ReadOnly),
+            Outcome::Skipped => None,
+            Outcome::Failed(_) if turn.is_recorded && turn.report.own_fault.is_some() => None,
+            Outcome::Done { .. } | Outcome::More if turn.is_recorded => Some(Self::Wrote),
+            _ => Some(Self::Trouble),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Writable {
+    /// The sources that the relay has written to, each with the start of its trouble since then.
+    sources: HashMap<Name, Option<Instant>>,
+    pub(super) has_ever_written: bool,
+}
+
+impl Writable {
+    pub(super) fn note(&mut self, source: &Name, evidence: Evidence, now: Instant) {
+        match evidence {
+            Evidence::Wrote => {
+                self.sources.insert(source.clone(), None);
+                self.has_ever_written = true;
+            }
+            Evidence::ReadOnly => _ = self.sources.remove(source),
+            Evidence::Trouble => {
+                if let Some(trouble_since) = self.sources.get_mut(source) {
+                    trouble_since.get_or_insert(now);
+                }
+            }
+        }
+    }
+
+    pub(super) fn keep_only(&mut self, is_listed: impl Fn(&str) -> bool) {
+        self.sources.retain(|name, _| is_listed(name));
+    }
+
+    /// With sources, one is enough.
+    pub(super) fn is_any(&self, now: Instant) -> bool {
+        self.sources
+            .values()
+            .any(|trouble| trouble.is_none_or(|since| now < since + LONGEST_OUTAGE))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_counts_after_two_minutes_from_its_first_failure() {
+        let (mut writable, name, start) = (Writable::default(), Name::from("a"), Instant::now());
+        let second = |n| start + Duration::from_secs(n);
+        writable.note(&name, Evidence::Trouble, start);
+        assert!(!writable.is_any(start));
+        writable.note(&name, Evidence::Wrote, start);
+        writable.note(&name, Evidence::Trouble, second(1000));
+        writable.note(&name, Evidence::Trouble, second(1100));
+        assert!(writable.is_any(second(1119)) && !writable.is_any(second(1120)));
+        writable.note(&name, Evidence::Wrote, second(1130));
+        assert!(writable.is_any(second(5000)));
+    }
+
+    #[test]
+    fn a_read_only_or_removed_source_stops_counting_at_once() {
+        let (mut writable, now) = (Writable::default(), Instant::now());
+        for name in ["a", "b"] {
+            writable.note(&name.into(), Evidence::Wrote, now);
+        }
+        writable.note(&"a".into(), Evidence::ReadOnly, now);
+        assert!(writable.is_any(now));
+        writable.keep_only(|name| name == "a");
+        assert!(!writable.is_any(now));
+    }
+}
