@@ -13,7 +13,7 @@ endif
 
 .PHONY: help
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
 demo: ## See all of it work, on this machine (installs, builds and starts what it needs; UI=1 ends in the console)
@@ -85,8 +85,12 @@ check-semver: ## That the crates still offer everything that the last release of
 	@infra/check/semver
 
 .PHONY: check-released
-check-released: ## That the tests, examples and programs of each release compile against today's crates
+check-released: ## That the tests, examples and programs of the last release compile against today's crates
 	@infra/check/released
+
+.PHONY: check-all-released
+check-all-released: ## The same for every release (not part of CI)
+	@infra/check/released --all
 
 .PHONY: check-consumers
 check-consumers: ## The consumers in Python and TypeScript on a real Postgres, and the example's template

@@ -3,8 +3,6 @@
 import json
 import os
 import pty
-import re
-import shutil
 import signal
 import subprocess
 import sys
@@ -97,18 +95,15 @@ class ReleaseFolder:
 
 
 def current_release(shop: Shop, build: Build) -> ReleaseFolder:
-    folder = ReleaseFolder(shop, "current", build)
-    zips = build.zips["relay"].parent
-    subprocess.run([TEMPLATE.parent / "release" / "assemble", folder.path, build.architecture, zips], check=True)
-    return folder
+    return assemble(ReleaseFolder(shop, "current", build), TEMPLATE.parent)
 
 
 def earlier_release(shop: Shop, build: Build, source: Path) -> ReleaseFolder:
-    """Lays the files out as `make release` did in that source tree."""
-    folder = ReleaseFolder(shop, "earlier", build)
-    for path in (source / "infra" / "deploy", source / "infra" / "samconfig.example.toml", *build.zips.values()):
-        shutil.copy(path, folder.path)
-    template = (source / "infra" / "template.yaml").read_text()
-    template = re.sub(r"CodeUri: \S+/(\w+)", rf"CodeUri: \1-{build.architecture}.zip", template)
-    (folder.path / "template.yaml").write_text(template.replace("Default: arm64", f"Default: {build.architecture}"))
+    return assemble(ReleaseFolder(shop, "earlier", build), source / "infra")
+
+
+def assemble(folder: ReleaseFolder, infra: Path) -> ReleaseFolder:
+    """Lays the files out as `make release` does in that source tree."""
+    zips = folder.build.zips["relay"].parent
+    subprocess.run([infra / "release" / "assemble", folder.path, folder.build.architecture, zips], check=True)
     return folder

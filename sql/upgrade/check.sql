@@ -2,6 +2,7 @@
 DO $check$
 DECLARE
     found_version integer := 0;
+    would_gain    text;
 -- begin sql/upgrade/names.sql
     -- The names that the outbox uses, by the first version that has them. `make schema` writes this list.
     own_names CONSTANT jsonb := '[
@@ -121,6 +122,24 @@ BEGIN
     END IF;
 END;
 -- end sql/upgrade/obstacles.sql
+
+-- Migration 16 moves the payloads into outbox.message, where more logins may be able to read them.
+IF found_version BETWEEN 12 AND 15 THEN
+    SELECT string_agg(DISTINCT coalesce(nullif(a.grantee, 0)::regrole::text, 'PUBLIC'), ', ') INTO would_gain
+    FROM pg_catalog.pg_class AS c
+    JOIN pg_catalog.pg_attribute AS payload ON payload.attrelid = c.oid AND payload.attname = 'payload'
+    CROSS JOIN aclexplode(c.relacl || payload.attacl) AS a
+    WHERE c.oid = to_regclass('outbox.message') AND a.privilege_type = 'SELECT' AND a.grantee <> c.relowner
+      AND outbox.serves_since() >= 12 -- Until then, the payloads are in their rows.
+      AND NOT has_column_privilege(a.grantee, to_regclass('outbox.payload'), 'payload', 'SELECT')
+      AND NOT has_column_privilege(a.grantee, to_regclass('outbox.message_with_payload'), 'payload', 'SELECT');
+    IF would_gain IS NOT NULL THEN
+        RAISE object_not_in_prerequisite_state USING
+            MESSAGE = 'the upgrade would let these roles read payloads, so it has changed nothing: ' || would_gain,
+            HINT = 'To allow that, grant them SELECT on outbox.payload. Otherwise limit their SELECT on outbox.message to other columns. '
+                   'Then migrate again.';
+    END IF;
+END IF;
 
 END
 $check$;

@@ -38,6 +38,7 @@ mod identity;
 mod kill_matrix;
 mod layering;
 mod linger;
+mod lived_in;
 mod mark;
 mod message_id;
 mod migrate;

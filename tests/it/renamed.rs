@@ -226,7 +226,7 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
 async fn the_upgrade_of_a_renamed_schema_changes_only_the_outboxs_functions() {
     let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
     let db = Database::empty().await;
-    for (old, new) in [("outbox", "my_outbox"), ("m", r#"é \1 "&.(%"#), (r#"é \2 "[.*"#, "outbox")]
+    for (old, new) in [("outbox", "my_outbox"), ("m", r#"é \1 "&.(%"#), (r#"é \2 "[.*%"#, "outbox")]
     {
         let [old_schema, new_schema] = [old, new].map(|name| Schema::new(name).unwrap());
         let (old, new) = (quoted(old), quoted(new));

@@ -7,10 +7,12 @@ use outbox_tests::{Database, Ended, Process, postgres_bin};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
+mod access;
 mod afterwards;
 mod from_19;
 mod groups;
 mod meanwhile;
+mod obstacles;
 mod payloads;
 mod producers;
 mod stripped;

@@ -382,8 +382,8 @@ pub const RUN_FAILURES: &[Row] = &[
     },
     Row {
         codes: "42501",
-        meaning: "the login lacks a role or privilege",
-        advice: "run outbox doctor, which prints the GRANT",
+        meaning: "the login lacks a role, a privilege or a row security policy",
+        advice: "run outbox doctor, which prints the GRANT or the policy",
     },
     Row {
         codes: "42P01 42883",

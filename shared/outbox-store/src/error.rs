@@ -157,6 +157,15 @@ impl Error {
         error.and_then(tokio_postgres::Error::code) == Some(&SqlState::INSUFFICIENT_PRIVILEGE)
     }
 
+    /// Whether row security refused a new row. That has the code of a missing right, but no grant helps.
+    #[doc(hidden)]
+    pub fn lacks_policy(&self) -> bool {
+        let Self::Database(error) = self else { return false };
+        // The message depends on the server's language.
+        let routine = error.as_db_error().and_then(|error| error.routine());
+        self.is_forbidden() && routine == Some("ExecWithCheckOptions")
+    }
+
     /// Whether a function or table that the statement needs does not exist.
     pub(crate) fn is_undefined(&self) -> bool {
         [SqlState::UNDEFINED_FUNCTION.code(), SqlState::UNDEFINED_TABLE.code()]

@@ -6,6 +6,9 @@ use crate::connect::describe::{Cause, describe};
 use crate::connect::error::Error;
 use crate::settings::{Database, SettingsError};
 
+const ADD_POLICY: &str =
+    "the table needs a policy for this login: see docs/reference/schema.md#row-security";
+
 impl Database {
     /// Explains a failed statement or connection. `role` has the rights for the work; `None` if only the schema's owner has.
     #[doc(hidden)]
@@ -13,6 +16,7 @@ impl Database {
         let failure = Failure::from(describe(self, error));
         match role {
             _ if !error.is_forbidden() => failure,
+            _ if error.lacks_policy() => failure.and(ADD_POLICY),
             Some(role) => failure.and(&how_to_get_role(role)),
             None => failure.and("run this as the schema's owner, with CREATE on the database"),
         }

@@ -29,7 +29,8 @@ impl Store {
             (&actor as _, Type::TEXT),
             (&reason as _, Type::TEXT),
         ];
-        let rows = self.query(include_str!("commit_order/set_commit_order.sql"), &params).await?;
+        let [rows] =
+            self.guarded([(include_str!("commit_order/set_commit_order.sql"), &params)]).await?;
         Ok(rows[0].get("changed"))
     }
 

@@ -19,7 +19,8 @@ impl Store {
     /// See [`Error`]; nothing is paused, but after [`Error::Timeout`] or a lost connection it may be.
     pub async fn pause(&self, destination: &str, actor: &str, reason: &str) -> Result<bool, Error> {
         let params = texts([&destination, &actor, &reason]);
-        Ok(has_changed(&self.query(include_str!("pause.sql"), &params).await?))
+        let [rows] = self.guarded([(include_str!("pause.sql"), &params)]).await?;
+        Ok(has_changed(&rows))
     }
 
     /// Lets claims take it again: ends its pause, and closes its circuit breaker if that is open. `false` if it was neither
@@ -35,7 +36,8 @@ impl Store {
         reason: &str,
     ) -> Result<bool, Error> {
         let params = texts([&destination, &actor, &reason]);
-        Ok(has_changed(&self.query(include_str!("resume.sql"), &params).await?))
+        let [rows] = self.guarded([(include_str!("resume.sql"), &params)]).await?;
+        Ok(has_changed(&rows))
     }
 
     /// Lets a group go on that dead messages hold (`on_dead: hold`). They stay dead, and can be redriven or discarded later.

@@ -154,9 +154,9 @@ impl Store {
             (&run.error_code as _, Type::TEXT),
             (&report as _, Type::JSONB),
         ];
-        let recorded = self.query(include_str!("record_run.sql"), &params);
+        let recorded = self.guarded([(include_str!("record_run.sql"), &params)]);
         let in_time = tokio::time::timeout(WRITTEN_WITHIN, recorded).await;
-        let rows = in_time.unwrap_or(Err(Error::Timeout(WRITTEN_WITHIN)))?;
+        let [rows] = in_time.unwrap_or(Err(Error::Timeout(WRITTEN_WITHIN)))?;
         Ok(rows[0].get("recorded"))
     }
 

@@ -61,7 +61,7 @@ impl Store {
     /// # Errors
     /// See [`Error`].
     pub async fn wake_sent(&self, wake: NextWake) -> Result<(), Error> {
-        self.query(include_str!("wake_sent.sql"), &[(&wake.key, Type::INT8)]).await?;
+        self.guarded([(include_str!("wake_sent.sql"), &[(&wake.key, Type::INT8)])]).await?;
         Ok(())
     }
 }

@@ -72,7 +72,7 @@ pub struct Migration {
 /// The files of all migrations for that schema, in order. Each needs a transaction around it.
 pub fn migrations(schema: &Schema) -> Vec<Migration> {
     // Migration 11 names the schema in a RAISE, where a percent sign must be doubled.
-    let raised = schema.render("without a row in outbox.audit'");
+    let raised = schema.render("without a row in outbox.audit', NEW.id");
     let render = |sql| schema.render(sql).replace(&raised, &raised.replace('%', "%%"));
     FILES.iter().map(|&(name, sql)| Migration { name, sql: render(sql) }).collect()
 }
