@@ -283,6 +283,37 @@ CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE s
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 -- end sql/schema/guard.sql
 
+-- ---------------------------------------------------------------------------------------------------------
+-- Owners and rights
+
+-- Every new table, view, sequence and function goes to the outbox's owner, because a superuser may be migrating for it. Each also loses
+-- what PUBLIC and default privileges were given, so only the grants below apply.
+FOR statement IN
+    WITH created AS (
+        SELECT CASE WHEN c.relkind = 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind, c.oid::regclass::text AS name,
+               c.relowner AS creator, c.relacl AS rights
+        FROM pg_catalog.pg_class AS c
+        WHERE c.relnamespace = outbox_schema AND c.relkind IN ('r', 'v', 'S') AND c.oid <> ALL (old_relations)
+        UNION ALL
+        SELECT 'ROUTINE', f.oid::regprocedure::text, f.proowner, coalesce(f.proacl, acldefault('f', f.proowner))
+        FROM pg_catalog.pg_proc AS f
+        WHERE f.pronamespace = outbox_schema AND f.oid <> ALL (old_functions)
+    ), steps AS (
+        SELECT 1 AS step, format('REVOKE ALL ON %s %s FROM %s', kind, name,
+                                 CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END) AS command
+        FROM created CROSS JOIN aclexplode(rights) AS a
+        WHERE a.grantee <> creator
+        UNION
+        -- Sequences come last, because that of an identity column can only change its owner together with its table.
+        SELECT CASE WHEN kind = 'SEQUENCE' THEN 3 ELSE 2 END, format('ALTER %s %s OWNER TO %s', kind, name, outbox_owner)
+        FROM created
+        WHERE creator <> outbox_owner
+    )
+    SELECT command FROM steps ORDER BY step
+LOOP
+    EXECUTE statement;
+END LOOP;
+
 -- begin sql/upgrade/readers.sql
 -- Gives readers what was added after the first release, so that their queries and dumps keep working. None of it shows a payload to a
 -- login that can't read it already. It needs the variables own_names and outbox_schema.
@@ -368,37 +399,6 @@ EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     END IF;
     PERFORM pg_sleep(0.5);
 END;
-END LOOP;
-
--- ---------------------------------------------------------------------------------------------------------
--- Owners and rights
-
--- Every new table, view, sequence and function goes to the outbox's owner, because a superuser may be migrating for it. Each also loses
--- what PUBLIC and default privileges were given, so only the grants below apply.
-FOR statement IN
-    WITH created AS (
-        SELECT CASE WHEN c.relkind = 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind, c.oid::regclass::text AS name,
-               c.relowner AS creator, c.relacl AS rights
-        FROM pg_catalog.pg_class AS c
-        WHERE c.relnamespace = outbox_schema AND c.relkind IN ('r', 'v', 'S') AND c.oid <> ALL (old_relations)
-        UNION ALL
-        SELECT 'ROUTINE', f.oid::regprocedure::text, f.proowner, coalesce(f.proacl, acldefault('f', f.proowner))
-        FROM pg_catalog.pg_proc AS f
-        WHERE f.pronamespace = outbox_schema AND f.oid <> ALL (old_functions)
-    ), steps AS (
-        SELECT 1 AS step, format('REVOKE ALL ON %s %s FROM %s', kind, name,
-                                 CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END) AS command
-        FROM created CROSS JOIN aclexplode(rights) AS a
-        WHERE a.grantee <> creator
-        UNION
-        -- Sequences come last, because that of an identity column can only change its owner together with its table.
-        SELECT CASE WHEN kind = 'SEQUENCE' THEN 3 ELSE 2 END, format('ALTER %s %s OWNER TO %s', kind, name, outbox_owner)
-        FROM created
-        WHERE creator <> outbox_owner
-    )
-    SELECT command FROM steps ORDER BY step
-LOOP
-    EXECUTE statement;
 END LOOP;
 
 PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);
