@@ -187,6 +187,16 @@ def test_djangos_default_connection_may_be_passed_as_it_is_imported(owner_url: s
         client.helper("assert_enqueued")
 
 
+def test_a_library_may_put_its_own_parameter_before_ours_as_pgtrigger_does(owner_url: str, owner: Any) -> None:
+    def prefixed(execute: Any, sql: str, values: Any, *rest: Any) -> Any:
+        return execute(f"WITH ignored AS (SELECT %s) {sql}", ["theirs", *values], *rest)
+
+    with closing(DjangoClient(owner_url, False)) as client, client.transaction():
+        with client.connection.execute_wrapper(prefixed):
+            client.call("enqueue", "orders", "t", {})
+        client.helper("assert_enqueued", "orders", "t")
+
+
 def test_djangos_checks_find_bad_settings_and_a_missing_grant(owner_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with servers.login(owner_url) as url, closing(DjangoClient(url, False)) as stranger:
         assert problems(stranger) == ["outbox_client.W001"]
@@ -194,7 +204,7 @@ def test_djangos_checks_find_bad_settings_and_a_missing_grant(owner_url: str, mo
         with override_settings(OUTBOX_SCHEMA="it's", OUTBOX_WAKE_QUEUE_URL="arn:aws:sqs:us-east-1:1:wake"):
             assert problems(stranger) == ["outbox_client.E002", "outbox_client.E003", "outbox_client.E004"]
     with mock.patch("django.db.connections.all", return_value=[mock.Mock(vendor="sqlite")]):
-        assert problems() == ["outbox_client.E001"]
+        assert problems() == ["outbox_client.W005"]
 
 
 @pytest.mark.parametrize(

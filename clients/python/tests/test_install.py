@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import subprocess
 import sys
 import zipfile
 from pathlib import Path
@@ -74,3 +75,13 @@ def test_the_usual_tools_build_the_same_wheel_from_the_source_archive(command: l
     built = contents(tmp_path / wheel.name)
     assert built["outbox_client/schema/install.sql"] == (CHECKOUT / "sql/schema.sql").read_bytes()
     assert built == contents(wheel)
+
+
+def test_a_copy_of_the_folder_builds_or_names_the_broken_links(wheel: Path, tmp_path: Path) -> None:
+    def build(*, symlinks: bool) -> subprocess.CompletedProcess[str]:
+        copy = shutil.copytree(CHECKOUT / "clients/python", tmp_path / str(symlinks), symlinks=symlinks)
+        return subprocess.run(["hatchling", "build", "--target=wheel", f"--directory={tmp_path}"], cwd=copy, capture_output=True, text=True)
+
+    assert "cp -RL" in build(symlinks=True).stderr
+    assert build(symlinks=False).returncode == 0
+    assert contents(tmp_path / wheel.name) == contents(wheel)

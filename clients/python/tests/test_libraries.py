@@ -10,6 +10,8 @@ import asyncpg
 import psycopg
 import psycopg2
 import pytest
+import transaction
+import zope.sqlalchemy
 from sqlalchemy import Engine, create_engine, event, exc, make_url
 from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
@@ -183,6 +185,14 @@ def test_a_flush_event_may_enqueue(outbox: Outbox, engine: Engine, owner: Any, q
         session.add(Order())
     assert_enqueued(owner)
     assert queue.bodies() == ["wake"]
+
+
+def test_pyramids_transaction_manager_commits_a_message_that_is_the_only_write(outbox: Outbox, engine: Engine, owner: Any) -> None:
+    manager = transaction.TransactionManager(explicit=True)
+    zope.sqlalchemy.register(session := Session(engine), transaction_manager=manager)
+    with manager:
+        outbox.enqueue(session, "orders", "t", {})
+    assert_enqueued(owner)
 
 
 def test_the_readmes_only_example_sends_the_orders_id(engine: Engine, owner: Any) -> None:

@@ -134,7 +134,9 @@ may_answer.set()
 
 
 GEVENT_APP = """
-import outbox_client
+import celery, django.conf, outbox_client.celery
+django.conf.settings.configure()
+outbox_client.celery.use_django(celery.Celery())
 outbox = outbox_client.Outbox()
 outbox.for_source("preload").wake()
 

@@ -65,6 +65,18 @@ def test_each_call_takes_one_round_trip(name: str, producer_url: str, owner: Any
             assert turns[before:] == ["client", "server"], method
 
 
+@pytest.mark.parametrize("name", CLIENTS)
+def test_a_transaction_takes_at_most_one_round_trip_more_than_by_hand(name: str, owner_url: str, owner: Any) -> None:
+    with counting_proxy(owner_url) as (url, turns), closing(CLIENTS[name](url, False)) as client:
+        for _ in range(2):  # The first also connects, and asyncpg prepares its statements.
+            before = len(turns)
+            with client.transaction():
+                client.execute("DELETE FROM outbox.inbox")
+                client.call("enqueue", "orders", "t", {})
+        by_hand = ["BEGIN", "DELETE", "SELECT", "COMMIT"]
+        assert turns[before:].count("client") <= len(by_hand) + (type(client) is Client)
+
+
 def test_a_schema_may_have_any_name(owners_client: Client, owner: Any, odd_schema: str) -> None:
     with owners_client.configured(schema=odd_schema), owners_client.transaction():
         id = owners_client.call("enqueue", "orders", "t", {})

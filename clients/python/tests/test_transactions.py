@@ -219,6 +219,25 @@ def test_a_call_that_queues_behind_the_drivers_rollback_does_not_commit_alone(li
     assert stored(owner) == []
 
 
+@only("psycopg_async")
+def test_a_statement_that_fails_between_the_last_check_and_the_commit_is_noticed(library: Client, owner: Any) -> None:
+    async def overtake() -> None:
+        while not library.connection.lock.locked():
+            await asyncio.sleep(0)
+        with suppress(psycopg.DataError):
+            await library.connection.execute("SELECT 1 / 0")
+
+    async def main() -> None:
+        with pytest.raises(NotCommitted):
+            async with begin(library):
+                await call(library)
+                task = asyncio.create_task(overtake())
+        await task
+
+    wait(main())
+    assert stored(owner) == []
+
+
 @only("asyncpg")
 def test_a_block_that_cannot_roll_back_disconnects_and_keeps_the_applications_error(library: Client) -> None:
     async def main() -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from . import _calls
-from ._adapters import async_adapter_for, follow_async_transactions, sync_adapter_for
+from ._adapters import async_adapter_for, follow_transactions, sync_adapter_for
 from ._calls import CancelOutcome, RescheduleOutcome
 from ._connections import AsyncConnection, SyncConnection
 from ._consumer import ReceivedMessage
@@ -36,6 +36,8 @@ class _Base:
         self._waker = Waker(sender_for(url, sqs)) if url else None
         if self._waker and source != "":
             self._waker = self._waker.for_source(source)
+        if self._waker or isinstance(self, AsyncOutbox):
+            follow_transactions()
 
     def for_source(self, source: Key, *, schema: str | None = None) -> Self:
         """The outbox of one tenant, in `schema` or else in this outbox's. It shares the SQS client, so make one for each request.
@@ -107,10 +109,6 @@ class AsyncOutbox(_Base):
 
     A call belongs to the transaction that is open when you make it, so await it before that transaction ends.
     """
-
-    def __init__(self, *, schema: str | None = None, source: str | None = None, wake_queue_url: str | None = None, sqs: Any = None) -> None:
-        super().__init__(schema=schema, source=source, wake_queue_url=wake_queue_url, sqs=sqs)
-        follow_async_transactions()
 
     @returns_coroutine
     def enqueue(

@@ -7,8 +7,8 @@ started, and still has it after the scope has ended.
 from __future__ import annotations
 
 import asyncio
-import gc
 import inspect
+import sys
 import threading
 from collections.abc import Callable, Coroutine, Mapping
 from contextvars import Context, ContextVar
@@ -26,7 +26,6 @@ _OVERLAP = "another task or thread has a savepoint open on this connection; don'
 _MOST_REMEMBERED = 32
 
 _inherited: ContextVar[Mapping[Stack, Scope]] = ContextVar("outbox_client.scopes")
-_probe: ContextVar[None] = ContextVar("outbox_client.probe")
 
 
 def current_caller() -> Caller:
@@ -36,9 +35,14 @@ def current_caller() -> Caller:
         return threading.current_thread()
 
 
-def current_context() -> ref[Context] | None:
-    """Returns the context itself, and not a copy. `Task.get_context` needs Python 3.12, but a token refers to its context too."""
-    return next((ref(it) for it in gc.get_referents(_probe.set(None)) if isinstance(it, Context)), None)
+def _context_of(caller: Caller | None) -> Context | None:
+    """Returns the context of a task that is waiting."""
+    if not isinstance(caller, asyncio.Task) or caller.done():
+        return None
+    if sys.version_info >= (3, 12):
+        return caller.get_context()
+    callbacks = getattr(getattr(caller, "_fut_waiter", None), "_callbacks", None) or ()  # Older versions have no public way.
+    return next((context for callback, context in callbacks if getattr(callback, "__self__", None) is caller), None)
 
 
 def _has_unread_error(caller: Caller) -> bool:
@@ -51,7 +55,6 @@ class Scope:
         """An exclusive scope is only for the caller that opens it, and for the tasks that are started in it."""
         self.is_exclusive = is_exclusive
         self.opener = ref(current_caller())
-        self.opener_context = current_context()
         self.parent: Scope | None = None
         self.state: Literal["open", "kept", "undone"] = "open"
         # Another task or thread ended it for the opener, and could not remove it from the opener's context.
@@ -119,8 +122,8 @@ class Stack:
 
     def forget_in_opener(self, scope: Scope) -> bool:
         """Removes a scope from its waiting opener, and returns whether that worked. Tasks that were started in the scope keep it."""
-        context = scope.opener_context() if scope.opener_context else None
-        if context is None or not scope.is_opener_running():
+        context = _context_of(scope.opener())
+        if context is None:
             return False
         try:
             context.run(self.remember, None)

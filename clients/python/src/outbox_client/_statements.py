@@ -6,36 +6,41 @@ A file writes a parameter as `{name}`, and every parameter is text. A line is le
 import re
 from functools import cache, lru_cache
 from importlib.resources import files
-from typing import Literal
+from typing import Any, Literal
 
 from ._schema import render
 
-# How a driver writes a parameter: %(name)s, :name or $1.
+# How a driver writes a parameter: %s, :name or $1. Libraries that wrap Django's queries, such as pgtrigger, break on %(name)s.
 Style = Literal["percent", "colon", "dollar"]
 
 _PARAMETER = re.compile(r"\{(\w+)\}")
 
 
+def statement(name: str, arguments: dict[str, Any], schema: str, style: Style, *, is_guarded: bool = False) -> tuple[str, Any]:
+    """Returns the text and its values, as the driver takes them."""
+    sql, order = _statement(name, tuple(arguments), schema, style, is_guarded)
+    return sql, arguments if style == "colon" else [arguments[parameter] for parameter in order]
+
+
 @lru_cache(maxsize=1024)  # Bounded, because each tenant may have a schema.
-def statement(name: str, parameters: tuple[str, ...], schema: str, style: Style) -> str:
-    return render(_with_placeholders(name, parameters, style), _escaped(schema, style))
+def _statement(name: str, parameters: tuple[str, ...], schema: str, style: Style, is_guarded: bool) -> tuple[str, list[str]]:
+    template = _template(name, parameters)
+    if is_guarded:
+        template = _template("guarded", parameters).replace("<call>", template)
+    order: list[str] = []
 
+    def placeholder(found: re.Match[str]) -> str:
+        order.append(found[1])
+        placeholders = {"percent": "%s", "colon": f":{found[1]}", "dollar": f"${len(order)}"}
+        return f"CAST({placeholders[style]} AS text)"
 
-@lru_cache(maxsize=1024)
-def guarded_statement(name: str, parameters: tuple[str, ...], schema: str, style: Style) -> str:
-    return _with_placeholders("guarded", parameters, style).replace("<call>", statement(name, parameters, schema, style))
+    return render(_PARAMETER.sub(placeholder, template), _escaped(schema, style)), order
 
 
 @cache
-def _with_placeholders(name: str, parameters: tuple[str, ...], style: Style) -> str:
+def _template(name: str, parameters: tuple[str, ...]) -> str:
     lines = (files("outbox_client") / "sql" / f"{name}.sql").read_text("utf-8").splitlines()
-    kept = [line.strip() for line in lines if not line.startswith("--") and set(_PARAMETER.findall(line)) <= set(parameters)]
-    return _PARAMETER.sub(lambda found: _placeholder(found[1], parameters, style), " ".join(kept))
-
-
-def _placeholder(name: str, parameters: tuple[str, ...], style: Style) -> str:
-    placeholders = {"percent": f"%({name})s", "colon": f":{name}", "dollar": f"${parameters.index(name) + 1}"}
-    return f"CAST({placeholders[style]} AS text)"
+    return " ".join(line.strip() for line in lines if not line.startswith("--") and set(_PARAMETER.findall(line)) <= set(parameters))
 
 
 def _escaped(schema: str, style: Style) -> str:

@@ -21,6 +21,8 @@ _EXIT_TIMEOUT_SECONDS = 10  # A short job has yet to build its SQS client and fe
 
 log = logging.getLogger("outbox_client")
 
+_commits_wait = False
+
 
 class Sender:
     """Sends to one queue, in the background wherever the process allows that."""
@@ -39,6 +41,7 @@ class Sender:
             import_boto3()  # Otherwise the first commit would wait for it.
 
     def ask(self, body: str) -> None:
+        global _commits_wait
         if self._given_sqs is None:
             if _process.is_too_early_for_urllib3():
                 with suppress(OSError):  # A wake never fails the caller.
@@ -49,6 +52,9 @@ class Sender:
         is_in_background = _process.may_start_thread() and rounds.add(body)
         if not is_in_background:
             rounds.queue.send([body])
+        elif _commits_wait:
+            flush()
+            _commits_wait = not rounds.queue.is_failing
         elif _process.may_stop_without_notice() and not rounds.queue.is_failing:  # An outage must not slow every commit.
             _flush_before_exit()
 
@@ -97,6 +103,12 @@ def _install_process_hooks() -> None:
     """Runs once, and only in a process that has a wake queue."""
     _process.call_before_fork(flush)  # A child would inherit the locks that a request holds, in OpenSSL for example.
     _process.call_before_exit(_flush_before_exit)
+
+
+def make_commits_wait() -> None:
+    """From now on each commit waits for its wake, until a wake fails."""
+    global _commits_wait
+    _commits_wait = True
 
 
 def _flush_before_exit() -> None:

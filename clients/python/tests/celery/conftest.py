@@ -28,9 +28,9 @@ def app(queue: Queue) -> Iterator[Celery]:
 
 @pytest.fixture
 def database(app: Celery, producer_url: str) -> Iterator[DjangoClient]:
-    """The Django database whose outbox the app uses."""
+    """The Django database whose outbox the app uses. Each warning is an error."""
     with closing(DjangoClient(producer_url, False)) as client:
-        use_django(app, using=client.alias)
+        use_django(app, using=client.alias, strict=True)
         yield client
 
 
@@ -43,11 +43,14 @@ def engine(producer_url: str) -> Iterator[Engine]:
 
 @pytest.fixture(scope="module")
 def orders(owner_url: str) -> Iterator[None]:
-    """The table of `models.Order`."""
+    """The table of `models.Order`, and a function that writes to it."""
     servers.execute(owner_url, "CREATE TABLE celery_order (id int GENERATED ALWAYS AS IDENTITY, part_of int)")
     servers.execute(owner_url, "GRANT ALL ON celery_order TO PUBLIC")
+    servers.execute(
+        owner_url, "CREATE FUNCTION celery_write(int) RETURNS void LANGUAGE sql AS 'INSERT INTO celery_order VALUES (DEFAULT, $1)'"
+    )
     yield
-    servers.execute(owner_url, "DROP TABLE celery_order")
+    servers.execute(owner_url, "DROP TABLE celery_order; DROP FUNCTION celery_write")
 
 
 @pytest.fixture

@@ -7,9 +7,10 @@ from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery
 from django.db import transaction
 
-from outbox_client import NotInTransaction
-from outbox_client.celery import send_directly, tasks_in
+from outbox_client import NotInTransaction, install_sql
+from outbox_client.celery import send_directly, tasks_in, use_django
 
+from .. import servers
 from ..clients import DjangoClient
 from ..queues import Queue
 from .conftest import Counts
@@ -47,6 +48,48 @@ def test_another_databases_transaction_must_be_chosen(database: DjangoClient, pr
         with tasks_in(other.connection):
             note.delay()
     assert counts() == {"outbox": 1, "direct": 0}
+
+
+def test_a_commit_hook_sends_while_another_databases_block_is_open(database: DjangoClient, producer_url: str, counts: Counts) -> None:
+    with closing(DjangoClient(producer_url, False)) as replica, replica.transaction(), database.transaction():
+        transaction.on_commit(note.delay, using=database.alias)
+    assert counts() == {"outbox": 0, "direct": 1}
+
+
+def test_async_code_sends_while_another_coroutine_is_inside_atomic(app: Celery, database: DjangoClient, counts: Counts) -> None:
+    async def as_channels_does() -> None:
+        block = database.transaction()
+        await sync_to_async(block.__enter__)()
+        app.send_task("note")
+        await sync_to_async(block.__exit__)(None, None, None)
+
+    use_django(app, using=database.alias)
+    async_to_sync(as_channels_does)()
+    assert counts() == {"outbox": 0, "direct": 1}
+
+
+def test_without_a_usable_outbox_a_task_goes_to_sqs_and_its_data_is_committed(
+    app: Celery, empty_url: str, queue: Queue, caplog: pytest.LogCaptureFixture
+) -> None:
+    def warning_of(client: DjangoClient, first: str = "CREATE TEMPORARY TABLE change () ON COMMIT DROP") -> str:
+        caplog.clear()
+        use_django(app, using=client.alias)
+        with client.transaction():
+            client.execute(first)
+            note.delay()
+            client.execute("SELECT 'the transaction goes on'")
+        assert len(queue.take()) == 1
+        return caplog.text
+
+    with closing(DjangoClient(empty_url, False)) as owner:
+        assert "run the migrations" in warning_of(owner)
+        servers.execute(empty_url, install_sql())
+        assert warning_of(owner, first="SET TRANSACTION READ ONLY") == ""
+        with servers.login(empty_url, "outbox_consumer") as url, closing(DjangoClient(url, False)) as consumer:
+            assert "GRANT outbox_producer" in warning_of(consumer)
+        servers.execute(empty_url, "ALTER SCHEMA outbox RENAME TO other")
+        with owner.configured(schema="other"):
+            assert "renamed" in warning_of(owner)
 
 
 def test_without_autocommit_a_task_needs_atomic(database: DjangoClient, counts: Counts) -> None:

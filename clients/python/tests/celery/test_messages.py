@@ -4,7 +4,9 @@ import json
 from base64 import b64decode
 from datetime import datetime, timedelta, timezone
 from typing import Any
+from unittest import mock
 
+import kombu
 import pytest
 import time_machine
 from celery import Celery, chord
@@ -12,8 +14,9 @@ from kombu import Exchange
 from kombu import Queue as Route
 from kombu.common import Broadcast
 
-from outbox_client import MessageRefused, SetupError
+from outbox_client import NotInTransaction
 from outbox_client.celery import use_django
+from outbox_client.testing import enqueued
 
 from ..clients import DjangoClient
 from ..queues import Queue
@@ -52,11 +55,11 @@ def test_a_delayed_task_waits_in_the_outbox(app: Celery, database: DjangoClient,
         assert message_for(database, **options).available_at == NOON
 
 
-def test_the_destination_is_the_queues_name_in_sqs(app: Celery, database: DjangoClient) -> None:
+def test_the_destination_is_the_queues_name_or_its_key_in_predefined_queues(app: Celery, database: DjangoClient) -> None:
     app.conf.broker_transport_options |= {"queue_name_prefix": "shop-", "predefined_queues": {"shop-mail-bulk": {"url": "unused"}}}
     assert message_for(database, queue="mail.bulk").destination == "shop-mail-bulk"
     assert message_for(database, queue=Route("mail.bulk", Exchange("mail", "topic"), "bulk")).destination == "shop-mail-bulk"
-    with pytest.raises(MessageRefused, match="predefined_queues"):
+    with pytest.raises(NotInTransaction, match="predefined_queues"):
         message_for(database, queue="misspelt")
 
 
@@ -64,7 +67,8 @@ def test_groups_and_attributes_are_kept(database: DjangoClient) -> None:
     assert message_for(database).message_group is None
     assert message_for(database, queue="a.fifo").message_group == "default"
     assert message_for(database, queue="a.fifo", MessageGroupId="7").message_group == "7"
-    assert message_for(database, MessageGroupId="7").message_group == "7"
+    # Only newer versions of kombu send a group to a standard queue.
+    assert message_for(database, MessageGroupId="7").message_group == ("7" if kombu.VERSION >= (5, 6) else None)
     attributes = {"a": {"DataType": "String", "StringValue": "1"}, "b": {"DataType": "Number", "StringValue": "1.5"}}
     assert message_for(database, message_attributes=attributes).headers == {"a": "1", "b": 1.5}
 
@@ -91,22 +95,61 @@ def test_a_given_producer_or_connection_does_not_skip_the_outbox(app: Celery, da
     assert counts() == {"outbox": 2, "direct": 1}
 
 
-def test_a_task_that_the_relay_cannot_send_is_refused(app: Celery, database: DjangoClient, counts: Counts) -> None:
-    options = {
-        "queue": Broadcast("everyone"),
-        "connection": app.connection_for_write(transport_options={"queue_name_prefix": "other-"}),
-        "message_attributes": {"a": {"DataType": "Binary", "BinaryValue": b"1"}},
-    }
-    for name, value in options.items():
-        with pytest.raises(MessageRefused) as refusal:
-            message_for(database, **{name: value})
-        assert refusal.value.field == name
-    assert counts() == {"outbox": 0, "direct": 0}
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"message_attributes": {"a": {"DataType": "Binary", "BinaryValue": b"1"}}}, "message_attributes"),
+        ({"message_attributes": {"message_id": {"DataType": "String", "StringValue": "reserved"}}}, "its headers"),
+        ({"args": ["x" * 5000]}, "its payload"),
+    ],
+)
+def test_a_task_that_the_outbox_refuses_goes_to_sqs_and_its_transaction_goes_on(
+    app: Celery, database: DjangoClient, owner: Any, queue: Queue, caplog: pytest.LogCaptureFixture, options: Any, reason: str
+) -> None:
+    owner.execute("INSERT INTO outbox.destination (name, max_bytes) VALUES (%s, 4096) ON CONFLICT DO NOTHING", [queue.name])
+    use_django(app, using=database.alias)
+    with database.transaction():
+        note.apply_async(**options)
+        note.delay()
+    assert (len(queue.take()), len(enqueued(owner))) == (1, 1)
+    assert reason in caplog.text
 
 
-def test_another_broker_and_a_second_setup_are_refused(app: Celery, database: DjangoClient) -> None:
-    app.conf.broker_write_url = "memory://"
-    with pytest.raises(SetupError, match="only to SQS"):
-        message_for(database)
-    with pytest.raises(SetupError, match="already"):
-        use_django(app)
+def test_a_broadcast_or_another_brokers_task_cannot_join(app: Celery, database: DjangoClient) -> None:
+    with pytest.raises(NotInTransaction, match="broadcast"):
+        message_for(database, queue=Broadcast("everyone"))
+    with pytest.raises(NotInTransaction, match="another broker"):
+        message_for(database, connection=app.connection_for_write(transport_options={"queue_name_prefix": "other-"}))
+
+
+def test_another_broker_gets_its_tasks_with_one_warning_for_each_line(database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:
+    with Celery(broker="memory://") as app, app.connection_for_read() as broker, database.transaction():
+        use_django(app, using=database.alias)
+        for _ in range(2):
+            app.send_task("note", queue=database.alias)
+            app.send_task("note", queue=database.alias)
+        assert broker.SimpleQueue(database.alias).qsize() == 4
+    warnings = [it.getMessage() for it in caplog.records if it.name == "outbox_client"]
+    assert len(warnings) == 2
+    assert all(it.startswith(f"{__file__}:") and "not SQS" in it for it in warnings)
+
+
+@pytest.mark.parametrize("autospec", [False, True])
+def test_a_mock_of_send_task_sees_the_applications_arguments(app: Celery, database: DjangoClient, autospec: bool) -> None:
+    with mock.patch.object(Celery, "send_task", autospec=autospec or None) as send_task, database.transaction():
+        app.send_task("note", [1])
+    send_task.assert_called_once_with(*([app] if autospec else []), "note", [1])
+
+
+@pytest.mark.parametrize("options", [{}, {"serializer": "pickle", "compression": "zlib"}])
+@pytest.mark.parametrize("protocol", [1, 2])
+def test_a_test_can_check_a_tasks_arguments(app: Celery, database: DjangoClient, protocol: int, options: Any) -> None:
+    app.conf.task_protocol = protocol
+    with database.transaction():
+        database.call("enqueue", "orders", "no task", {"body": "x"})
+        app.send_task("note", [7, (NOON,)], {"to": "Zoë", "copy": True}, **options)
+        assert database.helper("assert_enqueued", args=[7, [NOON]], kwargs={"to": mock.ANY}).kwargs == {"to": "Zoë", "copy": True}
+        with pytest.raises(AssertionError, match=r"note args=\[7, .* kwargs=\{'to': 'Zoë'"):
+            database.helper("assert_enqueued", args=[8, mock.ANY])
+        with pytest.raises(TypeError, match="args are a list"):
+            database.helper("assert_not_enqueued", args=7)

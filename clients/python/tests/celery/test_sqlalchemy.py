@@ -1,6 +1,7 @@
 """Which SQLAlchemy transaction a task joins."""
 
 import asyncio
+import gc
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -10,12 +11,13 @@ import pytest
 from anyio import to_thread
 from celery import Celery, Task, chain, group
 from celery.app.trace import build_tracer
-from sqlalchemy import Engine, create_engine, event, text
+from sqlalchemy import Engine, create_engine, event, select, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from outbox_client import NotInTransaction, Outbox
 from outbox_client.celery import tasks_in, use_sqlalchemy
 from outbox_client.testing import enqueued
+from outbox_client.testing._task import arguments_in
 
 from ..queues import Queue
 from .conftest import Counts
@@ -27,8 +29,15 @@ READ, WRITE = text("SELECT 1"), text("CREATE TEMPORARY TABLE change () ON COMMIT
 
 @pytest.fixture
 def sessions(app: Celery, engine: Engine) -> sessionmaker[Session]:
-    use_sqlalchemy(app, engine)
+    """Each warning is an error."""
+    use_sqlalchemy(app, engine, strict=True)
     return sessionmaker(engine)
+
+
+@pytest.fixture
+def lenient(app: Celery, engine: Engine, sessions: sessionmaker[Session]) -> sessionmaker[Session]:
+    use_sqlalchemy(app, engine)
+    return sessions
 
 
 @pytest.mark.parametrize("kind", ["session", "scoped", "engine copy", "connection"])
@@ -53,8 +62,8 @@ def test_a_task_after_a_change_needs_no_block(sessions: sessionmaker[Session], e
         note.delay()
         assert counts() == {"outbox": 2, "direct": 1}
         session.execute(READ)
-        with pytest.raises(NotInTransaction, match="may never be committed"):
-            note.delay()
+        note.delay()
+        assert counts() == {"outbox": 2, "direct": 1}
 
 
 @pytest.mark.usefixtures("orders")
@@ -64,18 +73,84 @@ def test_reading_a_row_after_its_commit_does_not_count_as_a_transaction(sessions
         session.commit()
         note.delay(order.id)
         note.delay(len(order.parts))
-        session.refresh(order, with_for_update=True)
-        note.delay("rolled back")
+        session.add(Order())
+        session.commit()
     assert counts() == {"outbox": 0, "direct": 2}
 
 
 @pytest.mark.usefixtures("orders")
-def test_a_task_after_a_commit_is_refused_in_an_outer_transaction(sessions: sessionmaker[Session], engine: Engine) -> None:
+def test_a_task_after_a_commit_in_an_outer_transaction_is_unclear(sessions: sessionmaker[Session], engine: Engine) -> None:
     with engine.begin() as connection, sessions(bind=connection, join_transaction_mode="create_savepoint") as session:
         session.add(order := Order())
         session.commit()
-        with pytest.raises(NotInTransaction, match="may never be committed"):
+        with pytest.raises(NotInTransaction, match="nothing shows that it will be committed"):
             note.delay(order.id)
+
+
+@pytest.mark.usefixtures("orders")
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_a_task_before_the_first_change_gets_a_warning(
+    lenient: sessionmaker[Session], counts: Counts, caplog: pytest.LogCaptureFixture, end: str
+) -> None:
+    with lenient.begin() as session:
+        session.add(Order())
+    with lenient() as session:
+        order = session.scalars(select(Order).limit(1)).one()
+        order.part_of = len(note.delay().id) + (order.part_of or 0)
+        assert caplog.messages == []
+        getattr(session, end)()
+    assert counts() == {"outbox": 0, "direct": 1}
+    assert "before the first change" in caplog.text
+
+
+@pytest.mark.usefixtures("orders")
+def test_a_task_does_not_flush_unless_it_has_a_group(sessions: sessionmaker[Session], counts: Counts) -> None:
+    with sessions.begin() as session:
+        session.add(order := Order())
+        note.delay()
+        assert order in session.new
+        note.apply_async(queue="a.fifo", MessageGroupId="7")
+        assert order not in session.new
+    assert counts() == {"outbox": 2, "direct": 0}
+
+
+@pytest.mark.usefixtures("orders")
+@pytest.mark.parametrize("is_session", [True, False])
+def test_a_dispatcher_that_only_locks_rows_sends_its_tasks_without_a_commit(
+    lenient: sessionmaker[Session], engine: Engine, queue: Queue, caplog: pytest.LogCaptureFixture, is_session: bool
+) -> None:
+    batch = []
+    with lenient() if is_session else engine.connect() as session:
+        session.execute(select(Order.id).with_for_update(skip_locked=True))
+        for n in range(3):
+            batch.append(n)
+            note.delay(batch)
+        assert queue.bodies() == []
+    assert sorted(arguments_in(body.encode())[0] or [] for body in queue.bodies()) == [[[0]], [[0, 1]], [[0, 1, 2]]]
+    (warning,) = caplog.messages
+    assert warning.startswith(f"{__file__}:") and "closed without a commit" in warning
+
+
+def test_each_task_that_is_lost_with_its_session_is_reported(
+    lenient: sessionmaker[Session], counts: Counts, caplog: pytest.LogCaptureFixture
+) -> None:
+    for end in ("rollback", "close", "close", "expunge_all"):
+        session = lenient()
+        session.execute(WRITE)
+        note.delay()
+        getattr(session, end)()
+    del session
+    gc.collect()
+    assert counts() == {"outbox": 0, "direct": 0}
+    assert ["never committed" in it for it in caplog.messages if "was not sent" in it] == [False, False, True]
+
+
+def test_an_engine_without_postgres_still_sends(app: Celery, counts: Counts, caplog: pytest.LogCaptureFixture) -> None:
+    use_sqlalchemy(app, engine := create_engine("sqlite://"))
+    with engine.begin():
+        note.delay()
+    assert counts() == {"outbox": 0, "direct": 1}
+    assert "needs PostgreSQL" in caplog.text
 
 
 def test_a_task_from_a_commit_hook_goes_to_sqs(sessions: sessionmaker[Session], counts: Counts) -> None:
@@ -102,10 +177,10 @@ def test_the_commit_wakes_the_relay(app: Celery, engine: Engine, queue: Queue) -
     assert queue.bodies() == ["wake"]
 
 
-def test_an_unclear_transaction_is_refused(sessions: sessionmaker[Session], engine: Engine, counts: Counts) -> None:
+def test_an_unclear_transaction_is_an_error_in_strict_mode(sessions: sessionmaker[Session], engine: Engine, counts: Counts) -> None:
     with sessionmaker(create_engine(engine.url)).begin(), pytest.raises(NotInTransaction, match="not on an engine"):
         note.delay()
-    with engine.execution_options(isolation_level="AUTOCOMMIT").begin(), pytest.raises(NotInTransaction, match="AUTOCOMMIT"):
+    with engine.execution_options(isolation_level="AUTOCOMMIT").begin():
         note.delay()
     with sessions.begin() as first, sessions.begin() as second:
         with pytest.raises(NotInTransaction, match="several"):
@@ -113,7 +188,7 @@ def test_an_unclear_transaction_is_refused(sessions: sessionmaker[Session], engi
         with tasks_in(first):
             note.delay()
         second.rollback()
-    assert counts() == {"outbox": 1, "direct": 0}
+    assert counts() == {"outbox": 1, "direct": 1}
 
 
 def test_each_thread_uses_its_own_transaction(app: Celery, sessions: sessionmaker[Session], owner: psycopg.Connection[Any]) -> None:
@@ -131,7 +206,7 @@ def test_each_thread_uses_its_own_transaction(app: Celery, sessions: sessionmake
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-def test_a_handler_finds_its_dependencys_session_or_refuses(
+def test_a_handler_finds_its_dependencys_session_or_warns(
     app: Celery, sessions: sessionmaker[Session], counts: Counts, is_async: bool
 ) -> None:
     def handler(session: Session) -> None:
@@ -143,20 +218,21 @@ def test_a_handler_finds_its_dependencys_session_or_refuses(
         app.send_task("note")
 
     async def as_fastapi_does() -> None:
+        await to_thread.run_sync(app.send_task, "without a session")
         with sessions() as session:
-            await to_thread.run_sync(lambda: session.execute(READ))
+            await to_thread.run_sync(session.begin)
             if is_async:
                 handler(session)
             else:
                 await to_thread.run_sync(handler, session)
 
     asyncio.run(as_fastapi_does())
-    assert counts() == {"outbox": 1, "direct": 1}
+    assert counts() == {"outbox": 1, "direct": 2}
 
 
 @pytest.mark.parametrize("sequel", ["retry", "replace", "chain", "callbacks", "errbacks"])
 def test_a_tasks_rollback_does_not_lose_what_the_worker_sends_next(
-    app: Celery, sessions: sessionmaker[Session], counts: Counts, sequel: str
+    app: Celery, lenient: sessionmaker[Session], counts: Counts, sequel: str
 ) -> None:
     @app.task(bind=True, shared=False)
     def work(self: Task) -> None:
@@ -172,6 +248,6 @@ def test_a_tasks_rollback_does_not_lose_what_the_worker_sends_next(
     request: dict[str, object] = {"id": "one", "delivery_info": {}}
     if sequel in ("chain", "callbacks", "errbacks"):
         request[sequel] = [app.signature("next")]
-    with sessions() as session:  # It is closed after the task, as by a task_postrun handler.
+    with lenient() as session:  # It is closed after the task, as by a task_postrun handler.
         build_tracer(work.name, work, app=app)("one", [], {}, request)
     assert counts() == {"outbox": 0, "direct": 1}

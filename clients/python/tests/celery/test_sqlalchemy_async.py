@@ -11,7 +11,7 @@ from celery import Celery
 from sqlalchemy import Engine, func, insert, select
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession, create_async_engine
 
-from outbox_client import MessageRefused, NotInTransaction, Outbox
+from outbox_client import NotInTransaction, Outbox
 from outbox_client.celery import tasks_in, use_sqlalchemy
 from outbox_client.testing import aio, enqueued
 
@@ -31,7 +31,7 @@ def anyio_backend() -> str:
 @pytest.fixture(params=["asyncpg", "psycopg"])
 async def async_engine(request: pytest.FixtureRequest, app: Celery, engine: Engine) -> AsyncIterator[AsyncEngine]:
     async_engine = create_async_engine(engine.url.set(drivername=f"postgresql+{request.param}"))
-    use_sqlalchemy(app, async_engine)
+    use_sqlalchemy(app, async_engine, strict=True)
     yield async_engine
     await async_engine.dispose()
 
@@ -97,30 +97,34 @@ async def test_a_task_before_a_transaction_or_after_its_commit_goes_to_sqs(async
     assert counts() == {"outbox": 0, "direct": 2}
 
 
-async def test_a_task_that_might_never_be_written_is_refused(async_engine: AsyncEngine) -> None:
+async def test_a_task_without_a_change_joins_only_if_it_is_told_to(async_engine: AsyncEngine, counts: Counts) -> None:
     async with AsyncSession(async_engine) as session:
         with tasks_in(session), pytest.raises(NotInTransaction, match="no open transaction"):
             note.delay()
         await session.execute(select(1))
-        with pytest.raises(NotInTransaction, match="may never be committed"):
+        note.delay()
+        await session.execute(select(func.now()))  # Any function may have changed rows.
+        with pytest.raises(NotInTransaction, match="may have changes"):
             note.delay()
         with tasks_in(session):
             note.delay()
         assert len(await aio.enqueued(session)) == 1
+        with pytest.raises(NotInTransaction, match="before the first change"):
+            await session.commit()
     async with async_engine.execution_options(isolation_level="AUTOCOMMIT").begin():
-        with pytest.raises(NotInTransaction, match="AUTOCOMMIT"):
-            note.delay()
+        note.delay()
+    assert counts() == {"outbox": 1, "direct": 2}
 
 
-async def test_the_data_cannot_commit_without_a_refused_task(app: Celery, async_engine: AsyncEngine) -> None:
+async def test_in_strict_mode_the_data_cannot_commit_without_a_refused_task(app: Celery, async_engine: AsyncEngine) -> None:
     count = select(func.count(Order.id))
     async with AsyncSession(async_engine) as session:
         before = await session.scalar(count)
         await session.execute(insert(Order))
         app.send_task("bad\0name")
-        with pytest.raises(MessageRefused):
+        with pytest.raises(NotInTransaction, match="NUL"):
             await session.scalar(count)
-        with pytest.raises(MessageRefused):
+        with pytest.raises(NotInTransaction, match="NUL"):
             await session.commit()
     async with AsyncSession(async_engine) as session:
         assert await session.scalar(count) == before

@@ -1,6 +1,7 @@
 """Tasks travel from a transaction through a real relay and queue to a real worker."""
 
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -19,7 +20,7 @@ from sqlalchemy import Engine
 from sqlalchemy.orm import sessionmaker
 
 from outbox_client.celery import use_django, use_sqlalchemy
-from outbox_client.testing import assert_enqueued
+from outbox_client.testing import assert_enqueued, enqueued
 
 from ..clients import DjangoClient
 from ..servers import scratch_name
@@ -107,3 +108,44 @@ def test_an_unchanged_worker_runs_each_committed_task_once(
             time.sleep(0.1)
     assert runs() == expected
     assert_enqueued(owner, f"{PREFIX}celery", "note", correlation_id=not_due.id)
+
+
+SPAWNED_SETUP = """
+from outbox_client.celery import use_sqlalchemy
+from shop import engine
+from tests.celery.tasks import make_app
+
+app = make_app({prefix!r})
+app.conf.update(worker_pool_start_method="spawn", imports=["shop"])
+use_sqlalchemy(app, engine)
+"""
+SPAWNED_TASKS = """
+from celery import shared_task
+from sqlalchemy import create_engine
+from tests.celery.tasks import note
+
+engine = create_engine({url!r})
+
+@shared_task(name="place")
+def place():
+    with engine.begin():
+        note.delay()
+"""
+
+
+def test_a_spawned_worker_uses_the_outbox(queues: dict[str, str], tmp_path: Path, engine: Engine, owner: psycopg.Connection[Any]) -> None:
+    (tmp_path / "setup_of_celery.py").write_text(SPAWNED_SETUP.format(prefix=PREFIX))  # No task imports it.
+    (tmp_path / "shop.py").write_text(SPAWNED_TASKS.format(url=engine.url.render_as_string(hide_password=False)))
+    with make_app(PREFIX) as app:
+        app.send_task("place")
+    environment = os.environ | {"PYTHONPATH": f"{os.environ['PYTHONPATH']}:{Path.cwd()}:{tmp_path}", "C_FORCE_ROOT": "1"}
+    command = [sys.executable, "-m", "celery", "--app=setup_of_celery", "worker", "--concurrency=1"]
+    with subprocess.Popen(command, cwd=tmp_path, env=environment, start_new_session=True) as worker:
+        try:
+            deadline = time.monotonic() + 120
+            while not enqueued(owner, message_type="note"):
+                assert worker.poll() is None and time.monotonic() < deadline and not (tmp_path / "runs").exists()
+                time.sleep(0.1)
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(worker.pid, signal.SIGKILL)

@@ -26,17 +26,17 @@ def async_adapter_for(connection: Any) -> AsyncAdapter:
     return adapter(connection)
 
 
-def follow_async_transactions() -> None:
-    """Starts before the first call, because that call may already be a late one."""
+def follow_transactions() -> None:
+    """Starts before the first call, because that call may already be a late one, or be in a savepoint."""
     if "sqlalchemy" in sys.modules:
         with suppress(ImportError):  # SQLAlchemy 1 is not supported.
-            import_module(".sqlalchemy_scopes", __name__).listen()
+            import_module(".sqlalchemy_events", __name__).follow_transactions()
 
 
 def watch_for_stray_messages() -> None:
     """For the test helpers, which a test may import before it imports SQLAlchemy."""
     with suppress(ImportError):
-        import_module(".sqlalchemy_strays", __name__).listen()
+        import_module(".sqlalchemy_events", __name__).follow_changes()
 
 
 @lru_cache  # Bounded, because each sessionmaker() creates a class.

@@ -22,8 +22,8 @@ class Asyncpg(AsyncDriver):
     def may_commit_alone(self) -> bool:
         return False  # asyncpg refuses a statement while another one runs.
 
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
-        return await self.connection.fetchval(sql, *arguments.values())
+    async def fetch(self, sql: str, values: list[Any]) -> object:
+        return await self.connection.fetchval(sql, *values)
 
     def own_block(self, block: Block, options: dict[str, Any]) -> Any:
         block.commits = not self.has_begun()

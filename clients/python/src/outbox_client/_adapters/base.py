@@ -104,5 +104,11 @@ class AsyncAdapter(Adapter):
         self.stack.check(caller, has_transaction=has_begun)
 
 
+def has_failed(driver_connection: Any) -> bool:
+    """Whether an error has aborted the transaction, so that COMMIT will roll it back. asyncpg doesn't say."""
+    in_error = 3  # libpq's PQTRANS_INERROR
+    return hasattr(driver_connection, "info") and driver_connection.info.transaction_status == in_error
+
+
 async def _raise(error: Exception) -> NoReturn:
     raise error

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 from collections.abc import Callable, Generator
-from contextlib import AbstractAsyncContextManager, contextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, cast
@@ -39,18 +40,12 @@ class BlockDriver(Adapter):
         self.connection = connection
         self.stack = stack_of(connection)
 
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+    async def fetch(self, sql: str, values: list[Any]) -> object:
         """Runs the statement, and returns its only value."""
         raise NotImplementedError
 
     def own_block(self, block: Block, options: dict[str, Any]) -> Any:
         """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
-        raise NotImplementedError
-
-    async def enter(self, own_block: Any) -> None:
-        raise NotImplementedError
-
-    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
         raise NotImplementedError
 
     def locked(self) -> AbstractAsyncContextManager[Any]:
@@ -64,7 +59,7 @@ class BlockDriver(Adapter):
         """Waits for statements that the application has sent ahead, and raises their errors."""
 
     async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
-        return checked_text(await self.fetch(statement(name, tuple(arguments), "", self.style), arguments), pattern)
+        return checked_text(await self.fetch(*statement(name, arguments, "", self.style)), pattern)
 
 
 class Block(Scope):
@@ -76,7 +71,8 @@ class Block(Scope):
         self.wakers: set[Waker] = set()
         self._driver = driver
         self._stack = driver.stack
-        self._own_block: Any = None
+        self._own_block = AsyncExitStack()  # It takes a sync or an async block.
+        self._has_begun = False
 
     async def begin(self, options: dict[str, Any]) -> None:
         caller = self.opener()
@@ -88,14 +84,19 @@ class Block(Scope):
                     raise NotInTransaction(SHARED)
                 self.transaction = outer.transaction
             await self._driver.settle()
-            own_block = self._driver.own_block(self, options)
+            own_block, was_idle = self._driver.own_block(self, options), not self._driver.has_begun()
             try:
-                await self._driver.enter(own_block)
+                if hasattr(own_block, "__aenter__"):
+                    await self._own_block.enter_async_context(own_block)
+                else:
+                    self._own_block.enter_context(own_block)
             except BaseException as error:
-                if not isinstance(error, Exception):  # After an interruption, BEGIN may still arrive.
+                # After an interruption or the client's timeout, BEGIN may still arrive.
+                is_unknown = not isinstance(error, Exception) or isinstance(error, TimeoutError | asyncio.TimeoutError)
+                if is_unknown or (was_idle and self._driver.has_begun()):
                     await self._disconnect()
                 raise
-            self._own_block = own_block
+            self._has_begun = True
             self._stack.push(self)
 
     @contextmanager
@@ -126,7 +127,7 @@ class Block(Scope):
         return False
 
     def _is_open(self) -> bool:
-        return self._own_block is not None and self.state == "open"
+        return self._has_begun and self.state == "open"
 
     async def _end(self, error: BaseException | None) -> bool:
         while (inner := innermost_block(self._stack)) and inner is not self:
@@ -151,8 +152,9 @@ class Block(Scope):
         self.check_complete()
 
     async def _leave(self, error: BaseException | None) -> bool:
+        exit_arguments: Any = (None, None, None) if error is None else (type(error), error, error.__traceback__)
         try:
-            is_swallowed = await self._driver.exit(self._own_block, error)
+            is_swallowed = bool(await self._own_block.__aexit__(*exit_arguments))
         except Exception as failure:
             self._stack.pop(is_kept=False)
             if self.parent:

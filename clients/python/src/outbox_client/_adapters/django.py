@@ -45,7 +45,7 @@ class Django(SyncAdapter):
         arguments = call.make_arguments()
         self.require_transaction(call)
         with self.translating_errors(call):
-            result = call.result(self._fetch(statement(call.name, tuple(arguments), schema, self.style), arguments))
+            result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style)))
         blocks = self.connection.atomic_blocks
         if blocks and is_from_test(blocks[-1]):
             _strays_by_block.setdefault(blocks[-1], set()).update((schema, id) for id in call.enqueued_ids(result))
@@ -60,12 +60,12 @@ class Django(SyncAdapter):
         if hooks and not any(map(is_from_test, self.connection.atomic_blocks)):
             hooks.insert(0, hooks.pop())
 
-    def _fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+    def _fetch(self, sql: str, values: list[Any]) -> object:
         if self.connection.vendor != "postgresql":
             raise SetupError(f"the outbox needs PostgreSQL, but the database {self.connection.alias!r} is {self.connection.display_name}")
         try:
             with self.connection.cursor() as cursor:
-                cursor.execute(sql, arguments)
+                cursor.execute(sql, values)
                 return only_value(cursor.fetchone())
         except Exception:
             # Postgres has aborted the transaction. Django must know, or it would run the commit hooks if the error is caught.

@@ -8,7 +8,7 @@ from .._calls import Call, checked_text
 from .._coroutines import run_now, uninterrupted
 from .._errors import NotInTransaction
 from .._scopes import ENDED, current_caller
-from .._statements import guarded_statement, statement
+from .._statements import statement
 from .._wake import Waker
 from .base import AsyncAdapter, SyncAdapter, T
 from .block import Block, BlockDriver, innermost_block, wake_after
@@ -27,7 +27,7 @@ class Driver(BlockDriver):
             await self.settle()
             if not call.needs_transaction:
                 with self.translating_errors(call):
-                    return call.result(await self.fetch(statement(call.name, tuple(arguments), schema, self.style), arguments))
+                    return call.result(await self.fetch(*statement(call.name, arguments, schema, self.style)))
             check()
             self.require_transaction(call)
             block = innermost_block(self.stack)
@@ -47,7 +47,7 @@ class Driver(BlockDriver):
             expected = await self.query("transaction_id", {}, r"\d+")
         arguments = arguments | {"transaction_id": expected}
         with self.translating_errors(call):
-            value = await self.fetch(guarded_statement(call.name, tuple(arguments), schema, self.style), arguments)
+            value = await self.fetch(*statement(call.name, arguments, schema, self.style, is_guarded=True))
         if value == "ended":
             raise NotInTransaction(ENDED)
         transaction_id, _, text = checked_text(value, r"\d+:.*").partition(":")
@@ -73,14 +73,10 @@ class SyncDriver(Driver, SyncAdapter):
         else:
             run_now(block.end(None))
 
-    async def enter(self, own_block: Any) -> None:
-        own_block.__enter__()
-
-    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
-        return bool(own_block.__exit__(*_exit_arguments(error)))
-
-    def locked(self) -> AbstractAsyncContextManager[Any]:
-        return _Holding(self.stack.thread_lock)
+    @asynccontextmanager
+    async def locked(self) -> AsyncGenerator[None]:
+        with self.stack.thread_lock:
+            yield
 
 
 class AsyncDriver(Driver, AsyncAdapter):
@@ -97,28 +93,5 @@ class AsyncDriver(Driver, AsyncAdapter):
         else:
             await uninterrupted(block.end(None))
 
-    async def enter(self, own_block: Any) -> None:
-        await own_block.__aenter__()
-
-    async def exit(self, own_block: Any, error: BaseException | None) -> bool:
-        return bool(await own_block.__aexit__(*_exit_arguments(error)))
-
     def locked(self) -> AbstractAsyncContextManager[Any]:
         return self.stack.task_lock
-
-
-def _exit_arguments(error: BaseException | None) -> tuple[object, object, object]:
-    return (None, None, None) if error is None else (type(error), error, error.__traceback__)
-
-
-class _Holding:
-    """A thread's lock for `async with`."""
-
-    def __init__(self, lock: Any) -> None:
-        self._lock = lock
-
-    async def __aenter__(self) -> None:
-        self._lock.acquire()
-
-    async def __aexit__(self, *_: object) -> None:
-        self._lock.release()

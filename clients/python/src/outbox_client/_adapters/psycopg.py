@@ -1,5 +1,6 @@
 """psycopg 3, sync and async."""
 
+import asyncio
 from collections.abc import AsyncGenerator, Generator
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any
@@ -30,14 +31,11 @@ class _Shared(Driver):
     def _is_in_pipeline(self) -> bool:
         return not self.connection.closed and bool(self.connection.pgconn.pipeline_status)
 
-    def _parameters(self, arguments: dict[str, Any]) -> object:
-        return list(arguments.values()) if self.style == "dollar" else arguments
-
 
 class Psycopg(_Shared, SyncDriver):
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+    async def fetch(self, sql: str, values: list[Any]) -> object:
         with self.connection.cursor(row_factory=scalar_row) as cursor:
-            return cursor.execute(sql, self._parameters(arguments)).fetchone()
+            return cursor.execute(sql, values).fetchone()
 
     async def settle(self) -> None:
         if self._is_in_pipeline():
@@ -53,9 +51,9 @@ class Psycopg(_Shared, SyncDriver):
 
 
 class AsyncPsycopg(_Shared, AsyncDriver):
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+    async def fetch(self, sql: str, values: list[Any]) -> object:
         async with self.connection.cursor(row_factory=scalar_row) as cursor:
-            await cursor.execute(sql, self._parameters(arguments))
+            await cursor.execute(sql, values)
             return await cursor.fetchone()
 
     async def settle(self) -> None:
@@ -69,11 +67,18 @@ class AsyncPsycopg(_Shared, AsyncDriver):
         async with self.connection.transaction(**options) as transaction:
             block.commits, block.is_dry_run = was_idle or not transaction.savepoint_name, transaction.force_rollback
             yield
-            if block.commits and not block.is_dry_run and self.has_begun():
+            if block.commits and not block.is_dry_run and self.has_begun() and await self._may_be_overtaken():
                 await self._commit()
 
+    async def _may_be_overtaken(self) -> bool:
+        """Whether another task's statement can run before the COMMIT. Taking a lock that nobody else wants never suspends."""
+        turns: list[None] = []
+        asyncio.get_running_loop().call_soon(turns.append, None)
+        async with self.connection.lock:
+            return bool(turns) or self._is_in_pipeline()
+
     async def _commit(self) -> None:
-        """Another task's statement can still queue ahead of the COMMIT and fail, so read the answer, which psycopg's block discards.
+        """That statement may fail, so read the answer, which psycopg's block discards.
 
         AND CHAIN leaves an empty transaction for that block to end.
         """

@@ -21,9 +21,9 @@ class Psycopg2(SyncDriver):
         # In a block, psycopg2 sends BEGIN only with the first statement.
         return self.has_begun() or not self.connection.autocommit or self.stack.top is not None
 
-    async def fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+    async def fetch(self, sql: str, values: list[Any]) -> object:
         with self.connection.cursor() as cursor:
-            cursor.execute(sql, arguments)
+            cursor.execute(sql, values)
             return only_value(cursor.fetchone())
 
     def own_block(self, block: Block, options: dict[str, Any]) -> Any:

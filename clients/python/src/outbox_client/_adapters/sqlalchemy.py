@@ -1,5 +1,6 @@
 """SQLAlchemy 2's sessions and connections, sync and async."""
 
+import sys
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import lru_cache
@@ -14,14 +15,28 @@ from .._errors import SetupError
 from .._scopes import stack_of
 from .._statements import statement
 from .._wake import Waker
-from . import sqlalchemy_scopes, sqlalchemy_strays
 from .base import AsyncAdapter, SyncAdapter, T
-from .sqlalchemy_commit import wake_after_commit
+from .sqlalchemy_events import follow_transactions, wake_after_commit
+from .sqlalchemy_transactions import latest
 
 
 @lru_cache(maxsize=1024)  # Bounded, because each tenant may have a schema.
 def _clause(sql: str) -> TextClause:
     return text(sql)
+
+
+def flush(session: object) -> None:
+    """Pending changes go first: new rows get their ids, and row locks keep a group's messages in order."""
+    # A flush event must not flush again, and only a private field shows that one is running.
+    if isinstance(session, Session) and session.autoflush and not getattr(session, "_flushing", False):
+        session.flush()
+
+
+def mark_changed_for_zope(session: object) -> None:
+    """Pyramid's transaction manager commits only a session that it has seen change. Only a private field lists its sessions."""
+    zope = sys.modules.get("zope.sqlalchemy.datamanager")
+    if zope and getattr(zope, "_SESSION_STATE", {}).get(session) == zope.STATUS_ACTIVE:
+        zope.mark_changed(session)
 
 
 class SqlAlchemy(SyncAdapter):
@@ -39,19 +54,31 @@ class SqlAlchemy(SyncAdapter):
         return not getattr(self.connection.connection.dbapi_connection, "autocommit", False)
 
     def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
-        return sqlalchemy_strays.stray_ids(self._given, schema), sqlalchemy_strays.EXPLANATION
+        transaction = latest.get(self._given)
+        if not isinstance(self._given, Session) or transaction is None or transaction.has_changes():
+            return (), ""
+        return {id for its_schema, id in transaction.ids_after_commit if its_schema == schema}, (
+            "the session committed its changes before this message was enqueued, and closing the session would discard the message. "
+            "Enqueue before that commit, for example by changing a helper's commit() to flush(). "
+            "If the message belongs to no change, enqueue it in a session.begin() block"
+        )
 
     def run(self, call: Call[T], schema: str, waker: Waker | None = None, check: Callable[[], None] = lambda: None) -> T:
         check()
         self._connect()
         self.require_transaction(call)
-        self._flush()
+        if may_flush := self.is_in_transaction():
+            flush(self._given)
         arguments = call.make_arguments()
-        self._flush()  # A generator of messages may have changed more rows.
+        if may_flush:
+            flush(self._given)  # A generator of messages may have changed more rows.
         check()  # Other tasks may have run during the flush.
         with self.translating_errors(call):
-            result = call.result(self._fetch(statement(call.name, tuple(arguments), schema, self.style), arguments))
-        sqlalchemy_strays.note(self._given, schema, call.enqueued_ids(result))
+            result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style)))
+        if (transaction := latest.get(self._given)) and transaction.follows_commit:
+            transaction.ids_after_commit.update((schema, id) for id in call.enqueued_ids(result))
+        if call.needs_transaction:
+            mark_changed_for_zope(self._given)
         if waker and call.needs_wake(result):
             wake_after_commit(self.connection, waker)
         return result
@@ -61,13 +88,6 @@ class SqlAlchemy(SyncAdapter):
         self.connection = given if isinstance(given, Connection) else given.connection()
         if self.connection.dialect.name != "postgresql":
             raise SetupError(f"the outbox needs PostgreSQL, but this database is {self.connection.dialect.name}")
-
-    def _flush(self) -> None:
-        given = self._given
-        # Pending changes go first: new rows get their ids, and row locks keep a group's messages in order.
-        # A flush event must not flush again, and only a private field shows that one is running.
-        if isinstance(given, Session) and given.autoflush and not getattr(given, "_flushing", False) and self.is_in_transaction():
-            given.flush()
 
     def _fetch(self, sql: str, arguments: dict[str, Any]) -> object:
         try:
@@ -81,7 +101,7 @@ class AsyncSqlAlchemy(AsyncAdapter):
     """Each async object wraps a sync one, and `run_sync` runs the sync adapter on that."""
 
     def __init__(self, connection: Any) -> None:
-        sqlalchemy_scopes.listen()
+        follow_transactions()
         self.connection = connection() if callable(connection) else connection  # An async_scoped_session returns its session.
         wrapped = self.connection.sync_session if hasattr(self.connection, "sync_session") else self.connection.sync_connection
         self.stack = stack_of(wrapped)

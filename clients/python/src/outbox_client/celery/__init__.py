@@ -17,22 +17,28 @@ if TYPE_CHECKING:
 __all__ = ["send_directly", "tasks_in", "use_django", "use_sqlalchemy"]
 
 
-def use_django(app: Celery, *, using: str = "default") -> None:
-    """From now on, a task that is sent inside `atomic(using)` goes through that database's outbox."""
+def use_django(app: Celery, *, using: str = "default", strict: bool = False) -> None:
+    """From now on, a task that is sent inside `atomic(using)` goes through that database's outbox.
+
+    `strict=True` is for tests: it raises NotInTransaction in place of each warning. A later call replaces this one.
+    """
     from ._django import DjangoDatabase
 
-    _app.install(app, DjangoDatabase(using))
+    _app.install(app, DjangoDatabase(using), is_strict=strict)
 
 
-def use_sqlalchemy(app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None) -> None:
-    """From now on, a task that is sent in a transaction of one of these engines goes through the outbox."""
+def use_sqlalchemy(app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None, strict: bool = False) -> None:
+    """From now on, a task that is sent in a transaction of one of these engines goes through the outbox.
+
+    `strict=True` is for tests: it raises NotInTransaction in place of each warning. A later call replaces this one.
+    """
     from ._sqlalchemy import SqlAlchemyDatabase
 
-    _app.install(app, SqlAlchemyDatabase(engines, outbox or Outbox()))
+    _app.install(app, SqlAlchemyDatabase(engines, outbox or Outbox()), is_strict=strict)
 
 
 def tasks_in(connection: SyncConnection | AsyncConnection) -> AbstractContextManager[None]:
-    """The block's tasks join the transaction of this session or connection. Use it where a plain call is refused as unclear."""
+    """The block's tasks join the transaction of this session or connection. Use it where a plain call gives a warning."""
     if connection is None:
         raise TypeError("expected the connection or session of your transaction, but got None")
     return _app.choose(connection)

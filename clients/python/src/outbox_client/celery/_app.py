@@ -1,27 +1,36 @@
 """Wraps an app's `send_task`, through which every task and canvas passes, and chooses between the outbox and the broker."""
 
-import logging
+import sys
+import traceback
 from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
+from importlib import import_module
 from typing import Any, Protocol
-from weakref import WeakSet
+from weakref import WeakKeyDictionary
 
-from celery import Celery, Task, signals
+from celery import Celery, signals
 
-from .._errors import NotInTransaction, SetupError
-from ._producer import outbox_producer
+from .._wake import log
+from ._task import CannotJoin, Join, Origin, Warnings
 from ._worker import is_sent_by_worker
 
 
 class Database(Protocol):
-    def find_transaction(self) -> Any:
-        """Returns the caller's connection or session, or None outside a transaction. Raises NotInTransaction if that is unclear."""
+    def find(self, origin: Origin) -> Join | None:
+        """Finds the caller's transaction. Returns None if there is no data to protect, and raises CannotJoin if it is not sure."""
 
-    def enqueue(self, connection: Any, *message: Any, **options: Any) -> None:
-        """Takes the arguments of `Outbox.enqueue`."""
+    def given(self, connection: Any) -> Join:
+        """The transaction that `tasks_in` names."""
+
+
+@dataclass
+class _Setup:
+    database: Database
+    warnings: Warnings
+    has_warned_of_eager_mode: bool = False
 
 
 @dataclass
@@ -31,14 +40,8 @@ class _Choice:
 
 
 _choice: ContextVar[_Choice | None] = ContextVar("outbox_client.celery.choice", default=None)
-_installed: WeakSet[Celery] = WeakSet()
-_warned_of_eager_mode: WeakSet[Celery] = WeakSet()
-
-
-def unclear(reason: str) -> NotInTransaction:
-    return NotInTransaction(
-        f"the task was not sent: {reason}. To choose yourself, use tasks_in(...) or send_directly() of outbox_client.celery"
-    )
+_setups: WeakKeyDictionary[Celery, _Setup] = WeakKeyDictionary()
+_copies: WeakKeyDictionary[Celery, str] = WeakKeyDictionary()  # Each unpickled app, and the module that set up its original
 
 
 @contextmanager
@@ -52,36 +55,85 @@ def choose(connection: Any) -> Generator[None]:
         _choice.reset(token)
 
 
-def install(app: Celery, database: Database) -> None:
+def install(app: Celery, database: Database, *, is_strict: bool) -> None:
     """Reads no configuration, because Django's settings may not be loaded yet."""
-    if app in _installed:
-        raise SetupError("this Celery app already uses the outbox")
-    _installed.add(app)
-    app.send_task = partial(_send_task, app, database)
-    signals.task_prerun.connect(_warn_of_eager_mode)
+    if app not in _setups:
+        app.send_task = partial(_send_task, app)
+        # A spawned worker process gets a pickled copy of the app. Celery calls the copy's fixups.
+        app.fixups = {*app.fixups, partial(_note_copy, _module_being_imported())}
+    _setups[app] = _Setup(database, Warnings(is_strict))
+    signals.task_prerun.connect(_before_task)
 
 
-def _send_task(app: Celery, database: Database, /, *args: Any, **options: Any) -> Any:
-    send = partial(type(app).send_task, app, *args)  # Looked up now, because tracing libraries patch the class.
-    connection = _transaction_for_task(database)
-    if connection is None:
-        return send(**options)
-    given_producer = options.get("producer") or options.get("publisher")
-    given_broker = options.get("connection") or (given_producer and given_producer.connection)
-    enqueue = partial(database.enqueue, connection)
-    with outbox_producer(app, given_broker, enqueue) as producer:
-        return send(**options | {"producer": producer, "connection": None, "retry": False})
+def _send_task(app: Celery, /, *args: Any, **options: Any) -> Any:
+    method = type(app).send_task  # Looked up now, because tracing libraries and tests patch the class.
+    send = method.__get__(app, type(app)) if hasattr(method, "__get__") else method
+    setup, choice, is_mock = _setups[app], _choice.get(), hasattr(method, "assert_called")
+    if is_mock or is_sent_by_worker():
+        return send(*args, **options)
+    origin = Origin(args[0] if args else options.get("name", ""), setup.warnings)
+    try:
+        if choice and choice.is_open:
+            join = None if choice.connection is None else setup.database.given(choice.connection)
+        else:
+            join = setup.database.find(origin)
+        if join:
+            _require_own_sqs(app, options)
+    except CannotJoin as reason:
+        origin.warn(reason)
+        join = None
+    if join is None:
+        return send(*args, **options)
+
+    from ._producer import outbox_producer  # Not earlier: it imports urllib3, which must wait until gevent has patched ssl.
+
+    with outbox_producer(app, _given_producer(options), origin, join) as producer:
+        return send(*args, **options | {"producer": producer, "connection": None})
 
 
-def _transaction_for_task(database: Database) -> Any:
-    if is_sent_by_worker():
-        return None
-    choice = _choice.get()
-    return choice.connection if choice and choice.is_open else database.find_transaction()
+def _given_producer(options: dict[str, Any]) -> Any:
+    return options.get("producer") or options.get("publisher")
 
 
-def _warn_of_eager_mode(task: Task, **_: object) -> None:
-    app = task.app
-    if app in _installed and app.conf.task_always_eager and app not in _warned_of_eager_mode:
-        _warned_of_eager_mode.add(app)
-        logging.getLogger("outbox_client").warning("task_always_eager is set, so tasks skip the outbox and run before the commit")
+def _require_own_sqs(app: Celery, options: dict[str, Any]) -> None:
+    broker, producer = app.connection_for_write(), _given_producer(options)  # It connects only when it is used.
+    if broker.get_transport_cls().driver_type != "sqs":
+        raise CannotJoin("the app's broker is not SQS")
+    given = options.get("connection") or (producer and producer.connection)
+    if given and _address(given) != _address(broker):
+        raise CannotJoin("it is for another broker than the app's own")
+
+
+def _address(broker: Any) -> list[object]:
+    return [broker.as_uri(), *map(broker.transport_options.get, ("region", "queue_name_prefix", "predefined_queues"))]
+
+
+def _module_being_imported() -> str:
+    frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()) if frame.f_code.co_name == "<module>")
+    return next((frame.f_globals.get("__name__", "__main__") for frame in frames), "__main__")
+
+
+def _note_copy(module: str, app: Celery) -> None:
+    _copies[app] = module
+    signals.task_prerun.connect(_before_task)
+
+
+def _before_task(task: Any, **_: object) -> None:
+    while _copies:
+        _set_up_copy(*_copies.popitem())
+    setup = _setups.get(task.app)
+    if setup and task.app.conf.task_always_eager and not setup.has_warned_of_eager_mode:
+        setup.has_warned_of_eager_mode = True
+        log.warning("task_always_eager is set, so tasks skip the outbox and run before the commit")
+
+
+def _set_up_copy(copy: Celery, module: str) -> None:
+    """An engine can't be pickled. So the module sets up its app again, and the copy takes the same setup."""
+    import_module(module)
+    originals = [setup for app, setup in _setups.items() if app.main == copy.main or len(_setups) == 1]
+    if copy in _setups:  # The module has set up the current app, which is this copy.
+        return
+    if len(originals) == 1:
+        install(copy, originals[0].database, is_strict=originals[0].warnings.is_strict)
+    else:
+        log.warning("tasks skip the outbox in this spawned process: importing %s must set it up, for one app of this name", module)

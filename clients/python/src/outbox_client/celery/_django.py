@@ -1,6 +1,9 @@
 """Finds the Django transaction that a task belongs to."""
 
+import sys
+import traceback
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 from weakref import ref
 
@@ -8,10 +11,10 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
+from .._adapters.base import has_failed
 from .._adapters.django import is_from_test
-from .._errors import NotInTransaction
 from ..django._settings import configured_outbox
-from ._app import unclear
+from ._task import FAILED, CannotJoin, Join, Origin, Task
 
 # Django hides a thread's connections from the async code that the thread calls. That code does inherit this variable.
 _inherited: ContextVar[dict[str, ref[BaseDatabaseWrapper]]] = ContextVar("outbox_client.celery.connections")
@@ -22,32 +25,46 @@ class DjangoDatabase:
         self._alias = alias
         connection_created.connect(_remember)
 
-    def find_transaction(self) -> BaseDatabaseWrapper | None:
+    def find(self, origin: Origin) -> Join | None:
         if connections[self._alias].in_atomic_block:
-            return connections[self._alias]
+            return self.given(connections[self._alias])
         for connection in connections.all(initialized_only=True):
-            if connection.in_atomic_block:
-                raise unclear(f"the open transaction is on the database {connection.alias!r}, but use_django names {self._alias!r}")
-            if not _has_autocommit(connection):
-                raise unclear(f"the database {connection.alias!r} has autocommit off, so the call needs transaction.atomic() around it")
-        if _is_called_from_atomic(self._alias):
-            raise NotInTransaction(
-                "the task was not sent: async code can't use the atomic block around it, so use: await sync_to_async(task.delay)(...)"
-            )
+            if _is_in_own_atomic(connection) and not _is_in_commit_hook():
+                raise CannotJoin(f"the open transaction is on the database {connection.alias!r}, but use_django names {self._alias!r}")
+            if not connection.in_atomic_block and not _has_autocommit(connection):
+                raise CannotJoin(f"the database {connection.alias!r} has autocommit off, so the call needs transaction.atomic() around it")
+        if any(_is_in_own_atomic(reference()) for reference in _inherited.get({}).values()) and not _is_in_commit_hook():
+            raise CannotJoin("async code can't join an atomic block, so if the open one is yours, use: await sync_to_async(task.delay)()")
         return None
 
-    def enqueue(self, connection: BaseDatabaseWrapper, *message: Any, **options: Any) -> None:
-        configured_outbox(connection.alias).enqueue(connection, *message, **options)
+    def given(self, connection: Any) -> Join:
+        if not connection.in_atomic_block:
+            raise CannotJoin(f"the database {connection.alias!r} has no atomic block open")
+        if connection.needs_rollback or has_failed(connection.connection):
+            raise CannotJoin(FAILED)
+        return partial(_write, connection)
+
+
+def _write(connection: BaseDatabaseWrapper, task: Task) -> None:
+    try:
+        outbox = configured_outbox(connection.alias)
+    except (LookupError, ValueError) as error:  # The setting may refuse a tenant that has no outbox.
+        raise CannotJoin(f"OUTBOX_SCHEMA or OUTBOX_SOURCE raised {type(error).__name__}") from None
+    task.write(outbox, connection)
 
 
 def _remember(connection: BaseDatabaseWrapper, **_: object) -> None:
     _inherited.set(_inherited.get({}) | {connection.alias: ref(connection)})
 
 
-def _is_called_from_atomic(alias: str) -> bool:
-    reference = _inherited.get({}).get(alias)
-    connection: Any = reference and reference()  # Django's type stubs lack atomic_blocks.
+def _is_in_own_atomic(connection: Any) -> bool:
+    """A TestCase's blocks don't count."""
     return connection is not None and not all(map(is_from_test, connection.atomic_blocks))
+
+
+def _is_in_commit_hook() -> bool:
+    """A hook's data is committed, even if another database's block is still open, as with ATOMIC_REQUESTS."""
+    return any(frame.f_code.co_name == "run_and_clear_commit_hooks" for frame, _ in traceback.walk_stack(sys._getframe()))
 
 
 def _has_autocommit(connection: BaseDatabaseWrapper) -> bool:

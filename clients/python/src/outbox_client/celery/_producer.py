@@ -5,33 +5,30 @@ import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta, timezone
+from functools import partial
 from typing import Any
 from uuid import UUID
 
 from celery import Celery
 from celery.utils.time import maybe_iso8601, maybe_make_aware
-from kombu import Connection, Producer
+from kombu import Connection, Producer, serialization
 from kombu.transport import SQS
 
-from .._errors import MessageRefused, SetupError
-from .._message import message_id_for
+from .._message import Message, message_id_for
+from ._task import CannotJoin, Join, Origin, Task
 
 _SQS_DEDUPLICATION_SECONDS = 300
 
 
 @contextmanager
-def outbox_producer(app: Celery, given_broker: Connection | None, enqueue: Callable[..., None]) -> Generator[Producer]:
-    broker = app.connection_for_write()  # It connects only when it is used.
-    if broker.get_transport_cls().driver_type != "sqs":
-        raise SetupError("the outbox sends tasks only to SQS, but this Celery app has another broker")
-    if given_broker and _address(given_broker) != _address(broker):
-        raise MessageRefused("the outbox sends tasks only to the app's own broker; use send_directly() for another one", "connection")
-    with Connection(transport=_Transport, transport_options=broker.transport_options) as connection:
-        yield _Producer(connection.default_channel, enqueue)
+def outbox_producer(app: Celery, given: Producer | None, origin: Origin, join: Join) -> Generator[Producer]:
+    def publish_to_broker(body: object, options: dict[str, Any]) -> None:
+        with app.producer_or_acquire(given) as producer:
+            producer.publish(body, **options)
 
-
-def _address(broker: Connection) -> list[object]:
-    return [broker.as_uri(), *map(broker.transport_options.get, ("region", "queue_name_prefix", "predefined_queues"))]
+    with Connection(transport=_Transport, transport_options=app.connection_for_write().transport_options) as connection:
+        yield _Producer(connection.default_channel, origin, join, publish_to_broker)
+    given = None  # It may be back in its pool when a waiting task needs one.
 
 
 class _RecordingClient:
@@ -57,7 +54,7 @@ class _Channel(SQS.Channel):
     def _new_queue(self, queue: str, **_: object) -> str:
         name: str = self.canonical_queue_name(queue)
         if self.predefined_queues and name not in self.predefined_queues:
-            raise MessageRefused(f"the queue {name!r} is not in predefined_queues", "queue")
+            raise CannotJoin(f"the queue {name!r} is not in predefined_queues")
         return name
 
     def _update_queue_cache(self, queue_name_prefix: str) -> None:
@@ -74,29 +71,42 @@ class _Transport(SQS.Transport):
 class _Producer(Producer):
     """Serves one call of `send_task`."""
 
-    def __init__(self, channel: _Channel, enqueue: Callable[..., None]) -> None:
+    def __init__(self, channel: _Channel, origin: Origin, join: Join, publish_to_broker: Callable[..., None]) -> None:
         super().__init__(channel, auto_declare=False)
-        self._enqueue = enqueue
+        self._origin = origin
+        self._join = join
+        self._publish_to_broker = publish_to_broker
 
     def publish(self, body: Any, **options: Any) -> None:
-        task = body if isinstance(body, dict) else options["headers"]  # Celery's protocol 1 has these fields in the body.
-        if "task" not in task:
+        fields = body if isinstance(body, dict) else options["headers"]  # Celery's protocol 1 has these fields in the body.
+        if "task" not in fields:
             return  # The event task-sent. Celery has no events on SQS.
-        super().publish(body, **options)
-        if not self.channel.recorded.requests:
-            raise MessageRefused("the task's route leads to no queue; use send_directly() for a broadcast", "queue")
-        for request in self.channel.recorded.requests:
-            self._enqueue(
-                request["QueueUrl"],
-                task["task"],
-                request["MessageBody"],
-                message_group=request.get("MessageGroupId"),
-                message_id=_message_id(task["task"], request) if "MessageDeduplicationId" in options else None,
-                headers={name: _header(value) for name, value in request.get("MessageAttributes", {}).items()},
-                available_at=_available_at(task["eta"], request.get("DelaySeconds")),
-                correlation_id=task["id"],
-                content_type="text/plain",
-            )
+        # Serialized now, because the arguments may change before a waiting task is sent.
+        options["content_type"], options["content_encoding"], body = serialization.dumps(body, options.get("serializer"))
+        task = Task(self._origin, [], partial(self._publish_to_broker, body, options))
+        try:
+            super().publish(body, **options | {"retry": False})
+            task.messages = [_message(fields, request, options) for request in self.channel.recorded.requests]
+            if not task.messages:
+                raise CannotJoin("its route leads to no queue, as for a broadcast")
+            self._join(task)
+        except CannotJoin as reason:
+            self._origin.warn(reason)
+            task.send_directly()
+
+
+def _message(fields: dict[str, Any], request: dict[str, Any], options: dict[str, Any]) -> Message:
+    return Message(
+        request["QueueUrl"],
+        fields["task"],
+        request["MessageBody"],
+        message_group=request.get("MessageGroupId"),
+        message_id=_message_id(fields["task"], request) if "MessageDeduplicationId" in options else None,
+        headers={name: _header(value) for name, value in request.get("MessageAttributes", {}).items()},
+        available_at=_available_at(fields["eta"], request.get("DelaySeconds")),
+        correlation_id=fields["id"],
+        content_type="text/plain",
+    )
 
 
 def _message_id(task_name: str, request: dict[str, Any]) -> UUID | None:
@@ -107,7 +117,7 @@ def _message_id(task_name: str, request: dict[str, Any]) -> UUID | None:
     return message_id_for(task_name, f"{period} {request['MessageGroupId']} {request['MessageDeduplicationId']}")
 
 
-def _header(attribute: dict[str, Any]) -> object:
+def _header(attribute: dict[str, Any]) -> Any:
     kind, text = attribute.get("DataType"), attribute.get("StringValue", "")
     if kind == "String":
         return text
@@ -116,7 +126,7 @@ def _header(attribute: dict[str, Any]) -> object:
             number = json.loads(text)
             if str(number) == text:
                 return number
-    raise MessageRefused("message_attributes may hold only a String, or a Number as Python prints it", "message_attributes")
+    raise CannotJoin("message_attributes may hold only a String, or a Number as Python prints it")
 
 
 def _available_at(eta: str | None, delay_seconds: int | None) -> datetime | None:

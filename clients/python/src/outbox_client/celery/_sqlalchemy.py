@@ -1,23 +1,24 @@
 """Finds the SQLAlchemy transaction that a task belongs to."""
 
 import asyncio
+import weakref
 from collections.abc import Iterable
+from functools import partial
 from typing import Any
 
 from sqlalchemy import Connection, Engine
-from sqlalchemy.orm import Session, SessionTransactionOrigin
-from sqlalchemy.util.concurrency import in_greenlet
+from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.orm import Session
 
-from .._adapters import sync_adapter_for
-from .._calls import Call
+from .._adapters.base import has_failed
+from .._adapters.sqlalchemy import flush, mark_changed_for_zope
+from .._adapters.sqlalchemy_events import follow_changes
+from .._adapters.sqlalchemy_transactions import Outcome, Owner, Transaction, bind_of, connection_of, latest, level_of, used_by_caller
 from .._outbox import Outbox
 from .._scopes import current_caller
-from . import _sqlalchemy_deferred as deferred
-from . import _sqlalchemy_usage as usage
-from ._app import unclear
-from ._sqlalchemy_usage import Owner, bind_of
+from ._task import FAILED, CannotJoin, Join, Origin, Outlook, Task, ask_postgres
 
-_HAS_WRITTEN: Call[bool] = Call("has_written", {}, lambda text: text == "true", "true|false")
+_NO_COMMIT = "its session or connection was closed without a commit"
 
 
 class SqlAlchemyDatabase:
@@ -28,84 +29,172 @@ class SqlAlchemyDatabase:
         if not isinstance(outbox, Outbox):
             raise TypeError("outbox must be an Outbox, also for an async engine")
         self._outbox = outbox
-        self._has_sync_engine = not all(engine.dialect.is_async for engine in self._engines)
-        usage.listen()
-        deferred.listen()
+        follow_changes()
 
-    def find_transaction(self) -> Owner | None:
-        owners = usage.in_transaction()
-        if not owners:
-            if self._has_sync_engine and _may_be_asgi_handler() and not usage.caller_has_used_any():
-                raise unclear("this handler or asyncio task has not used a session yet, and a sync dependency may have a transaction open")
-            return None
-        owner = self._choose(owners)
-        if _was_begun_explicitly(owner) or _has_changes(owner):
-            return owner
-        is_alone = all(owner in (it, usage.session_of(it)) for it in owners) and not _has_outer_transaction(owner)
-        if is_alone and usage.statements_of(owner) == {"reload"}:  # As in: session.commit(); task.delay(order.id)
-            return None
-        raise unclear(
-            "SQLAlchemy began the open transaction by itself and it has no changes, so it may never be committed. "
-            "Send the task between your change and its commit, or in a begin() block"
-        )
+    def find(self, origin: Origin) -> Join | None:
+        owners = [owner for it in used_by_caller() if (owner := it.owner_if_open()) is not None and not _has_autocommit(owner)]
+        candidates = self._candidates(owners)
+        if len(candidates) == 1:
+            (owner,) = candidates
+            if _is_meant_to_commit(owner):
+                return partial(self._join, owner, None)
+            if (outlook := self._ask(owner)) and outlook.has_written:
+                return partial(self._join, owner, outlook)
+        if any(_is_meant_to_commit(owner) or latest[owner].may_have_changes() for owner in owners):
+            raise CannotJoin(self._why_unclear(owners))
+        if _dependency_may_have_changes():
+            raise CannotJoin("a sync dependency may have a transaction open, which this handler can't see before it uses the session")
+        for owner in owners:
+            if _session_of(owner) is None:
+                latest[owner].at_end[origin.line] = partial(_warn_of_later_changes, latest[owner], origin)
+        return None
 
-    def enqueue(self, connection: Any, *message: Any, **options: Any) -> None:
+    def given(self, connection: Any) -> Join:
         owner = connection() if callable(connection) else connection  # A scoped session returns its session.
         owner = getattr(owner, "sync_session", None) or getattr(owner, "sync_connection", owner)
-        if isinstance(owner, Owner) and _needs_await(owner):
-            deferred.defer(owner, lambda connected: self._outbox.enqueue(connected, *message, **options))
-        else:
-            self._outbox.enqueue(owner, *message, **options)
+        if not isinstance(owner, Owner):
+            return lambda task: task.write(self._outbox, owner)
+        return partial(self._join, owner, None)
 
-    def _choose(self, owners: list[Owner]) -> Owner:
+    def _candidates(self, owners: list[Owner]) -> list[Owner]:
+        """Those on the outbox's database that the caller used last. A session stands for its connection."""
         owners = [owner for owner in owners if self._has_outbox(owner)]
-        if not owners:
-            raise unclear("the open transaction is not on an engine that use_sqlalchemy names")
-        # A session and its connection are one transaction.
         binds = [bind_of(owner) for owner in owners if isinstance(owner, Session)]
-        owners = [owner for owner in owners if owner not in binds and usage.session_of(owner) not in owners]
-        owners = [owner for owner in owners if usage.was_last_used_by_caller(owner)]
-        if not owners:
-            raise unclear("another thread or asyncio task was the last to use the open transaction")
-        if len(owners) > 1:
-            raise unclear("several sessions or connections have a transaction open")
-        return owners[0]
+        owners = [owner for owner in owners if owner not in binds and _session_of(owner) not in owners]
+        return [owner for owner in owners if latest[owner].last_user() is current_caller()]
 
     def _has_outbox(self, owner: Owner) -> bool:
         bind = bind_of(owner)
         # execution_options() copies an engine, but shares its pool.
         return bind is not None and any(bind.engine.pool is engine.pool for engine in self._engines)
 
+    def _why_unclear(self, owners: list[Owner]) -> str:
+        if not all(map(self._has_outbox, owners)):
+            return "an open transaction is not on an engine that use_sqlalchemy names"
+        return {
+            0: "another thread or asyncio task was the last to use the open transaction",
+            1: "the open transaction may have changes, but nothing shows that it will be committed, so use a begin() block",
+        }.get(len(self._candidates(owners)), "several sessions or connections have a transaction open")
+
+    def _ask(self, owner: Owner) -> Outlook | None:
+        """Postgres also knows of a function's changes. But it can't tell a session's changes from those of an outer transaction."""
+        connection = latest[owner].connection() if isinstance(owner, Session) else owner
+        if connection is None or _needs_await(owner) or _has_outer_transaction(owner) or not _is_active(owner):
+            return None
+        outlook = ask_postgres(self._outbox, connection)
+        if outlook.has_written:
+            latest[owner].kinds.add("change")
+        elif connection.dialect.name == "postgresql":
+            for transaction in (latest[owner], latest[connection]):
+                transaction.kinds -= {"function", "other"}
+        return outlook
+
+    def _join(self, owner: Owner, outlook: Outlook | None, task: Task) -> None:
+        if not _is_active(owner):
+            raise CannotJoin(FAILED)
+        if not _needs_await(owner):
+            self._write_now(owner, outlook, task)
+        elif not owner.in_transaction():
+            raise CannotJoin("the async session or connection has no open transaction")
+        elif _has_autocommit(owner):
+            task.send_directly()
+        else:  # `delay` can't await.
+            level_of(connection_of(owner) or owner).writes.append(partial(task.write, self._outbox))
+        if not task.is_published:
+            _watch(owner, task)
+
+    def _write_now(self, owner: Owner, outlook: Outlook | None, task: Task) -> None:
+        try:
+            # Only row locks keep a group in order. Otherwise a flush could only hurt, because a new row may still lack the task's id.
+            if isinstance(owner, Session) and task.messages[0].message_group is not None:
+                flush(owner)
+            connection = owner.connection() if isinstance(owner, Session) else owner
+            task.write(self._outbox, connection, outlook)
+        except InvalidRequestError:  # SQLAlchemy refuses any statement now.
+            raise CannotJoin(FAILED) from None
+        if not task.is_published:
+            mark_changed_for_zope(owner)
+
+
+def _watch(owner: Owner, task: Task) -> None:
+    """Keeps the task from vanishing with a transaction that nobody ends."""
+    level_of(owner)
+    transaction = latest[owner]
+    transaction.has_changes()  # Notes them, because a session forgets them when it is closed.
+    holder = (connection_of(owner) if _has_outer_transaction(owner) else None) or owner
+    abandoned = weakref.finalize(holder, task.origin.report_lost, "its transaction was never committed or rolled back")
+
+    def at_end(outcome: Outcome) -> None:
+        abandoned.detach()
+        if outcome != "closed" or task.is_published:
+            return
+        if transaction.may_have_changes():
+            task.origin.report_lost(f"{_NO_COMMIT}, which rolled back its data")
+        else:  # As for a dispatcher that only locks rows
+            task.origin.warn(_NO_COMMIT)
+            task.send_directly()
+
+    level_of(holder).at_end[task] = at_end
+
+
+def _warn_of_later_changes(transaction: Transaction, origin: Origin, outcome: Outcome) -> None:
+    """A task right after a commit belongs to that commit, and not to the session's next one."""
+    if transaction.may_have_changes() and not (transaction.follows_commit and outcome == "committed"):
+        origin.warn("it was sent before the first change of its transaction, so send it after that, or use a begin() block")
+
+
+def _is_meant_to_commit(owner: Owner) -> bool:
+    """A transaction that SQLAlchemy began by itself for a query is usually just closed."""
+    if not latest[owner].kinds.isdisjoint(("change", "lock")):
+        return True
+    if isinstance(owner, Session):
+        # Unlike `dirty`, check_modified is safe while another thread uses the session.
+        return latest[owner].is_exclusive or bool(owner.new or owner.deleted or owner.identity_map.check_modified())
+    # Only a private field shows that a `with` block holds the transaction.
+    return getattr(owner.get_transaction(), "_trans_subject", None) is owner
+
+
+def _dependency_may_have_changes() -> bool:
+    """FastAPI runs a sync dependency in an anyio thread, with a context of its own. So no handler can see what it has begun."""
+    caller = current_caller()
+    if not (isinstance(caller, asyncio.Task) or _is_anyio_thread(caller)) or any(it.last_user() is caller for it in used_by_caller()):
+        return False
+    everywhere = [owner for reference in latest.keyrefs() if (owner := reference()) is not None]
+    return any(_is_anyio_thread(latest[it].last_user()) and latest[it].state == "open" and _is_meant_to_commit(it) for it in everywhere)
+
+
+def _is_anyio_thread(caller: object) -> bool:
+    return type(caller).__module__.startswith("anyio.")
+
+
+def _session_of(connection: Owner) -> Owner | None:
+    transaction = latest[connection].of_session
+    return transaction.owner_if_open() if transaction else None
+
+
+def _is_active(owner: Owner) -> bool:
+    is_active = owner.is_active if isinstance(owner, Session) else not owner.invalidated
+    return is_active and not has_failed(getattr(_pooled_connection(owner), "driver_connection", None))
+
+
+def _has_autocommit(owner: Owner) -> bool:
+    """With AUTOCOMMIT, SQLAlchemy only pretends to have a transaction."""
+    return getattr(_pooled_connection(owner), "autocommit", False) is True
+
+
+def _pooled_connection(owner: Owner) -> Any:
+    connection = owner if isinstance(owner, Connection) else latest[owner].connection() if owner in latest else None
+    return None if connection is None or connection.closed or connection.invalidated else connection.connection
+
 
 def _needs_await(owner: Owner) -> bool:
     bind = bind_of(owner)
-    return bind is not None and bind.dialect.is_async and not in_greenlet()
+    if bind is None or not bind.dialect.is_async:
+        return False
+    from greenlet import getcurrent  # Only async engines need it.
 
-
-def _may_be_asgi_handler() -> bool:
-    """FastAPI runs a sync dependency in an anyio thread, with a context of its own. So no handler can see what it has begun."""
-    caller = current_caller()
-    return isinstance(caller, asyncio.Task) or type(caller).__module__.startswith("anyio.")
+    return not type(getcurrent()).__module__.startswith("sqlalchemy.")  # As it is in `run_sync` and in events
 
 
 def _has_outer_transaction(owner: Owner) -> bool:
     return isinstance(owner, Session) and isinstance(bind_of(owner), Connection)
-
-
-def _was_begun_explicitly(owner: Owner) -> bool:
-    if isinstance(owner, Connection):
-        # Only a private field shows that a `with` block holds the transaction.
-        return getattr(owner.get_transaction(), "_trans_subject", None) is owner
-    transaction = owner.get_transaction()
-    return transaction is not None and transaction.origin is SessionTransactionOrigin.BEGIN
-
-
-def _has_changes(owner: Owner) -> bool:
-    if isinstance(owner, Session) and (owner.new or owner.dirty or owner.deleted):
-        return True
-    if "change" in usage.statements_of(owner):
-        return True
-    # Postgres also knows of a function's changes. But it can't tell a session's changes from those of an outer transaction.
-    if _needs_await(owner) or _has_outer_transaction(owner):
-        return False
-    return sync_adapter_for(owner).run(_HAS_WRITTEN, schema="outbox")  # The statement uses no schema.

@@ -25,7 +25,7 @@ _SIMILARITY = 0.82  # OUTBOX_WAKE_URL is a near miss, but OUTBOX_CACHE is not.
 def check_settings(**_: Any) -> list[CheckMessage]:
     found: list[CheckMessage] = []
     if not any(connection.vendor == "postgresql" for connection in connections.all()):
-        found.append(Error("The outbox needs a PostgreSQL database in DATABASES.", id=f"{_APP}.E001"))
+        found.append(Warning("DATABASES has no PostgreSQL database, so the outbox can't be used.", id=f"{_APP}.W005"))
     try:
         _require_valid_schema()
     except ValueError as error:

@@ -2,14 +2,15 @@
 
 from django.apps import AppConfig, apps
 from django.core import checks
+from django.core.signals import request_finished, request_started
 from django.db import connections, router
 from django.db.migrations.loader import MigrationLoader
 from django.db.models.signals import post_migrate
 
-from .._wake import sender_for
+from .._process import is_on_lambda
+from .._wake import flush, make_commits_wait, sender_for
 from ._checks import check_database, check_settings
 from ._database import migrate
-from ._lambda import flush_after_requests
 from ._settings import wake_queue_url
 
 
@@ -26,9 +27,21 @@ class OutboxConfig(AppConfig):
             from ._tenants import follow_tenants
 
             follow_tenants(self)
-        flush_after_requests()
+        request_started.connect(_before_request)
+        request_finished.connect(_after_request)
         if url := wake_queue_url():
             sender_for(url, None)  # Prepares it now, and not inside the first transaction.
+
+
+def _before_request(**_: object) -> None:
+    """Lambda freezes the process after the response. Some adapters, such as serverless-wsgi, never cause `request_finished`."""
+    if is_on_lambda():
+        make_commits_wait()
+
+
+def _after_request(**_: object) -> None:
+    if is_on_lambda():
+        flush()
 
 
 def _install_without_migrations(sender: AppConfig, using: str, **_: object) -> None:

@@ -32,8 +32,17 @@ def check_for(name: str, wanted: object) -> Check:
         return lambda message: bool(wanted.search(message.body if is_binary else message.body.decode(errors="replace")))
     if name == "headers" and wanted is None:
         return lambda message: not message.headers
-    check = _json_check(wanted) if name in ("payload", "headers") else _column_check(name, wanted)
+    check = _json_check(wanted) if name in ("payload", "headers", "args", "kwargs") else _column_check(name, wanted)
+    if name in ("args", "kwargs"):
+        return _arguments_check(name, wanted, check)
     return lambda message: check(getattr(message, name))
+
+
+def _arguments_check(name: str, wanted: object, check: Check) -> Check:
+    """Compares a Celery task's arguments as if they were a payload."""
+    if wanted is None or isinstance(wanted, (str, int, float, *_SENT_AS_TEXT, *((Mapping,) if name == "args" else (list, tuple)))):
+        raise TypeError("a task's args are a list, and its kwargs a dict")
+    return lambda message: message.args is not None and check(json.loads(to_json(getattr(message, name), name)))
 
 
 def _column_check(name: str, wanted: object) -> Check:

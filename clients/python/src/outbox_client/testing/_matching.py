@@ -14,6 +14,7 @@ from .._calls import Call
 from .._errors import NotInTransaction
 from .._message import Options
 from ._expected import check_for
+from ._task import arguments_in
 
 __tracebackhide__ = True  # pytest shows the test's own line.
 
@@ -39,11 +40,23 @@ class EnqueuedMessage:
     tracestate: str | None
     content_type: str
 
+    @property
+    def args(self) -> list[Any] | None:
+        """A Celery task's positional arguments. None for any other message."""
+        return arguments_in(self.body)[0]
+
+    @property
+    def kwargs(self) -> dict[str, Any] | None:
+        """A Celery task's keyword arguments. None for any other message."""
+        return arguments_in(self.body)[1]
+
 
 class Fields(Options, total=False):
     """What a test may ask of a message besides its destination and type."""
 
     payload: object
+    args: object
+    kwargs: object
 
 
 def may_read_all() -> Call[bool]:
@@ -121,9 +134,10 @@ class Search:
     def _list(self, messages: list[EnqueuedMessage]) -> str:
         if not messages:
             return "The outbox is empty."
-        others = [name for name in self._wanted if name not in ("destination", "message_type", "payload")]
+        others = [name for name in self._wanted if name not in ("destination", "message_type", "payload", "args", "kwargs")]
         lines = ["The outbox has:" if len(messages) <= _MOST_LISTED else f"The last {_MOST_LISTED} of {len(messages)}:"]
         for it in messages[-_MOST_LISTED:]:
             fields = [f"{name}={getattr(it, name)!r}" for name in others]
-            lines.append(" ".join([f"  {it.destination} {it.message_type} {it.payload!r:.300}", *fields]))
+            contents = f"{it.payload!r:.300}" if it.args is None else f"args={it.args!r:.300} kwargs={it.kwargs!r:.300}"
+            lines.append(" ".join([f"  {it.destination} {it.message_type} {contents}", *fields]))
         return "\n".join(lines)

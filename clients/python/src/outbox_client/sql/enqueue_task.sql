@@ -1,0 +1,12 @@
+-- Enqueues a Celery task, and returns its row id. If the task breaks a limit, it returns the reason, and the transaction goes on.
+SELECT coalesce(
+    array_to_string((outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                                          correlation_id, traceparent, content_type))[1:2], ' '),
+    outbox.enqueue_strict(destination, message_type, payload, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)::text
+)
+FROM (
+    VALUES ({destination}, {message_type}, {payload}, {message_group}, {message_id}::uuid, {headers}::jsonb,
+            {available_at}::timestamptz, {correlation_id}, {traceparent}, {tracestate}, {content_type})
+) AS task (destination, message_type, payload, message_group, message_id, headers,
+           available_at, correlation_id, traceparent, tracestate, content_type)

@@ -1,0 +1,49 @@
+"""A bad network between the tests and Postgres."""
+
+import select
+import socket
+import threading
+import time
+from contextlib import suppress
+from random import Random
+from urllib.parse import urlsplit
+
+from . import servers
+
+
+class FaultyProxy:
+    """While `random` is set, it delays some packets, and drops some connections before or after a statement has arrived."""
+
+    def __init__(self, url: str, delay_seconds: float) -> None:
+        self.random: Random | None = None
+        self._server, self._delay_seconds = urlsplit(url), delay_seconds
+        self._clients: list[socket.socket] = []
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.url = servers.with_port(url, self._listener.getsockname()[1])
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def close(self) -> None:
+        for it in (self._listener, *self._clients):
+            with suppress(OSError):  # It is closed already.
+                it.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+
+    def _accept(self) -> None:
+        with suppress(OSError):
+            while True:
+                threading.Thread(target=self._forward, args=[self._listener.accept()[0]], daemon=True).start()
+
+    def _forward(self, client: socket.socket) -> None:
+        self._clients.append(client)
+        has_logged_in = False
+        with suppress(OSError), client, socket.create_connection((self._server.hostname, self._server.port or 5432)) as database:
+            for side in (client, database):
+                side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := (source := select.select([client, database], [], [])[0][0]).recv(65536):
+                has_logged_in = has_logged_in or b"BEGIN" in data  # The pools wait long after a failed login.
+                chance = self.random.random() if self.random and has_logged_in else 1
+                if chance < 0.005:
+                    return
+                if chance < (0.1 if b"BEGIN" in data else 0.02):
+                    time.sleep(self._delay_seconds)
+                (database if source is client else client).sendall(data)
