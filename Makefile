@@ -103,6 +103,12 @@ check-clients: ## The packages for Python and TypeScript: lints, every adapter o
 	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
 	@set -a; source .local/env; clients/python/check; clients/typescript/check
 
+.PHONY: check-python-lowest
+check-python-lowest: ## The Python package with the lowest supported versions of Python and of each library
+	@infra/local/up
+	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
+	@set -a; source .local/env; clients/python/check-lowest
+
 .PHONY: check-migrations
 check-migrations: ## Install and upgrade the outbox with psql, Alembic, Django and Drizzle, from the printed SQL
 	@infra/local/up
