@@ -104,7 +104,7 @@ check-clients: ## The packages for Python and TypeScript: lints, every adapter o
 	@set -a; source .local/env; clients/python/check; clients/typescript/check
 
 .PHONY: check-python-lowest
-check-python-lowest: ## The Python package with the lowest supported versions of Python and of each library
+check-python-lowest: ## The Python package with the lowest supported versions of Python and of each library (not part of CI)
 	@infra/local/up
 	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
 	@set -a; source .local/env; clients/python/check-lowest

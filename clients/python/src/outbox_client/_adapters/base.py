@@ -105,9 +105,9 @@ class AsyncAdapter(Adapter):
 
 
 def has_failed(driver_connection: Any) -> bool:
-    """Whether an error has aborted the transaction, so that COMMIT will roll it back. asyncpg doesn't say."""
+    """Whether an error has aborted the transaction, so that COMMIT will roll it back. Only psycopg 3 and 2 say."""
     in_error = 3  # libpq's PQTRANS_INERROR
-    return hasattr(driver_connection, "info") and driver_connection.info.transaction_status == in_error
+    return getattr(getattr(driver_connection, "info", None), "transaction_status", None) == in_error
 
 
 async def _raise(error: Exception) -> NoReturn:
