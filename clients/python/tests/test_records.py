@@ -1,7 +1,8 @@
 """Runs clients/records.json, as TypeScript and Rust do. clients/README.md explains its format."""
 
 import json
-from collections.abc import Iterator
+from base64 import b64encode
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import boto3
@@ -26,25 +27,28 @@ def s3(sqs: Any) -> Iterator[Any]:
     s3.delete_bucket(Bucket=BUCKET)
 
 
-def wrapped(step: str, body: str, attributes: dict[str, str]) -> dict[str, Any]:
-    def under(key: str) -> dict[str, Any]:
-        return {name: {key: value} for name, value in attributes.items()}
+def wrapped(step: str, body: str, attributes: dict[str, str], binary: Sequence[str] = ()) -> dict[str, Any]:
+    def under(key: str, binary_key: str) -> dict[str, Any]:
+        encoded = {name: it.encode() if step == "polled" else b64encode(it.encode()).decode() for name, it in attributes.items()}
+        return {name: {"Type": "Binary", binary_key: encoded[name]} if name in binary else {key: it} for name, it in attributes.items()}
 
+    if step == "detail":
+        return dict(json.loads(body)["detail"])
     if step == "bus":
         return {"detail-type": "t", "detail": {"metadata": attributes, "data": json.loads(body) if body.startswith("{") else body}}
     if step == "bus_with_id":
         return {"detail-type": "t", "detail": json.loads(body) | {"_outbox": attributes}}
     wrappers: dict[str, dict[str, Any]] = {
-        "sqs": {"body": body, "messageAttributes": under("stringValue")},
-        "polled": {"Body": body, "MessageAttributes": under("StringValue")},
-        "sns": {"Type": "Notification", "Message": body, "MessageAttributes": under("Value")},
+        "sqs": {"body": body, "messageAttributes": under("stringValue", "binaryValue")},
+        "polled": {"Body": body, "MessageAttributes": under("StringValue", "BinaryValue")},
+        "sns": {"Type": "Notification", "Message": body, "MessageAttributes": under("Value", "Value")},
     }
     return wrappers[step]
 
 
 def record_after(route: str, case: dict[str, Any]) -> dict[str, Any]:
     first, *later = route.split()
-    record = wrapped(first, case["body"], case["attributes"])
+    record = wrapped(first, case["body"], case["attributes"], case.get("binary", ()))
     for step in later:
         record = wrapped(step, json.dumps(record, ensure_ascii=False, separators=(",", ":")), {})
     return {"Sns": record} if route == "sns" else record

@@ -15,6 +15,7 @@ interface Case {
   routes: string;
   body: string;
   attributes: Attributes;
+  binary?: string[];
   record?: object;
   in_s3?: string;
   read?: { body?: string; bytes?: number[]; attributes?: Attributes; message_group?: string };
@@ -43,19 +44,27 @@ after(async () => {
   await s3.deleteBucket({ Bucket: bucket });
 });
 
-function wrapped(step: string | undefined, body: string, attributes: Attributes): object {
-  const under = (key: string) => Object.fromEntries(Object.entries(attributes).map(([name, value]) => [name, { [key]: value }]));
-  if (step === "sqs") return { body, messageAttributes: under("stringValue") };
-  if (step === "polled") return { Body: body, MessageAttributes: under("StringValue") };
-  if (step === "sns") return { Type: "Notification", Message: body, MessageAttributes: under("Value") };
+function wrapped(step: string | undefined, body: string, attributes: Attributes, binary: string[] = []): object {
+  const encoded = (value: string) => (step === "polled" ? new TextEncoder().encode(value) : Buffer.from(value).toString("base64"));
+  const under = (key: string, binaryKey: string) =>
+    Object.fromEntries(
+      Object.entries(attributes).map(([name, value]) => [
+        name,
+        binary.includes(name) ? { Type: "Binary", [binaryKey]: encoded(value) } : { [key]: value },
+      ]),
+    );
+  if (step === "detail") return JSON.parse(body).detail;
+  if (step === "sqs") return { body, messageAttributes: under("stringValue", "binaryValue") };
+  if (step === "polled") return { Body: body, MessageAttributes: under("StringValue", "BinaryValue") };
+  if (step === "sns") return { Type: "Notification", Message: body, MessageAttributes: under("Value", "Value") };
   if (step === "bus_with_id") return { "detail-type": "t", detail: { ...JSON.parse(body), _outbox: attributes } };
   assert.equal(step, "bus");
   return { "detail-type": "t", detail: { metadata: attributes, data: body.startsWith("{") ? JSON.parse(body) : body } };
 }
 
-function recordAfter(route: string, { body, attributes }: Case): object {
+function recordAfter(route: string, { body, attributes, binary }: Case): object {
   const [first, ...later] = route.split(" ");
-  const record = later.reduce((inner, step) => wrapped(step, JSON.stringify(inner), {}), wrapped(first, body, attributes));
+  const record = later.reduce((inner, step) => wrapped(step, JSON.stringify(inner), {}), wrapped(first, body, attributes, binary));
   return route === "sns" ? { Sns: record } : record;
 }
 

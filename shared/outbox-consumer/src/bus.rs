@@ -10,8 +10,10 @@ use thiserror::Error;
 use crate::event::{SqsRecord, SystemAttributes};
 use crate::raw_json::Object;
 use crate::response::Counts;
+use crate::transport::is_detail;
 
-/// What an event bus invokes a function with: one event, or an array of events from a Custom Event Bus.
+/// What an event bus invokes a function with: one event, or an array of events from a Custom Event Bus. A rule may have cut
+/// an event down to its `detail`.
 #[derive(Clone, Debug)]
 pub struct BusEvents {
     /// Each event as it would arrive through a queue.
@@ -36,9 +38,14 @@ impl<'de> Deserialize<'de> for BusEvents {
 
 fn as_record(json: &RawValue) -> Option<SqsRecord> {
     let event = Object::parse(json.get())?;
-    event.raw("detail-type")?;
+    // In a detail alone, an `id` is the payload's.
+    let id = if is_detail(&event) {
+        None
+    } else {
+        event.raw("detail-type").map(|_| event.text("id"))?
+    };
     Some(SqsRecord {
-        sqs_message_id: event.text("id").unwrap_or_default(),
+        sqs_message_id: id.unwrap_or_default(),
         body: json.get().to_owned(),
         attributes: SystemAttributes::default(),
         message_attributes: BTreeMap::new(),

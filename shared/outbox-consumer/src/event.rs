@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
@@ -74,10 +75,28 @@ pub struct SystemAttributes {
 
 /// A value that the sender gave.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(from = "SentAttribute")]
 pub struct MessageAttribute {
-    /// The value as text; none of a binary one.
+    /// The value as text. A `Binary` one has it only if its bytes are UTF-8, as those of the option `binary_headers` are.
     pub string_value: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SentAttribute {
+    string_value: Option<String>,
+    binary_value: Option<String>,
+}
+
+impl From<SentAttribute> for MessageAttribute {
+    fn from(sent: SentAttribute) -> Self {
+        Self { string_value: sent.string_value.or_else(|| binary_text(&sent.binary_value?)) }
+    }
+}
+
+/// The text in a `Binary` attribute, if it is one.
+pub(crate) fn binary_text(base64: &str) -> Option<String> {
+    String::from_utf8(BASE64_STANDARD.decode(base64).ok()?).ok()
 }
 
 impl SqsRecord {

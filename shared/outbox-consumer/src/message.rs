@@ -131,7 +131,7 @@ pub enum Unreadable {
     #[error(
         "no message_id found in the message attributes, an SNS notification or a CloudEvents \
          body; check whether another sender uses this queue. On a bus, the destination's detail \
-         must be \"wrapped\" or \"payload_with_id\""
+         must be \"wrapped\" or \"payload_with_id\", and a rule's input path must keep the whole detail"
     )]
     NoMessageId,
     /// There is one, but the inbox takes a UUID.
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_raw_message_is_its_body_and_its_attributes() {
-        let binary = json!({ "binaryValue": "AAE=", "dataType": "Binary" });
+        let binary = json!({ "binaryValue": "AP8=", "dataType": "Binary" });
         let attributes =
             json!({ "message_id": text(ID), "message_type": text("order.placed.v1"), "b": binary });
         let message = read(r#"{"id":42}"#, &attributes).unwrap();

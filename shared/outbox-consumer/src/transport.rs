@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::event::SqsRecord;
+use crate::event::{SqsRecord, binary_text};
 use crate::raw_json::Object;
 
 /// The attribute that every copy carries.
@@ -24,7 +24,8 @@ impl Contents {
             .filter_map(|(name, it)| Some((name.clone(), it.string_value.clone()?)))
             .collect();
         let mut contents = Self { body: record.body.clone(), attributes };
-        let is_notification = |it: &Object<'_>| it.text("Type").as_deref() == Some("Notification");
+        let is_notification =
+            |it: &Object<'_>| it.text("Type").as_deref() == Some("Notification") && !is_detail(it);
         if let Some(notification) = contents.wrapper().filter(is_notification) {
             contents = Self::of_notification(&notification)?;
         }
@@ -41,15 +42,21 @@ impl Contents {
         let attributes = notification.raw("MessageAttributes").filter(|it| *it != "null");
         let attributes = Object::parse(attributes.unwrap_or("{}"))?
             .members()
-            .map(|(name, it)| Some((name.to_owned(), Object::parse(it)?.text("Value")?)))
+            .map(|(name, it)| Some((name.to_owned(), notification_value(&Object::parse(it)?)?)))
             .collect::<Option<_>>()?;
         Some(Self { body: notification.text("Message")?, attributes })
     }
 
-    /// An event that a bus delivered whole. The event's own `id` differs between copies.
+    /// An event that a bus delivered whole, or cut down to its `detail`. The event's own `id` differs between copies.
     fn of_bus_event(event: &Object<'_>) -> Option<Self> {
+        if is_detail(event) {
+            return Self::of_detail(event);
+        }
         event.raw("detail-type")?;
-        let detail = Object::parse(event.raw("detail")?)?;
+        Self::of_detail(&Object::parse(event.raw("detail")?)?)
+    }
+
+    fn of_detail(detail: &Object<'_>) -> Option<Self> {
         // A string loses its quotes. A number keeps its digits, as in an attribute of SQS.
         let text = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
         // The added key comes first, because a payload may have its own `metadata` and `data`.
@@ -61,4 +68,18 @@ impl Contents {
         let attributes = metadata.members().map(|(name, value)| (name.to_owned(), text(value)));
         Some(Self { body, attributes: attributes.collect() })
     }
+}
+
+/// Whether this is an event's `detail` alone, as a rule with the input path `$.detail` delivers it.
+pub(crate) fn is_detail(object: &Object<'_>) -> bool {
+    let is_wrapped = object.members().map(|(name, _)| name).eq(["data", "metadata"]);
+    let metadata = object.raw(if is_wrapped { "metadata" } else { ADDED_KEY });
+    metadata.and_then(Object::parse).is_some_and(|it| it.raw(MESSAGE_ID).is_some())
+}
+
+/// A notification has a `Binary` value in base64. It stays so unless it is text.
+fn notification_value(attribute: &Object<'_>) -> Option<String> {
+    let value = attribute.text("Value")?;
+    let is_binary = attribute.text("Type").as_deref() == Some("Binary");
+    Some(is_binary.then(|| binary_text(&value)).flatten().unwrap_or(value))
 }

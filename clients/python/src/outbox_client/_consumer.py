@@ -107,7 +107,8 @@ def _message_id(contents: Contents) -> UUID:
     if "message_id" not in contents.attributes:
         advice = (
             'poll with MessageAttributeNames=["All"], and check whether another sender uses this queue. '
-            'On a bus, the destination\'s detail must be "wrapped" or "payload_with_id"'
+            'On a bus, the destination\'s detail must be "wrapped" or "payload_with_id", '
+            "and a rule's input path must keep the whole detail"
         )
         raise UnreadableMessage(f"the message has no message_id; {advice}", "no_message_id")
     if not _UUID.fullmatch(contents.attributes["message_id"]):

@@ -5,7 +5,7 @@ import { inboxId } from "../source.js";
 import { readCloudEvent } from "./cloud-event.js";
 import { asObject, asString, type JsonObject, parse } from "./json.js";
 import { fetchBody } from "./pointer.js";
-import { unwrapRecord } from "./transport.js";
+import { isBusEvent, unwrapRecord } from "./transport.js";
 
 export interface ReadOptions {
   /** The bucket of the destination's `claim_check`. Without it, a message whose body is in S3 is unreadable. */
@@ -46,6 +46,8 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
   const contents = readCloudEvent(sent);
   const { attributes } = contents;
   const messageId = messageIdIn(attributes);
+  // In a detail alone, every key is the payload's.
+  const ofSqs = isBusEvent(fields) ? undefined : asObject(fields.attributes ?? fields.Attributes);
   const isBase64 = attributes.content_transfer_encoding === "base64";
   const body = decode(contents.body, isBase64 ? "base64" : "utf8");
   // These two describe the transport, and would be wrong on a message that the consumer enqueues with the same headers.
@@ -57,7 +59,7 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
     source: attributes.outbox_source,
     inboxId: inboxId(attributes.outbox_source, messageId),
     messageType: attributes.message_type,
-    messageGroup: contents.messageGroup ?? asString(asObject(fields.attributes ?? fields.Attributes)?.MessageGroupId),
+    messageGroup: contents.messageGroup ?? asString(ofSqs?.MessageGroupId),
     attributes,
     body,
     text: () => body.toString(),
@@ -75,7 +77,7 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
  */
 export async function* readEvents(event: object): AsyncIterable<ReceivedMessage> {
   const events: object[] = Array.isArray(event) ? event : [event];
-  if (!events.every((it) => asObject(it) && "detail-type" in it)) {
+  if (!events.every((it) => isBusEvent(asObject(it) ?? {}))) {
     throw new TypeError("expected EventBridge events: check the function's trigger, and that the subscriber's transformer is RAW");
   }
   for (const each of events) yield await readMessage(each);
@@ -93,7 +95,7 @@ function messageIdIn({ message_id: messageId }: Record<string, string>): string 
     throw new UnreadableMessageError(
       "no_message_id",
       'the record has no message_id: pass one record at a time, and if you poll, request the message attributes "All". ' +
-        `On a bus, the destination's detail must be "wrapped" or "payload_with_id"`,
+        `On a bus, the destination's detail must be "wrapped" or "payload_with_id", and a rule's input path must keep the whole detail`,
     );
   }
   // A forwarder may write a UUID without hyphens, as a URN or in braces.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::ready;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use futures_util::FutureExt;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -45,6 +46,7 @@ struct Case {
     routes: String,
     body: String,
     attributes: Attributes,
+    binary: Vec<String>,
     record: Option<Value>,
     in_s3: Option<String>,
     read: Expected,
@@ -65,13 +67,20 @@ struct Expected {
 fn record(case: &Case, route: &str) -> Option<SqsRecord> {
     let (mut body, mut attributes) = (case.body.clone(), case.attributes.clone());
     for step in route.split(' ') {
-        let under = |key: &str| -> Value {
-            attributes.iter().map(|(name, value)| (name, json!({ key: value }))).collect()
+        let under = |key: &str, binary_key: &str| -> Value {
+            let attribute = |name, value: &String| {
+                if case.binary.contains(name) {
+                    json!({ "Type": "Binary", binary_key: BASE64_STANDARD.encode(value) })
+                } else {
+                    json!({ key: value })
+                }
+            };
+            attributes.iter().map(|(name, value)| (name, attribute(name, value))).collect()
         };
         body = match step {
-            "sqs" => json!({ "messageId": "1", "body": body, "messageAttributes": under("stringValue") })
+            "sqs" => json!({ "messageId": "1", "body": body, "messageAttributes": under("stringValue", "binaryValue") })
                 .to_string(),
-            "sns" => json!({ "Type": "Notification", "Message": body, "MessageAttributes": under("Value") })
+            "sns" => json!({ "Type": "Notification", "Message": body, "MessageAttributes": under("Value", "Value") })
                 .to_string(),
             "bus" => {
                 let metadata = json!(attributes);
@@ -81,6 +90,9 @@ fn record(case: &Case, route: &str) -> Option<SqsRecord> {
             "bus_with_id" => {
                 let (payload, metadata) = (body.strip_suffix('}').unwrap(), json!(attributes));
                 format!(r#"{{"detail-type":"t","detail":{payload},"_outbox":{metadata}}}}}"#)
+            }
+            "detail" => {
+                crate::raw_json::Object::parse(&body).unwrap().raw("detail").unwrap().to_owned()
             }
             _ => panic!("unknown step {step}"),
         };
