@@ -157,8 +157,9 @@ async fn a_rule_must_match_and_be_enabled_and_have_a_target() {
 #[tokio::test]
 async fn the_test_call_decides_a_rule_that_our_matcher_leaves_open() {
     let (setup, bus) = (Setup::new(), Bus::missing().create().await);
-    for (name, condition) in [("a", json!(1.5)), ("b", json!({"anything-but": 1.5}))] {
-        let pattern = json!({"detail": {"data": {"total": [condition]}}});
+    // The total is 1.5, which is closer to this limit than the precision that AWS documents.
+    for (name, operator) in [("a", ">"), ("b", "<")] {
+        let pattern = json!({"detail": {"data": {"total": [{"numeric": [operator, 1.499_999]}]}}});
         setup.add_rule(&bus, name, &pattern, RuleState::Enabled).await;
         setup.add_target(&bus, name).await;
     }

@@ -5,6 +5,7 @@
 
 mod comparison;
 mod subscribers;
+mod unreadable;
 mod wire;
 
 use std::time::{Duration, Instant};
@@ -136,7 +137,7 @@ impl Outbox<'_> {
     async fn sample(&self, destination: &Destination) -> Result<Sample, String> {
         let store = self.store.lock().await;
         self.check_time()?;
-        store.sample(&destination.name).await.map_err(|error| unreadable(&error))
+        store.sample(&destination.name).await.map_err(|error| read_failure(&error))
     }
 
     /// Adds the sample's messages to `compared`. The error says why it stopped early.
@@ -149,7 +150,7 @@ impl Outbox<'_> {
         for ids in batches(&sample.messages) {
             let store = self.store.lock().await;
             self.check_time()?;
-            let messages = store.as_claimed(&ids).await.map_err(|error| unreadable(&error))?;
+            let messages = store.as_claimed(&ids).await.map_err(|error| read_failure(&error))?;
             let wires: Vec<_> = messages
                 .into_iter()
                 .map(|it| (it.id, it.message_type.clone(), self.destinations.wire(it, None)))
@@ -183,7 +184,7 @@ fn with_permission_advice(gap: &str) -> String {
     format!("{gap}. Allow that action, or in a stack set CheckReceivers=true")
 }
 
-fn unreadable(error: &outbox_store::Error) -> String {
+fn read_failure(error: &outbox_store::Error) -> String {
     format!("could not read the messages ({})", error.code())
 }
 

@@ -34,9 +34,20 @@ impl Filter {
 
     pub(crate) fn judge(&self, parts: &Parts) -> Verdict {
         let verdicts = self.alternatives.iter().flatten().map(|it| self.judge_all(it, parts));
-        verdicts.reduce(Verdict::or).unwrap_or_else(|| {
+        let verdict = verdicts.reduce(Verdict::or).unwrap_or_else(|| {
             Verdict::CantTell("the filter has a form that we don't know".to_owned())
-        })
+        });
+        // If the filter is meant for other messages, an unreadable attribute loses nothing.
+        if self.reads_attributes() && !matches!(verdict, Verdict::Misses(_)) {
+            return verdict.and(parts.readability());
+        }
+        verdict
+    }
+
+    /// An empty policy is no filter.
+    fn reads_attributes(&self) -> bool {
+        let is_empty = self.alternatives.as_ref().is_some_and(|all| all.iter().all(Vec::is_empty));
+        self.place == Place::Attribute && !is_empty
     }
 
     /// The event for `TestEventPattern`, or `None` if the answer would depend on a stand-in.

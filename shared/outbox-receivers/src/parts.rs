@@ -15,6 +15,7 @@ pub(crate) const SET_BY_AWS: [(&str, &str); 3] = [
 
 /// The parts of one message.
 pub(crate) struct Parts {
+    /// Those that filters see, so none of the type `Binary`.
     pub(crate) attributes: Value,
     /// The body on a topic, or the event on a bus. If it can't be read, the verdict of any filter on it.
     pub(crate) content: Result<Value, Verdict>,
@@ -37,7 +38,12 @@ impl Parts {
             }),
         });
         Self {
-            attributes: message.attributes.iter().map(|it| (&it.name, value_of(it))).collect(),
+            attributes: message
+                .attributes
+                .iter()
+                .filter(|it| !it.is_binary())
+                .map(|it| (&it.name, value_of(it)))
+                .collect(),
             content,
             is_partial: false,
             system_metadata: json!({
@@ -54,6 +60,25 @@ impl Parts {
             Place::Metadata => Ok(&Value::Null),
             Place::SystemMetadata => Ok(&self.system_metadata),
         }
+    }
+
+    /// What the attributes' characters mean for a filter on attributes, whichever of them it names.
+    ///
+    /// SNS reads each `String` as if it stood between the quotes of a JSON string. If one is then invalid, it drops the message and
+    /// counts that in `NumberOfNotificationsFilteredOut-InvalidAttributes`.
+    pub(crate) fn readability(&self) -> Verdict {
+        let attributes = self.attributes.as_object().into_iter().flatten();
+        let texts = attributes.filter_map(|(name, value)| Some((name, value.as_str()?)));
+        let (odd, invalid): (Vec<_>, Vec<_>) = texts
+            .filter(|(_, text)| text.contains(|c: char| c == '"' || c == '\\' || c.is_control()))
+            .partition(|(_, text)| serde_json::from_str::<String>(&format!("\"{text}\"")).is_ok());
+        if !invalid.is_empty() {
+            let names = invalid.into_iter().map(|(name, _)| name.clone()).collect();
+            return Verdict::Misses(vec![Miss::Unreadable(names)]);
+        }
+        odd.first().map_or(Verdict::Matches, |(name, _)| {
+            Verdict::CantTell(format!("attribute {name} has a backslash or control character, which SNS may not read as it was sent"))
+        })
     }
 
     /// Whether the field's value is unknown until AWS has the message.

@@ -1,4 +1,4 @@
-//! Whether a receiver gets a message, and why not. Names come from the filter, never from the message.
+//! Whether a receiver gets a message, and why not. An answer may name a field or attribute, but never shows its value.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -104,6 +104,8 @@ pub enum Miss {
     Unwanted(Field),
     /// The filter reads the body, which is not a JSON object.
     BodyIsNoObject,
+    /// SNS can't read these attributes, so the message fails every filter on attributes.
+    Unreadable(Vec<String>),
 }
 
 impl Display for Miss {
@@ -113,6 +115,11 @@ impl Display for Miss {
             Self::Differs(field) => write!(f, "{field} has another value"),
             Self::Unwanted(field) => write!(f, "{field} must be absent"),
             Self::BodyIsNoObject => f.write_str("the body is not a JSON object"),
+            Self::Unreadable(names) => write!(
+                f,
+                "SNS drops it for every filter on attributes, because of a quote, backslash or control character in attribute {}",
+                names.join(" and ")
+            ),
         }
     }
 }

@@ -71,6 +71,48 @@ async fn doctor_names_the_missing_attribute_and_its_advice_delivers_the_message(
     assert_finds(outbox(&url, &cured, "doctor"), &[sent_to_nobody, COMPARED]).await;
 }
 
+/// The emulator delivers such a message, but AWS doesn't.
+#[tokio::test]
+async fn one_quote_among_many_messages_is_a_problem_until_its_header_is_binary() {
+    let (db, queue, audit) =
+        (Database::fresh().await, Queue::standard().await, Queue::standard().await);
+    let topic = filtered_topic(&queue, json!({"message_type": ["booked"]})).await;
+    topic.deliver_to(&audit).await;
+    enqueue(&db, "booked", json!({}), json!({"trace": r#"{"id": "s3cret"}"#})).await;
+    for _ in 0..8 {
+        enqueue(&db, "booked", json!({"longer": 1}), json!({"trace": "plain"})).await;
+    }
+    let (url, plain) = (db.url_as("outbox_admin").await, json!(topic.arn()));
+    let cure = r#"in attribute trace. Give the destination "binary_headers": ["trace"]"#;
+    assert_finds(outbox(&url, &plain, "doctor"), &[("problem", cure), COMPARED]).await;
+    let shown = json_of(outbox(&url, &plain, "show 1"), 0).await["wire"][0].to_string();
+    let is_whole =
+        ["SNS drops it", "binary_headers", "outbox replay"].iter().all(|it| shown.contains(it));
+    assert!(is_whole && !shown.contains("s3cret"), "{shown}");
+
+    let cured = json!({"target": topic.arn(), "binary_headers": ["trace"]});
+    assert_finds(outbox(&url, &cured, "doctor"), &[("ok", "1 of 1 types")]).await;
+    let text = ends(outbox(&url, &cured, "show 1 --headers"), 0).await.stdout;
+    assert!(text.contains(r#"trace (Binary): {"id": "s3cret"}"#), "{text}");
+
+    db.run(
+        r#"UPDATE outbox.message SET content_type = 'text/plain; charset="utf-8"' WHERE id = 2"#,
+    )
+    .await;
+    let own = ("problem", "Enqueue content_type without such characters");
+    assert_finds(outbox(&url, &cured, "doctor"), &[own, COMPARED]).await;
+}
+
+#[tokio::test]
+async fn a_filter_does_not_see_a_binary_header() {
+    let (db, queue) = (Database::fresh().await, Queue::standard().await);
+    let topic = filtered_topic(&queue, json!({"depot": ["north"]})).await;
+    enqueue(&db, "booked", json!({}), json!({"depot": "north"})).await;
+    let to = json!({"target": topic.arn(), "binary_headers": ["depot"]});
+    let doctor = outbox(&db.url_as("outbox_admin").await, &to, "doctor");
+    assert_finds(doctor, &[("problem", "take depot out of binary_headers"), COMPARED]).await;
+}
+
 #[tokio::test]
 async fn a_subscription_without_a_filter_does_not_hide_one_that_gets_nothing() {
     let (db, queue, audit) = tokio::join!(Database::fresh(), Queue::standard(), Queue::standard());

@@ -8,6 +8,7 @@ use outbox_advice::Command;
 use outbox_receivers::{Answer, Miss, Place, Reach, Receiver, Reception, Verdict};
 use outbox_store::Sample;
 
+use super::unreadable;
 use crate::doctor::{Finding, Severity};
 use crate::words::messages_in_words;
 
@@ -81,9 +82,10 @@ impl Reasons {
     fn of(reception: &Reception) -> Self {
         let mut answers: Vec<_> = reception.answers.iter().collect();
         answers.sort_by_key(|answer| match &answer.verdict {
-            verdict if only_lack(verdict).is_some() => 0,
-            Verdict::Misses(misses) => 2 + misses.len(),
-            _ => 1,
+            verdict if unreadable::names(verdict).is_some() => 0,
+            verdict if only_lack(verdict).is_some() => 1,
+            Verdict::Misses(misses) => 3 + misses.len(),
+            _ => 2,
         });
         let Some(closest) = answers.first() else {
             return Self { text: "found no subscription, rule or subscriber".into(), lack: None };
@@ -93,11 +95,12 @@ impl Reasons {
     }
 }
 
-/// The first thing that a message lacks, if a filter has no other objection. That points to a wrong shape, while a filter
+/// The first thing that a message lacks, such as a field or readable attributes, if a filter has no other objection. That points to a wrong shape, while a filter
 /// that wants another value is usually meant for other messages.
 fn only_lack(verdict: &Verdict) -> Option<&Miss> {
     let Verdict::Misses(misses) = verdict else { return None };
-    let is_lack = |miss: &Miss| matches!(miss, Miss::Missing(_) | Miss::BodyIsNoObject);
+    let is_lack =
+        |miss: &Miss| matches!(miss, Miss::Missing(_) | Miss::BodyIsNoObject | Miss::Unreadable(_));
     misses.first().filter(|_| misses.iter().all(is_lack))
 }
 
@@ -185,7 +188,8 @@ impl Comparison<'_> {
         let findings = groups.into_iter().map(|((gets_others, miss), (receivers, messages))| {
             let receivers = first(MAX_NAMES, receivers.iter());
             let text = format!("{receivers} would miss {}: {miss}", describe(&messages));
-            self.finding(!gets_others, text, Some(miss), messages[0])
+            let is_problem = !gets_others || matches!(miss, Miss::Unreadable(_));
+            self.finding(is_problem, text, Some(miss), messages[0])
         });
         findings.collect()
     }
@@ -226,12 +230,19 @@ impl Comparison<'_> {
     }
 
     fn cure(&self, lack: &Miss) -> Option<String> {
-        let Miss::Missing(field) = lack else { return None };
+        let field = match lack {
+            Miss::Missing(field) => field,
+            Miss::Unreadable(names) => return Some(unreadable::cure(names, self.shape)),
+            _ => return None,
+        };
         let name = &field.name;
         let is_outside_wrapper = name
             .strip_prefix("detail.")
             .is_some_and(|path| !path.starts_with("data.") && !path.starts_with("metadata."));
         match field.place {
+            Place::Attribute if self.shape.binary_headers.contains(name) => Some(format!(
+                "Filters don't see Binary attributes, so take {name} out of binary_headers"
+            )),
             Place::Attribute if self.shape.type_attribute.is_none() => Some(format!(
                 "If {name} is the message type, give the destination \"type_attribute\": \
                  \"{name}\". Otherwise enqueue it as a header"

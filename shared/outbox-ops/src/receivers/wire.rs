@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::{NO_DESTINATIONS, ReceiverCheck, with_permission_advice};
+use super::{NO_DESTINATIONS, ReceiverCheck, unreadable, with_permission_advice};
 use crate::failure::VerbError;
 use crate::messages::show::Show;
 
@@ -30,6 +30,9 @@ pub struct WireMessage {
     pub receivers: Vec<ReceiverAnswer>,
     /// Why there is no `form`, or why `receivers` may be incomplete.
     pub note: Option<String>,
+    /// What to do if SNS can't read the message's attributes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
 }
 
 /// A [`Wire`] without the content that the request did not ask for.
@@ -74,18 +77,21 @@ impl WireMessage {
         Self { id, note: Some(why.into()), ..Self::default() }
     }
 
-    fn with_reception(self, reception: Reception) -> Self {
+    fn with_reception(self, reception: Reception, shape: &Shape) -> Self {
         let received_by = match reception.reach() {
             Reach::Somebody => "somebody",
             Reach::Nobody => "nobody",
             Reach::CantTell => "can't tell",
         };
+        let names = reception.answers.iter().find_map(|it| unreadable::names(&it.verdict));
+        let advice = names.map(|names| unreadable::cure(names, shape));
         let answers = reception.answers.into_iter();
         let receivers =
             answers.map(|it| ReceiverAnswer { name: it.receiver, verdict: it.verdict.to_string() });
         Self {
             received_by: Some(received_by.to_owned()),
             receivers: receivers.collect(),
+            advice,
             note: reception.gap.map(|gap| {
                 format!("there may be other receivers: {}", with_permission_advice(&gap))
             }),
@@ -144,10 +150,13 @@ impl ReceiverCheck {
                 return WireMessage::unavailable(id, why);
             }
         };
-        let form = WireForm::new(&wire, &message, destinations.shape(&destination.name), show);
+        let shape = destinations.shape(&destination.name);
+        let form = WireForm::new(&wire, &message, shape, show);
         let shown = WireMessage { id, form: Some(form), ..WireMessage::default() };
         match self.read(destination, deadline.saturating_duration_since(Instant::now())).await {
-            Some(mut receivers) => shown.with_reception(Box::pin(receivers.check(&wire)).await),
+            Some(mut receivers) => {
+                shown.with_reception(Box::pin(receivers.check(&wire)).await, shape)
+            }
             None => shown,
         }
     }

@@ -42,15 +42,18 @@ pub(super) fn unknown_operator(condition: &Value) -> Option<String> {
 /// Tests a value that is neither an array nor an object.
 pub(super) fn test(condition: &Value, value: &Value, place: Place) -> Test {
     match operator(condition) {
-        None => equals(condition, value),
+        None => equals(condition, value, place),
         Some(("exists", Value::Bool(wanted))) => exists(*wanted, value, place),
         Some(("numeric", Value::Array(bounds))) => numeric(bounds, value, place),
         Some(("anything-but", excluded)) => is_excluded(excluded, value, place).map(|it| !it),
-        Some((name, operand)) => {
-            let passes = test_text(name, operand, value.as_str().unwrap_or_default());
-            Ok(passes.ok_or_else(|| unknown(name))? && value.is_string())
-        }
+        Some((name, operand)) => test_value(name, operand, value),
     }
+}
+
+/// Tests any value with an operator for text.
+fn test_value(name: &str, operand: &Value, value: &Value) -> Test {
+    let passes = test_text(name, operand, value.as_str().unwrap_or_default());
+    Ok(passes.ok_or_else(|| unknown(name))? && value.is_string())
 }
 
 fn operator(condition: &Value) -> Option<(&str, &Value)> {
@@ -62,11 +65,14 @@ fn unknown(operator: &str) -> String {
     format!("is tested with the operator {operator:?}, which we don't know in this form")
 }
 
-fn equals(wanted: &Value, value: &Value) -> Test {
+fn equals(wanted: &Value, value: &Value, place: Place) -> Test {
     if wanted.is_object() || wanted.is_array() {
         Err("has a condition that we don't know".to_owned())
     } else if (wanted.is_f64() || value.is_f64()) && wanted.as_f64() == value.as_f64() {
-        // EventBridge documents that 300 and 300.0 differ, and parsing has lost the spelling.
+        // On a bus, 300 equals 300.0. Parsing may have rounded a larger number.
+        if !place.is_on_topic() && value.as_f64().is_some_and(|it| it.abs() <= MAX_NUMBER_ON_BUS) {
+            return Ok(true);
+        }
         Err("is a decimal number, which AWS may compare as text".to_owned())
     } else {
         Ok(wanted == value)
@@ -106,12 +112,12 @@ fn numeric(bounds: &[Value], value: &Value, place: Place) -> Test {
 
 fn is_excluded(excluded: &Value, value: &Value, place: Place) -> Test {
     match (operator(excluded), value) {
-        (Some((name, operands)), Value::String(text)) => {
-            any(one_or_many(operands)
-                .map(|it| test_text(name, it, text).ok_or_else(|| unknown(name))))
+        // On a bus, an operator for text excludes no other type.
+        (Some((name, operands)), _) if value.is_string() || !place.is_on_topic() => {
+            any(one_or_many(operands).map(|operand| test_value(name, operand, value)))
         }
         (None, _) if !(value.is_null() && place.is_on_topic()) => {
-            any(one_or_many(excluded).map(|it| equals(it, value)))
+            any(one_or_many(excluded).map(|it| equals(it, value, place)))
         }
         _ => Err("has a type for which AWS doesn't document \"anything-but\"".to_owned()),
     }

@@ -27,7 +27,6 @@ fn operators_follow_the_documentation() {
         (r#""5""#, "5", Some(false)),
         ("1", "true", Some(false)),
         ("null", "null", Some(true)),
-        ("300", "300.0", None),
         (r#"{"numeric":["=",301.5]}"#, "3.015e2", Some(true)),
         (r#"{"numeric":["=",5]}"#, r#""5""#, Some(false)),
         (r#"{"numeric":[">",0]}"#, "6e9", None),
@@ -42,13 +41,51 @@ fn operators_follow_the_documentation() {
         (r#"{"cidr":"2001:db8::/32"}"#, r#""2001:db8::1""#, Some(true)),
         (r#"{"anything-but":[100,500]}"#, "[100,50]", Some(true)),
         (r#"{"anything-but":"x"}"#, "[]", Some(false)),
-        (r#"{"anything-but":{"prefix":"x"}}"#, "5", None),
         (r#"{"exists":true}"#, r#"{"b":1}"#, Some(false)),
     ] {
         for place in [Place::Body, Place::Event] {
             assert_eq!(satisfies(place, condition, value), expected, "{condition} on {value}");
         }
     }
+}
+
+#[test]
+fn what_a_bus_is_known_to_match_stays_open_on_a_topic() {
+    for (condition, value) in [
+        ("300", "300.0"),
+        (r#"{"anything-but":{"prefix":""}}"#, "5"),
+        (r#"{"anything-but":{"suffix":["x","y"]}}"#, "null"),
+        (r#"{"anything-but":{"wildcard":"*"}}"#, "true"),
+    ] {
+        assert_eq!(satisfies(Place::Event, condition, value), Some(true), "{condition}");
+        assert_eq!(satisfies(Place::Body, condition, value), None, "{condition}");
+    }
+    assert_eq!(satisfies(Place::Event, "9007199254740993", "9007199254740992.0"), None);
+}
+
+#[test]
+fn an_attribute_that_sns_cannot_read_fails_every_filter_on_attributes() {
+    let judge = |place, filter, other: &str| {
+        let parts =
+            Parts { attributes: json!({"kind": "a", "other": other}), ..parts(r#"{"kind":"a"}"#) };
+        Filter::new(place, filter).judge(&parts)
+    };
+    let unreadable = Verdict::Misses(vec![Miss::Unreadable(vec!["other".into()])]);
+    let wants_a = r#"{"kind":["a"]}"#;
+    for other in [r#"{"a":1}"#, "5\"", "a\tb", "a\nb", r"App\Events\Paid", "a\\"] {
+        assert_eq!(judge(Place::Attribute, wants_a, other), unreadable, "{other}");
+        assert_eq!(judge(Place::Attribute, r#"{"kind":[{"new":1}]}"#, other), unreadable);
+        assert_eq!(
+            judge(Place::Attribute, r#"{"kind":["b"]}"#, other).to_string(),
+            "attribute kind has another value"
+        );
+        assert_eq!(judge(Place::Attribute, "{}", other), Verdict::Matches);
+        assert_eq!(judge(Place::Body, wants_a, other), Verdict::Matches);
+    }
+    for other in [r#"a\"b"#, r"C:\temp", "a\u{7f}"] {
+        assert!(matches!(judge(Place::Attribute, wants_a, other), Verdict::CantTell(_)), "{other}");
+    }
+    assert_eq!(judge(Place::Attribute, wants_a, "Zoë's {a: [1]}"), Verdict::Matches);
 }
 
 #[test]

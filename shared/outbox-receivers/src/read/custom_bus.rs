@@ -52,6 +52,9 @@ async fn describe(client: &Client, subscriber: SubscriberSummary, deadline: Dead
         Err(reason) => return Receiver { unread: Some(reason), ..receiver },
     };
     receiver.delivery = Some(delivery(&settings));
+    if settings.point_in_time_configuration().is_some_and(|it| it.end_point.is_some()) {
+        receiver.unread = Some("it gets only the events before its EndPoint".to_owned());
+    }
     match settings.filter_configuration().map_or(Some(Vec::new()), filters) {
         Some(filters) => receiver.filters = filters,
         None => {

@@ -34,7 +34,8 @@ pub(super) fn text(wire: &WireMessage, width: usize) -> String {
         lines.push(format!("\nwho would receive it: {}", plain(received_by)));
     }
     let answers = wire.receivers.iter().map(|it| format!("{}: {}", it.name, it.verdict));
-    lines.extend(answers.chain(wire.note.clone()).map(|line| hanging("  ", &line, width)));
+    let remarks = wire.advice.iter().chain(&wire.note).cloned();
+    lines.extend(answers.chain(remarks).map(|line| hanging("  ", &line, width)));
     lines.join("\n")
 }
 

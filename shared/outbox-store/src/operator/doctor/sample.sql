@@ -8,7 +8,8 @@
 -- is_cut if more messages may be waiting.
 -- Uses message_fresh_idx, message_age_idx and message_pkey. Walks it on purpose, for the latest $2 rows of all destinations.
 WITH fresh AS MATERIALIZED (
-    SELECT id, message_type, headers, octet_length(payload) AS payload_bytes
+    SELECT id, message_type, headers, ARRAY[message_type, content_type, correlation_id, traceparent, tracestate] AS own_values,
+           octet_length(payload) AS payload_bytes
     FROM outbox.message
     WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
       AND destination >= $1::text AND destination <= $1
@@ -16,7 +17,8 @@ WITH fresh AS MATERIALIZED (
     LIMIT $2::bigint
 ),
 grouped_or_scheduled AS MATERIALIZED (
-    SELECT id, message_type, headers, octet_length(payload) AS payload_bytes
+    SELECT id, message_type, headers, ARRAY[message_type, content_type, correlation_id, traceparent, tracestate] AS own_values,
+           octet_length(payload) AS payload_bytes
     FROM outbox.message
     WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
       AND destination >= $1 AND destination <= $1
@@ -24,33 +26,43 @@ grouped_or_scheduled AS MATERIALIZED (
     LIMIT $2
 ),
 latest AS MATERIALIZED (
-    SELECT id, message_type, headers, octet_length(payload) AS payload_bytes, destination, dispatched_at, dead_at, erased_at
+    SELECT id, message_type, headers, ARRAY[message_type, content_type, correlation_id, traceparent, tracestate] AS own_values,
+           octet_length(payload) AS payload_bytes, destination, dispatched_at, dead_at, erased_at
     FROM outbox.message
     ORDER BY id DESC
     LIMIT $2
 ),
 seen AS MATERIALIZED (
     SELECT DISTINCT ON (id) id, message_type, payload_bytes, is_sent,
-           jsonb_path_query_array(headers, '$.keyvalue().key', silent => true) AS header_names
+           jsonb_path_query_array(headers, '$.keyvalue().key', silent => true) AS header_names,
+           -- The attributes that a topic's filter may not read. JSON writes a quote, a backslash and a control character with a backslash.
+           CASE WHEN strpos(headers::text || to_jsonb(own_values)::text, chr(92)) > 0 THEN ARRAY(
+               SELECT place
+               FROM jsonb_array_elements(to_jsonb(own_values) || jsonb_path_query_array(headers, '$.*', silent => true))
+                   WITH ORDINALITY AS attribute (value, place)
+               WHERE strpos(value::text, chr(92)) > 0
+           ) END AS escaped
     FROM (
         SELECT *, false AS is_sent FROM fresh
         UNION ALL
         SELECT *, false FROM grouped_or_scheduled
         UNION ALL
-        SELECT id, message_type, headers, payload_bytes, dispatched_at IS NOT NULL
+        SELECT id, message_type, headers, own_values, payload_bytes, dispatched_at IS NOT NULL
         FROM latest
         WHERE destination = $1 AND dead_at IS NULL AND erased_at IS NULL
     ) AS found
 ),
 -- A type's largest message is chosen first, because it may be too large or go to S3, where no filter sees its body.
--- Filters often depend on a header, so messages with different headers come next.
+-- Filters often depend on a header, so messages with different headers come next, and first those with the most escaped values.
 alike AS (
-    SELECT *, row_number() OVER (PARTITION BY message_type, header_names ORDER BY is_sent, id DESC) AS place,
+    SELECT *, row_number() OVER (PARTITION BY message_type, header_names, escaped ORDER BY is_sent, id DESC) AS place,
            row_number() OVER (PARTITION BY message_type ORDER BY payload_bytes DESC NULLS LAST, is_sent, id DESC) = 1 AS is_largest
     FROM seen
 ),
 ranked AS (
-    SELECT *, row_number() OVER (PARTITION BY message_type ORDER BY is_largest DESC, place, is_sent, id DESC) AS turn
+    SELECT *, row_number() OVER (
+               PARTITION BY message_type ORDER BY is_largest DESC, place, cardinality(escaped) DESC NULLS LAST, is_sent, id DESC
+           ) AS turn
     FROM alike
 )
 SELECT id, coalesce(payload_bytes, 0) AS payload_bytes,
