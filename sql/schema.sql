@@ -819,8 +819,10 @@ BEGIN
 
     IF n_bytes > max_bytes THEN
         RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
-                     format('%s bytes with all attributes, as outbox.destination.max_bytes has it', max_bytes),
-                     'a reference to what is stored elsewhere'];
+                     format('%s bytes with all attributes, as outbox.destination.max_bytes has it. ', max_bytes)
+                         || 'A queue or topic can get a larger body through S3: give the destination a claim_check, then raise that limit '
+                         || '(docs/deploy.md#large-messages)',
+                     'a smaller payload, such as the key of an object in S3'];
     END IF;
     -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.
     IF n_bytes > 1048576 AND n_bytes - octet_length(payload) > 1046528 THEN

@@ -76,6 +76,7 @@ async fn enqueue_takes_as_much_as_the_destination_allows_and_one_mebibyte_where_
     };
     let refused = enqueue(payload(1_100_000)).await.unwrap_err();
     assert!(refused.contains("1048576 bytes with all attributes"), "{refused}");
+    assert!(refused.contains("through S3: give the destination a claim_check"), "{refused}");
     allow(&db, 2 * 1024 * 1024).await;
     enqueue(payload(1_100_000)).await.unwrap();
     let refused = enqueue(payload(2 * 1024 * 1024)).await.unwrap_err();
