@@ -67,9 +67,11 @@ async fn an_empty_outbox_is_healthy_and_says_that_nothing_has_run_yet() {
 
     ran(&db, "relay", 20, "NULL").await;
     let ended = outbox(&db.url(), &["status"]).await;
-    assert!(ended.stdout.starts_with("nothing waits and nothing is dead\n"), "{}", ended.stdout);
+    assert!(
+        ended.stdout.starts_with("healthy\n\nnothing waits and nothing is dead\n"),
+        "{ended:?}"
+    );
     assert!(ended.stdout.contains("relay     20 s ago, took 0.5 s: dispatched 7"), "{ended:?}");
-    assert!(ended.stdout.ends_with("\nhealthy\n"), "{}", ended.stdout);
     assert!(!ended.stdout.contains('\u{1b}'), "no colours but on a terminal: {}", ended.stdout);
 }
 

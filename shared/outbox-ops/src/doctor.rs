@@ -5,6 +5,7 @@
 
 mod checkup;
 mod commit_order;
+mod delivery;
 #[cfg(feature = "destinations")]
 mod destinations;
 mod finding;
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::advice::from_store;
 use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
+use crate::status;
 use crate::words::schema_in_sql;
 #[cfg(feature = "destinations")]
 pub use destinations::address;
@@ -117,6 +119,7 @@ impl Doctor {
                             format!("{}; {}", trouble.text(), trouble.cure(schema)),
                         )
                     }));
+                    findings.extend(delivery::judge(&Box::pin(status::causes(store)).await));
                 }
                 if role == Login::Relay {
                     allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;

@@ -32,7 +32,8 @@ pub struct Row {
 impl Row {
     /// The advice, with commands that name the current source. A test checks that no row suggests another verb.
     fn advice_in_scope(&self) -> String {
-        Command::new("doctor").fill_in(&Command::new("migrate").fill_in(self.advice))
+        let commands = ["doctor", "migrate", "replay"].map(Command::new);
+        commands.iter().fold(self.advice.to_owned(), |advice, command| command.fill_in(&advice))
     }
 }
 
@@ -45,8 +46,8 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "too_large",
                 meaning: "payload and attributes exceed the destination's max_bytes",
-                advice: "in OUTBOX_DESTINATIONS, raise max_bytes if the target takes more (see outbox doctor), or set a claim_check (not for \
-                         a bus), then redrive. Otherwise enqueue a smaller message and discard this one",
+                advice: "in OUTBOX_DESTINATIONS, raise max_bytes if the target takes more (see outbox doctor), or send large \
+                         bodies through S3 with a claim_check (not for a bus), then redrive. Otherwise enqueue a smaller message and discard this one",
             },
             Row {
                 codes: "invalid_message_group",
@@ -102,9 +103,9 @@ pub const CLASSES: &[Class] = &[
         rows: &[
             Row {
                 codes: "BatchRequestTooLong MessageTooLong RequestEntityTooLarge http_413",
-                meaning: "the target's size limit is below the destination's max_bytes",
-                advice: "compare them with outbox doctor. Lower max_bytes to the target's limit and set a \
-                         claim_check (not for a bus), or raise that limit if AWS allows it. Then redrive",
+                meaning: "the message is too large for the target, whose size limit is below the destination's max_bytes",
+                advice: "compare them with outbox doctor. Lower max_bytes to the target's limit and send large bodies \
+                         through S3 with a claim_check (not for a bus), or raise that limit if AWS allows it. Then redrive",
             },
             Row {
                 codes: "InvalidAttributeName InvalidAttributeValue InvalidMessageContents InvalidParameter \
@@ -113,7 +114,7 @@ pub const CLASSES: &[Class] = &[
                         RedactionFailure",
                 meaning: "AWS rejected the message as invalid",
                 advice: "read the error text. Fix the target and redrive, or enqueue a valid message and discard this \
-                         one",
+                         one. If it is too large, send it through S3 with a claim_check (not for a bus)",
             },
         ],
     },
@@ -185,7 +186,8 @@ pub const CLASSES: &[Class] = &[
                         QueueDeletedRecently QueueDoesNotExist ResourceNotFound UnsupportedOperation http_404",
                 meaning: "the queue, topic or bus does not exist, or is of the wrong kind",
                 advice: "run outbox doctor. Fix its name, region or account in OUTBOX_DESTINATIONS, or create it. A \
-                         deleted queue's name is free after 60 seconds",
+                         deleted queue's name is free after 60 seconds. If it was deleted, messages that were sent but not yet \
+                         read are lost. Send them again with outbox replay, before the purge removes them",
             },
             Row {
                 codes: "InvalidState",
@@ -264,7 +266,8 @@ pub const CLASSES: &[Class] = &[
             meaning: "the large body could not be uploaded to S3",
             advice: "run outbox doctor. Check the claim_check bucket, its region and policy, and the route to S3. \
                          Grant s3:PutObject and kms:GenerateDataKey (template: ClaimCheckLocation, \
-                         ClaimCheckKmsKeyArn)",
+                         ClaimCheckKmsKeyArn). If the bucket was deleted, unread messages have lost their bodies. Send \
+                         them again with outbox replay",
         }],
     },
     Class {
@@ -402,6 +405,25 @@ pub(crate) fn can_be_redriven(code: &str) -> bool {
     code != "erased" && !BEYOND_REPAIR.split(' ').any(|listed| listed == code)
 }
 
+/// Whether a waiting message's failure goes on until somebody changes a setting, a permission, the network or the target.
+pub(crate) fn is_lasting(code: &str) -> bool {
+    let (of_s3, code) = code.strip_prefix("S3.").map_or((false, code), |code| (true, code));
+    if code.starts_with("http_5") || code == "http_408" {
+        return false;
+    }
+    match class_of(code) {
+        Some("DestinationFault" | "RelayFault") => true,
+        Some("Transient" | "Unknown" | "Throttled") => code == "NotAuthorizedForDetailType",
+        // No message dies of S3's errors, and the table doesn't list their codes.
+        _ => of_s3,
+    }
+}
+
+/// Whether a message died of its size.
+pub(crate) fn is_too_large(code: &str) -> bool {
+    is_like(code, "too_large") || is_like(code, "MessageTooLong")
+}
+
 /// What a message's code means, and what to do. The longest matching pattern wins.
 pub(crate) fn meaning(code: &str) -> (&'static str, String) {
     match row_of(code) {
@@ -461,6 +483,19 @@ mod tests {
         for row in patterns().map(|(_, row)| row).chain(RUN_FAILURES) {
             let advice = outbox_advice::scope::about_source("a", || row.advice_in_scope());
             assert_eq!(advice, row.advice.replace("outbox ", "outbox --source a "));
+        }
+    }
+
+    #[test]
+    fn a_failure_lasts_unless_waiting_may_end_it() {
+        let lasting = "NonExistentQueue NotFound ResourceNotFound AccessDenied AuthorizationError KMS.Disabled connect_failed \
+                       http_403 http_301 NotAuthorizedForDetailType S3.NoSuchBucket S3.AccessDenied S3.KMS.NotFound S3.no_credentials";
+        let passing = "InternalError timeout Throttling KMSThrottling http_429 http_503 http_408 Nonesuch no_outcome \
+                       S3.SlowDown S3.InternalError S3.timeout S3.http_503";
+        for (codes, lasts) in [(lasting, true), (passing, false)] {
+            for code in codes.split(' ') {
+                assert_eq!(is_lasting(code), lasts, "{code}");
+            }
         }
     }
 

@@ -96,6 +96,20 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     store.check_version().await?;
     // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between, and wrong counts would pass.
     let bookmark = BookmarkTrouble::find(store).await;
+    Ok(Status::new(gather(store, bookmark, options).await?, options))
+}
+
+/// The status from which `show` and `doctor` take their causes. It skips the slow check of the bookmark, so it can't prove health.
+pub(crate) async fn causes(store: &Store) -> Result<Status, outbox_store::Error> {
+    let options = StatusOptions::default();
+    Ok(Status::new(gather(store, None, options).await?, options))
+}
+
+async fn gather(
+    store: &Store,
+    bookmark: Option<BookmarkTrouble>,
+    options: StatusOptions,
+) -> Result<Facts, outbox_store::Error> {
     let database = store.database_status().await?;
     let last_runs = store.last_runs().await?;
     let states = store.destination_states().await?;
@@ -104,11 +118,17 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
         _ => store.count_destinations(COUNTED_ROWS).await?,
     };
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
-    let facts = Facts {
+    let has_failed =
+        !states.breakers.is_empty() || counted.failures.values().any(|of| !of.is_empty());
+    let targets =
+        if has_failed { store.known_destinations().await?.destinations } else { Vec::new() };
+    Ok(Facts {
         waits: store.waits(&stuck).await?,
         unknown: verdict::unknown(&counted, last_runs.relay.as_ref(), options.limit_seconds()),
         destinations: counted.destinations,
         first_dead: counted.first_dead,
+        failures: counted.failures,
+        targets,
         pauses: states.pauses,
         breakers: states.breakers,
         last_runs,
@@ -120,11 +140,10 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
         bookmark,
         unfinished: unfinished(store).await?,
         schema: schema_in_sql(store.schema()),
-    };
-    Ok(Status::new(facts, options))
+    })
 }
 
-async fn unfinished(store: &Store) -> Result<Unfinished, VerbError> {
+async fn unfinished(store: &Store) -> Result<Unfinished, outbox_store::Error> {
     let mut replays = store.replays(None, None, 10).await?;
     replays.retain(|replay| replay.ended_ms.is_none());
     Ok(Unfinished {

@@ -27,6 +27,13 @@ const DESTINATION_WORDS: &[&str] = &[
     "for this topic type",
 ];
 
+/// What SQS, SNS and a Classic bus say of a message that is too large. Their code for it stands for any invalid parameter.
+const TOO_LARGE_WORDS: [&str; 3] =
+    ["Message must be shorter than", "Message too long", "Total size of the entries"];
+
+/// Replaces that code, so that operators get the right advice and can redrive these messages alone.
+const TOO_LARGE: &str = "MessageTooLong";
+
 /// What SQS and SNS say of a key behind `KMS.`, `KMS` or `Kms`.
 const KMS_CODES: &[&str] = &[
     "AccessDenied",
@@ -72,8 +79,10 @@ pub(crate) fn failure(class: FailureClass, scope: Scope, code: &str, text: &str)
     let code = if code.is_empty() { "no_code".to_owned() } else { code };
     // The first line only: a refused signature is followed by the canonical request, token and all.
     let line = text.trim().lines().next().unwrap_or_default();
-    let detail = plain(&without_values(line)).chars().take(MAX_DETAIL_CHARS).collect();
-    Failure { class, scope, code, detail }
+    let detail: String = plain(&without_values(line)).chars().take(MAX_DETAIL_CHARS).collect();
+    let is_too_large =
+        class == Permanent && TOO_LARGE_WORDS.iter().any(|words| detail.contains(words));
+    Failure { class, scope, code: if is_too_large { TOO_LARGE.to_owned() } else { code }, detail }
 }
 
 /// Text that a row can hold: Postgres takes no U+0000, and one such answer would fail the mark of a whole claim.
@@ -108,6 +117,32 @@ mod tests {
     use super::*;
 
     use FailureClass::Transient;
+
+    #[test]
+    fn a_message_that_is_too_large_has_one_code_whichever_service_refuses_it() {
+        for (code, text, recorded) in [
+            (
+                "InvalidParameterValue",
+                "Reason: Message must be shorter than 2048 bytes.",
+                TOO_LARGE,
+            ),
+            ("InvalidParameter", "Invalid parameter: Message too long", TOO_LARGE),
+            (
+                "ValidationException",
+                "Total size of the entries in the request is over the limit.",
+                TOO_LARGE,
+            ),
+            ("InvalidParameter", "Invalid parameter: Subject", "InvalidParameter"),
+            (
+                "InvalidParameterValue",
+                "Value Message too long for parameter MessageGroupId is invalid",
+                "InvalidParameterValue",
+            ),
+        ] {
+            let class = class_of(code, Some(text)).unwrap();
+            assert_eq!(failure(class, Scope::Entry, code, text).code, recorded, "{text}");
+        }
+    }
 
     #[test]
     fn an_answers_text_is_bounded_and_fit_for_a_row() {

@@ -211,7 +211,7 @@ queries! {
         destination_status(INT8) -> [
             destination, due, retrying, scheduled, claimed, dead, oldest_due_seconds, paused, breaker_open,
             held_groups, held, is_bounded, oldest_waiting_seconds, held_group, dead_codes, age_is_bounded,
-            is_unknown, is_unrecorded
+            is_unknown, is_unrecorded, failures
         ];
         destination_states() -> [
             name, paused_at, paused_seconds, paused_by, pause_reason, opened_at, open_seconds, error_code,

@@ -69,7 +69,7 @@ async fn status_tells_retries_from_schedules_and_marks_what_is_paused() {
     let ended = outbox(&db.url(), &["status"]).await;
     assert_eq!(ended.stdout.matches("(paused)").count(), 1, "{}", ended.output);
     let held = "\nheld by a pause: 2 messages for orders\n";
-    assert!(ended.stdout.ends_with(held), "{}", ended.output);
+    assert!(ended.stdout.contains(held), "{}", ended.output);
     let widest = ended.stdout.lines().map(|line| line.chars().count()).max();
     assert!(widest <= Some(80), "{}", ended.output);
 

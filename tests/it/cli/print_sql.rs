@@ -42,7 +42,7 @@ async fn the_install_needs_no_database_to_be_printed_and_runs_with_windows_line_
 
     let db = Database::empty().await;
     run_psql(&db.url(), &printed.stdout.replace('\n', "\r\n"), &[]).await.unwrap();
-    for (args, said) in [(&["migrate", "--check"][..], "up to date"), (&["status"], "nothing")] {
+    for (args, said) in [(&["migrate", "--check"][..], "up to date"), (&["status"], "healthy")] {
         let mut command = command(&db.url(), args);
         command.env("OUTBOX_SCHEMA", "Mail Box");
         let ended = Process::start(command).ended().await;

@@ -33,7 +33,7 @@ pub(crate) async fn run(
     let lines = lines::of(&status);
     let colour = Colour::for_stdout();
     let text =
-        || format!("{}\n\n{}", screen::text(&status, colour), verdict::text(&status, colour));
+        || format!("{}\n\n{}", verdict::text(&status, colour), screen::text(&status, colour));
     output.show_list(&status, &lines, text)?;
     Ok(if status.healthy { Exit::Ok } else { Exit::Problem })
 }

@@ -69,6 +69,7 @@ export function stateOf(row, status) {
   if (states.length) return states;
   const delays = status.problems.filter((problem) => problem.destination === destination && !["dead", "expired"].includes(problem.code));
   if (delays.some((problem) => problem.code === "producers_blocked")) return badge("producers blocked", "bad");
+  if (delays.some((problem) => problem.code === "retrying")) return badge("failing", toneOf(delays));
   if (delays.length) return badge("late", toneOf(delays));
   const outages = status.problems.filter((problem) => NO_RELAY_SENDS.includes(problem.code));
   if (outages.length && row.due) return badge("waits for a relay", toneOf(outages));

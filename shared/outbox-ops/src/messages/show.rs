@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::failure::VerbError;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::time;
+use crate::status::{self, Status};
 
 /// The limit in `audit_of.sql`.
 const MAX_AUDIT_ENTRIES: usize = 20;
@@ -157,8 +158,12 @@ impl Show {
         let (messages, marks) = store.show_in_full(self.id, self.message_id, wanted).await?;
         let audit = store.audit_of(&messages, self.id, self.message_id).await?;
         let advice = messages.is_empty().then(|| not_there(&audit));
+        // A login that may read messages but not runs still gets the rest.
+        let is_waiting = messages.iter().any(|it| it.status == "pending");
+        let status = if is_waiting { status::causes(store).await.ok() } else { None };
+        let shown = |(message, marks)| ShownMessage::new(message, marks, status.as_ref());
         Ok(Shown {
-            messages: messages.into_iter().zip(marks).map(ShownMessage::new).collect(),
+            messages: messages.into_iter().zip(marks).map(shown).collect(),
             audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
             audit: audit.into_iter().map(PastAction::from).collect(),
             advice,
@@ -186,15 +191,8 @@ fn not_there(audit: &[AuditEntry]) -> String {
 }
 
 impl ShownMessage {
-    fn new((message, marks): (Message, ReplayAndErasure)) -> Self {
-        let ReplayAndErasure { replay_id, sent_as, erased_ms } = marks;
-        Self { replay_id, sent_as, erased_at: erased_ms.map(time), ..message.into() }
-    }
-}
-
-impl From<Message> for ShownMessage {
-    fn from(of: Message) -> Self {
-        let (waits_for, next) = waits::judge(&of);
+    fn new(of: Message, marks: ReplayAndErasure, status: Option<&Status>) -> Self {
+        let (waits_for, next) = waits::judge(&of, status);
         let code = of.last_error_code.as_deref().unwrap_or_default();
         let can_redrive = (of.status == "dead").then(|| can_be_redriven(code));
         let ahead_id = of.head.as_ref().filter(|_| of.status == "pending").map(|head| head.id);
@@ -233,9 +231,9 @@ impl From<Message> for ShownMessage {
             dead_at: of.dead_ms.map(time),
             dead_reason: of.dead_reason,
             holds_group: of.holds_group,
-            replay_id: None,
-            sent_as: None,
-            erased_at: None,
+            replay_id: marks.replay_id,
+            sent_as: marks.sent_as,
+            erased_at: marks.erased_ms.map(time),
             correlation_id: of.correlation_id,
             traceparent: of.traceparent,
             tracestate: of.tracestate,
@@ -245,6 +243,12 @@ impl From<Message> for ShownMessage {
             payload_bytes: of.payload_bytes,
             payload: of.payload,
         }
+    }
+}
+
+impl From<Message> for ShownMessage {
+    fn from(message: Message) -> Self {
+        Self::new(message, ReplayAndErasure::default(), None)
     }
 }
 

@@ -5,6 +5,7 @@
 mod database;
 mod dead;
 mod destinations;
+mod failures;
 mod overdue;
 mod producers;
 mod rank;
@@ -13,12 +14,12 @@ mod unfinished;
 mod waiting;
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use outbox_advice::Command;
 use outbox_store::{
     ActivePause, BlockedProducers, Counted, DatabaseStatus, DestinationStatus, FirstDead,
-    HiddenRows, LastRun, LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
+    HiddenRows, KnownDestination, LastRun, LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
 };
 
 use super::problem::Problem;
@@ -51,6 +52,10 @@ pub(super) struct Facts {
     pub(super) unknown: Vec<String>,
     /// A dead message for each destination and code.
     pub(super) first_dead: Vec<FirstDead>,
+    /// By destination and code, the first waiting message that has failed with it.
+    pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
+    /// The destinations in the relays' settings. It is empty unless something has failed.
+    pub(super) targets: Vec<KnownDestination>,
     /// What messages wait for, at the destinations that [`need_explaining`].
     pub(super) waits: Vec<Wait>,
     /// The pauses, those of destinations without messages too; `*` is that of all.
@@ -126,6 +131,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     problems.extend(destinations::problems(facts, limit));
     problems.extend(facts.destinations.iter().flat_map(|of| dead::problems(of, facts)));
     problems.extend(overdue::problems(facts, limit));
+    failures::add_lasting(&mut problems, facts);
     problems.extend(facts.unfinished.findings().filter(|it| it.severity.is_some()));
     rank::ranked(problems, facts)
 }
@@ -133,6 +139,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
 /// Returns what is worth knowing, unless one of these problems says it already.
 pub(super) fn notes(facts: &Facts, problems: &[Problem]) -> Vec<Problem> {
     let mut notes = runs::notes(facts);
+    notes.extend(failures::note(facts));
     notes.extend(database::notes(facts));
     notes.extend(what_is_cut(facts));
     notes.retain(|note| problems.iter().all(|problem| problem.code != note.code));

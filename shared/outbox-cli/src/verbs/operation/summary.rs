@@ -102,6 +102,12 @@ impl<'a> Summary<'a> {
         if (n_unmatched_ids > 0 || is_empty) && takes_pending && !is_pending {
             lines.push("to select messages that are still waiting, add --pending".to_owned());
         }
+        if (n_unmatched_ids > 0 || is_empty) && self.action == Action::Redrive && !is_pending {
+            lines.push(format!(
+                "to send messages again that were already sent, use {}",
+                Command::new("replay")
+            ));
+        }
         lines
     }
 

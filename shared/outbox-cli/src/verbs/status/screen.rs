@@ -1,4 +1,4 @@
-//! The screen of a status above its verdict: what waits, what ran, and the state of the database.
+//! The screen of a status below its verdict: what waits, what ran, and the state of the database.
 
 use std::cmp::Reverse;
 
@@ -24,7 +24,7 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
         parts.push(waiting(status));
     }
     if status.may_miss_messages() {
-        parts.push("some messages may not have been counted; see the problems below".to_owned());
+        parts.push("some messages may not have been counted; see the problems above".to_owned());
     } else if status.destinations.is_empty() {
         parts.push("nothing waits and nothing is dead".to_owned());
     }

@@ -1,4 +1,4 @@
-//! The end of the status screen: each cause in the order of its rank, with its symptoms and advice beneath.
+//! The top of the status screen: each cause in the order of its rank, with its symptoms and advice beneath.
 
 use outbox_ops::{Problem, ProblemSeverity, Status, advice_for_any};
 
@@ -27,7 +27,7 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
         lines.extend(note.next.as_deref().into_iter().flat_map(advice));
     }
     lines.extend(held_by_pause(status.destinations.iter().map(|row| &row.counts.backlog)));
-    lines.join("\n")
+    lines.join("\n").trim_end().to_owned()
 }
 
 /// Groups the problems that have the same key, in the order of each group's first.

@@ -1,6 +1,7 @@
 //! What is found of large messages: how large producers may make them, and the bucket for their bodies.
 
 use outbox::{ClaimCheck, Destination, Failure};
+use outbox_advice::Command;
 
 use crate::Finding;
 
@@ -112,7 +113,8 @@ pub(super) fn judge_bucket(
             subject,
             format!(
                 "the bucket {bucket} for large messages does not exist: create it, or correct \
-                 claim_check in OUTBOX_DESTINATIONS"
+                 claim_check in OUTBOX_DESTINATIONS. If it was deleted, send the unread large messages again with `{}`",
+                Command::new("replay")
             ),
         ),
         "PermanentRedirect" | "http_301" => Finding::problem(

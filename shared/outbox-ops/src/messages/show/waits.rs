@@ -4,11 +4,13 @@ use outbox_advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf};
 
 use crate::advice::{Cure, resume, resume_group, show};
-use crate::meaning::can_be_redriven;
+use crate::meaning::{can_be_redriven, is_lasting, is_like, meaning};
 use crate::moment::time;
+use crate::status::Status;
+use crate::status::problem::{Problem, ProblemSeverity};
 
-/// What it waits for, and what to type.
-pub(super) fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
+/// What it waits for, and what to type. The `status` knows the causes that are not in the message's own row.
+pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
     let id = message.id;
     match message.status.as_str() {
         "dispatched" => (Vec::new(), Vec::new()),
@@ -39,7 +41,7 @@ pub(super) fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
             (waits, next)
         }
         "claimed" => (vec![claimed(message)], vec![show(id).to_string()]),
-        _ => pending(message),
+        _ => pending(message, status),
     }
 }
 
@@ -49,7 +51,7 @@ fn claimed(message: &Message) -> String {
     format!("{relay}, which is publishing it. If that relay dies, another takes over after {until}")
 }
 
-fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
+fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
     let mut waits = Vec::new();
     let mut next = Vec::new();
     let destination = for_a_shell(&message.destination);
@@ -66,8 +68,9 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
         let probe = probe_ms.map(|ms| format!("; the next try is at {}", time(ms)));
         waits.push(format!(
             "its destination to recover: requests fail ({code}), and the breaker opened at \
-             {since}{}",
-            probe.unwrap_or_default()
+             {since}{}{}",
+            probe.unwrap_or_default(),
+            explanation(code, message)
         ));
         let retry = resume(&message.destination);
         next.push(format!("{retry}   # retries now; fix the cause first"));
@@ -85,11 +88,46 @@ fn pending(message: &Message) -> (Vec<String>, Vec<String>) {
         };
         waits.push(format!("{what}, at {}", time(at)));
     }
-    if waits.is_empty() {
-        waits.push(format!("a relay that has {destination} in its settings: it is due"));
-        next.push(Command::new("status").to_string());
+    let mut causes = status.map(|it| causes(message, it, waits.is_empty())).unwrap_or_default();
+    if waits.is_empty() && causes.is_empty() {
+        causes.push(format!(
+            "the next run of a relay that has {destination} in its settings: it is due"
+        ));
     }
+    next.extend((!causes.is_empty()).then(|| Command::new("status").to_string()));
+    waits.append(&mut causes);
     (waits, next)
+}
+
+/// Sentences that explain the breaker's code, unless the message's own last error does.
+fn explanation(code: &str, message: &Message) -> String {
+    let is_explained = message.last_error_code.as_deref().is_some_and(|own| is_like(own, code));
+    if is_explained || !is_lasting(code) {
+        return String::new();
+    }
+    let (meaning, advice) = meaning(code);
+    format!(". It means that {meaning}. What to do: {advice}")
+}
+
+/// The problems of the status that hold this message up. Lesser causes count only if it `is_free` to go.
+fn causes(message: &Message, status: &Status, is_free: bool) -> Vec<String> {
+    let concerns_it =
+        |it: &&Problem| it.destination.as_ref().is_none_or(|name| *name == message.destination);
+    let sentence = |problem: &Problem| {
+        let is_critical = problem.severity == Some(ProblemSeverity::Critical);
+        let what = match problem.code.as_str() {
+            "read_only" | "rights_missing" => "the database to be repaired",
+            "relay_not_running" | "relay_failed" if is_critical || is_free => "a working relay",
+            "unknown_destination" => "a relay that has its destination",
+            "waiting_for_run" if is_free => "the relay's next run",
+            "retrying" if is_critical && message.last_error_code.is_none() => {
+                "its destination to recover"
+            }
+            _ => return None,
+        };
+        Some(format!("{what}: {}", problem.text))
+    };
+    status.problems.iter().chain(&status.notes).filter(concerns_it).filter_map(sentence).collect()
 }
 
 #[cfg(test)]
@@ -97,6 +135,10 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+
+    fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
+        super::judge(message, None)
+    }
 
     fn message(status: &str) -> Message {
         Message {

@@ -8,6 +8,7 @@ use outbox_store::{DeadCount, DestinationStatus, NotSentReason};
 use super::Facts;
 use super::waiting::{at_least, first_of, oldest};
 use crate::advice::{Cure, EXPIRED, resume_group, show};
+use crate::meaning::{is_too_large, meaning};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::words::messages_in_words;
@@ -75,6 +76,10 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
             "a redrive would fail again. Fix the producer, enqueue valid messages, then: {}",
             those("discard", code).reason()
         ),
+        (_, Some(code), Some(id)) if is_too_large(code) => {
+            let (cause, cure) = meaning(code);
+            format!("{cause}; {cure}. To see the first one: {}", show(id))
+        }
         (_, _, Some(id)) => format!("see what to fix before a redrive: {}", show(id)),
         (_, _, None) => {
             Command::new("list").option("status", "dead").option("destination", name).to_string()

@@ -4,23 +4,12 @@ use outbox_advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, OpenBreaker};
 
 use super::waiting::Waiting;
-use super::{Facts, exceeds};
+use super::{Facts, exceeds, failures};
 use crate::advice::resume;
-use crate::meaning::{class_of, is_like, meaning};
+use crate::meaning::{class_of, is_lasting, meaning};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::words::{age_in_words, messages_wait_in_words};
-
-/// A title for each code and for those with the same cause.
-const FAILURE_TITLES: [(&str, &str); 7] = [
-    ("ResourceNotFound", "Target does not exist"),
-    ("AccessDenied", "Relay may not send to the target"),
-    ("KMSAccessDenied", "Target's KMS key is unusable"),
-    ("connect_failed", "Relay can't connect to AWS"),
-    ("timeout", "Target does not answer"),
-    ("Throttling", "AWS is throttling"),
-    ("S3.AccessDenied", "Large bodies can't be uploaded"),
-];
 
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut problems: Vec<_> = facts.breakers.iter().map(|open| breaker(open, facts)).collect();
@@ -65,7 +54,7 @@ fn has_pause(name: &str, facts: &Facts) -> bool {
     facts.pause_of(name).or_else(|| facts.pause_of(ALL_DESTINATIONS)).is_some()
 }
 
-fn has_listed_breaker(name: &str, facts: &Facts) -> bool {
+pub(super) fn has_listed_breaker(name: &str, facts: &Facts) -> bool {
     facts.breakers.iter().any(|open| open.destination == name)
 }
 
@@ -124,9 +113,9 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     let of = facts.destinations.iter().find(|of| of.backlog.destination == name);
     let symptoms = of.map(|of| Waiting::at(of).symptoms()).unwrap_or_default();
     let severity = if symptoms.is_empty() { Warning } else { Critical };
-    let title = code.and_then(failure_title).unwrap_or("Requests keep failing");
+    let title = code.and_then(failures::title).unwrap_or("Requests keep failing");
     // The advice for other classes is about single messages.
-    let fix = code.filter(|code| class_of(code) == Some("DestinationFault"));
+    let fix = code.filter(|code| is_lasting(code) || class_of(code) == Some("DestinationFault"));
     let fix = fix.map_or("check the target and the network".to_owned(), |code| meaning(code).1);
     // `resume` would also end a pause.
     let retry = if has_pause(name, facts) {
@@ -134,20 +123,11 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     } else {
         format!("The breaker then closes by itself. To retry now: {}", resume(name))
     };
-    Problem::new(severity, "breaker_open", title, format!("breaker open for {name}{details}"))
+    let text = format!("breaker open for {name}{details}{}", failures::its_target(name, facts));
+    Problem::new(severity, "breaker_open", title, text)
         .about(name)
         .showing(symptoms)
         .advise(format!("{fix}. {retry}"))
-}
-
-/// The cause of a failed request in a few words.
-pub(super) fn failure_title(code: &str) -> Option<&'static str> {
-    match code {
-        "NonExistentQueue" | "QueueDoesNotExist" | "QueueDeletedRecently" => {
-            Some("Queue does not exist")
-        }
-        _ => FAILURE_TITLES.iter().find(|(like, _)| is_like(code, like)).map(|(_, title)| *title),
-    }
 }
 
 /// `in 12 s`, or `right now`.

@@ -7,10 +7,10 @@ use outbox_advice::Command;
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
 use outbox_store::{DestinationStatus, Wait};
 
-use super::destinations::{failure_title, is_stopped, may_be_overdue, when};
+use super::destinations::{is_stopped, may_be_overdue, when};
 use super::runs::{self, send_now};
 use super::waiting::Waiting;
-use super::{Facts, database, exceeds};
+use super::{Facts, database, exceeds, failures};
 use crate::advice::show;
 use crate::meaning::class_of;
 use crate::status::problem::Problem;
@@ -92,9 +92,9 @@ fn despite_a_relay(late: &Late<'_>, facts: &Facts, limit: f64) -> Vec<Problem> {
     if let Some(wait) = failing.first() {
         // The relay slows down when it is throttled, which delays the other messages too.
         if wait.error_code.as_deref().and_then(class_of) == Some("Throttled") {
-            return vec![retrying(wait, waiting)];
+            return vec![retrying(wait, waiting, facts)];
         }
-        problems.push(retrying(wait, &Waiting::among(of, &failing, facts)));
+        problems.push(retrying(wait, &Waiting::among(of, &failing, facts), facts));
     }
     if let Some(wait) = others.first() {
         problems.push(due_too_long(of, Some(wait), &Waiting::among(of, &others, facts), facts));
@@ -133,22 +133,12 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
     pointing_at(wait, problem)
 }
 
-fn retrying(wait: &Wait, waiting: &Waiting<'_>) -> Problem {
-    let Wait { destination: name, id, next_seconds, .. } = wait;
-    let code = wait.error_code.as_deref();
-    let title = code.and_then(failure_title).unwrap_or("Messages keep failing");
+fn retrying(wait: &Wait, waiting: &Waiting<'_>, facts: &Facts) -> Problem {
     let group = wait.message_group.as_ref().map(|group| format!(" and holds its group {group}"));
-    let text = format!(
-        "{name}: message {id} failed with {}{}; next try {}",
-        code.unwrap_or("an unknown code"),
-        group.unwrap_or_default(),
-        when(*next_seconds)
-    );
-    let problem = Problem::new(Warning, "retrying", title, text)
-        .about(name)
-        .showing(waiting.symptoms())
-        .advise(format!("see the error and its fix: {}", show(wait.id)));
-    pointing_at(wait, problem)
+    let details = format!("{}; next try {}", group.unwrap_or_default(), when(wait.next_seconds));
+    let problem =
+        failures::failing(&wait.destination, wait.id, wait.error_code.as_deref(), &details, facts);
+    pointing_at(wait, problem.showing(waiting.symptoms()))
 }
 
 fn due_too_long(

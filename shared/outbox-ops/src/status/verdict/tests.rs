@@ -8,6 +8,7 @@ use serde_json::json;
 use super::*;
 
 mod causes;
+mod first_failure;
 
 /// A destination without anything.
 pub(in crate::status) fn destination(name: &str) -> DestinationStatus {
@@ -50,6 +51,8 @@ pub(in crate::status) fn healthy() -> Facts {
         destinations: Vec::new(),
         unknown: Vec::new(),
         first_dead: Vec::new(),
+        failures: BTreeMap::new(),
+        targets: Vec::new(),
         waits: Vec::new(),
         repairs: Repairs::default(),
         hidden_rows: Vec::new(),

@@ -63,7 +63,7 @@ pub struct Message {
 
 /// What a replay or an erasure left in a message's row. It is apart because [`Message`] is released and can't grow.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct ReplayAndErasure {
     pub replay_id: Option<i64>,
     pub sent_as: Option<Uuid>,

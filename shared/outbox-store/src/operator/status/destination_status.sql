@@ -9,6 +9,7 @@
 -- And is_unknown: messages are due, and no relay has the destination in its settings. Each run writes down the due
 -- destinations that it lacks. What counts is the latest run of each function or machine since the oldest message fell due.
 -- And is_unrecorded: in the last seven days, relays have recorded their destinations, but none has recorded this one.
+-- And failures: for each error code among the counted unfinished messages, the first id that has it.
 -- Uses run_latest_idx, message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx,
 -- message_held_idx and message_group_idx.
 WITH RECURSIVE with_dead (destination) AS (
@@ -100,7 +101,8 @@ SELECT named.destination,
            AND NOT EXISTS (
                SELECT FROM outbox.destination AS state
                WHERE state.name = named.destination AND state.target_seen_at > now() - interval '7 days'
-           ) AS is_unrecorded
+           ) AS is_unrecorded,
+       coalesce(waiting.failures, '{}') AS failures
 FROM named
 CROSS JOIN share
 CROSS JOIN LATERAL (
@@ -120,12 +122,16 @@ CROSS JOIN LATERAL (
                ORDER BY 1
                LIMIT 1
            )) AS due_since,
-           min(created_at) AS waiting_since
+           min(created_at) AS waiting_since,
+           -- Of equal keys, the last one stays.
+           jsonb_object_agg(error_code, id ORDER BY id DESC) FILTER (WHERE error_code IS NOT NULL) AS failures
     FROM (
         (SELECT true AS is_fresh,
                 CASE WHEN m.locked_until > now() THEN 'claimed' ELSE 'due' END AS class,
                 m.created_at AS since,
-                m.created_at
+                m.created_at,
+                m.id,
+                NULL AS error_code -- A failure sets available_at.
          FROM outbox.message AS m
          WHERE named.fresh_from IS NOT NULL
            AND (m.destination, m.id) >= (named.destination, named.fresh_from) AND m.destination <= named.destination
@@ -141,12 +147,14 @@ CROSS JOIN LATERAL (
                    ELSE 'scheduled'
                END,
                coalesce(other.first_failed_at, greatest(other.created_at, other.available_at)),
-               other.created_at
+               other.created_at,
+               other.id,
+               CASE WHEN other.first_failed_at IS NOT NULL THEN other.last_error_code END
         FROM (
             -- Without a bookmark, or with too many groups to list, the oldest messages of groups are counted.
-            SELECT created_at, available_at, first_failed_at, locked_until
+            SELECT created_at, available_at, first_failed_at, locked_until, id, last_error_code
             FROM (
-                SELECT m.message_group, m.created_at, m.available_at, m.first_failed_at, m.locked_until
+                SELECT m.message_group, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.id, m.last_error_code
                 FROM outbox.message AS m
                 WHERE named.unlisted_from IS NOT NULL
                   AND m.destination = named.destination
@@ -161,7 +169,7 @@ CROSS JOIN LATERAL (
             (SELECT m.*
              FROM jsonb_each_text(named.groups) AS listed
              CROSS JOIN LATERAL (
-                 SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
+                 SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.id, m.last_error_code
                  FROM outbox.message AS m
                  WHERE m.destination = named.destination
                    AND (m.message_group, m.id) >= (listed.key, listed.value::bigint) AND m.message_group <= listed.key
@@ -172,7 +180,7 @@ CROSS JOIN LATERAL (
              WHERE named.unlisted_from IS NULL
              LIMIT share.n_rows + 1)
             UNION ALL
-            (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until
+            (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.id, m.last_error_code
              FROM outbox.message AS m
              WHERE m.destination = named.destination AND m.available_at >= named.scheduled_from
                AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL

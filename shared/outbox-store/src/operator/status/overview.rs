@@ -1,5 +1,7 @@
 //! Status: what an operator sees on one screen, with a bound to what it costs.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
 use tokio_postgres::types::{Json, Type};
@@ -173,6 +175,8 @@ pub struct Counted {
     pub unrecorded: Vec<String>,
     /// A message for each entry of their `dead_letters`.
     pub first_dead: Vec<FirstDead>,
+    /// By destination and error code, the first unfinished message that has failed with it.
+    pub failures: BTreeMap<String, BTreeMap<String, i64>>,
 }
 
 /// The first dead message of a destination with this code.
@@ -236,6 +240,7 @@ impl Store {
             unknown: names_with("is_unknown"),
             unrecorded: names_with("is_unrecorded"),
             first_dead: rows.iter().flat_map(first_dead).collect(),
+            failures: rows.iter().map(failures).collect(),
         })
     }
 
@@ -298,6 +303,11 @@ fn first_dead(row: &Row) -> impl Iterator<Item = FirstDead> {
         code: of.code,
         id: of.first_id,
     })
+}
+
+fn failures(row: &Row) -> (String, BTreeMap<String, i64>) {
+    let Json(first_ids) = row.get("failures");
+    (row.get("destination"), first_ids)
 }
 
 fn destination_status(row: &Row) -> DestinationStatus {

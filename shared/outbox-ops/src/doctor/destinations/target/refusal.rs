@@ -83,7 +83,8 @@ pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
             };
             format!(
                 "the {kind} {address} does not exist{hidden}: create it, or correct its target in \
-                 OUTBOX_DESTINATIONS"
+                 OUTBOX_DESTINATIONS. If it was deleted, send its unread messages again with `{}`",
+                Command::new("replay")
             )
         }
         FailureClass::Throttled => {

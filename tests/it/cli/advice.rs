@@ -1,0 +1,115 @@
+//! `status`, `show` and `doctor` give the same cause for the same state, from the first failure on.
+
+use outbox::{Destinations, NewMessage, RunPolicy};
+use outbox_tests::{Bus, Database, Queue, Topic, relay};
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::{answer, outbox};
+
+/// One run of a relay, as the timer starts it.
+async fn run_once(db: &Database, orders: &Value) {
+    let to = Destinations::from_json(&json!({ "orders": orders }).to_string()).unwrap();
+    let relay = relay(db, &Queue::sdk_config(), to, RunPolicy::default());
+    relay.run(None, &CancellationToken::new()).await.unwrap();
+}
+
+/// What an operator reads, without line breaks, and the exit code.
+async fn said(url: &str, args: &[&str]) -> (String, Option<i32>) {
+    let ended = outbox(url, args).await;
+    (ended.stdout.split_whitespace().collect::<Vec<_>>().join(" "), ended.code)
+}
+
+#[tokio::test]
+async fn the_first_failure_of_a_missing_target_shows_everywhere_and_leads_to_replay() {
+    let (queue, topic) = (Queue::standard().await, Topic::standard().await);
+    for (target, group, error) in [
+        (format!("{}x", queue.url()), None, "NonExistentQueue"),
+        (format!("{}x", topic.arn()), Some("customer-7"), "NotFound"),
+        (Bus::missing().arn().to_owned(), None, "ResourceNotFound"),
+    ] {
+        let db = Database::fresh().await;
+        let message_group = group.map(str::to_owned);
+        db.enqueue([NewMessage { message_group, ..NewMessage::new("orders", "t", "{}") }]).await;
+        run_once(&db, &json!(target)).await;
+
+        let (status, _) = answer(&db, &["status"]).await;
+        assert_eq!(
+            (&status["problems"][0]["code"], &status["breakers"]),
+            (&json!("retrying"), &json!([]))
+        );
+        let url = db.url_as("outbox_admin").await;
+        for (args, exit) in [(&["status"][..], 1), (&["doctor"], 1), (&["show", "1"], 0)] {
+            let (text, code) = said(&url, args).await;
+            let is_whole =
+                [error, "does not exist", "outbox replay"].iter().all(|it| text.contains(it));
+            assert!(is_whole && code == Some(exit), "{args:?}: {text}");
+        }
+        let (text, _) = said(&url, &["status"]).await;
+        assert!(text.starts_with("not healthy: 1 problem"), "{text}");
+        assert!(text.replace(' ', "").contains(&target), "{text}");
+
+        db.run("UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now()").await;
+        let (text, code) = said(&url, &["doctor"]).await;
+        assert!(
+            text.contains("breaker open") && text.contains("outbox replay") && code == Some(1),
+            "{text}"
+        );
+
+        db.run("UPDATE outbox.destination SET breaker_opened_at = NULL, probe_at = NULL").await;
+        db.run("UPDATE outbox.message SET available_at = now()").await;
+        assert_eq!(
+            said(&url, &["status"]).await.1,
+            Some(1),
+            "its next attempt is due, but untried"
+        );
+        run_once(&db, &json!(queue.url())).await;
+        let (text, code) = said(&url, &["status"]).await;
+        assert!(text.starts_with("healthy") && code == Some(0), "{text}");
+        assert!(
+            said(&url, &["redrive", "1", "--reason", "lost"]).await.0.contains("outbox replay")
+        );
+    }
+}
+
+#[tokio::test]
+async fn show_and_doctor_say_that_no_relay_runs_in_the_words_of_status() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    let url = db.url_as("outbox_admin").await;
+    assert!(said(&url, &["show", "1"]).await.0.contains("a working relay: no relay has run yet"));
+
+    db.run("UPDATE outbox.message SET created_at = now() - interval '40 min'").await;
+    for args in [&["status"][..], &["doctor"], &["show", "1"]] {
+        let (text, _) = said(&url, args).await;
+        assert!(text.contains("no relay has run yet, and a message was enqueued 40 min"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn show_says_that_no_relay_has_the_destination() {
+    let (db, queue) = (Database::fresh().await, Queue::standard().await);
+    db.enqueue([NewMessage::new("ordres", "t", "{}")]).await;
+    run_once(&db, &json!(queue.url())).await;
+    for args in [&["status"][..], &["show", "1"]] {
+        let (text, _) = said(&db.url(), args).await;
+        assert!(text.contains("for ordres, which no relay has in its settings"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_is_too_large_leads_to_s3_whoever_refuses_it() {
+    let queue = Queue::of_at_most(1_024).await;
+    for (to, error) in [
+        (json!(queue.url()), "MessageTooLong"),
+        (json!({"target": queue.url(), "max_bytes": 1_024}), "too_large"),
+    ] {
+        let db = Database::fresh().await;
+        db.enqueue([NewMessage::new("orders", "t", "x".repeat(2_000))]).await;
+        run_once(&db, &to).await;
+        for args in [&["status"][..], &["show", "1"]] {
+            let (text, _) = said(&db.url(), args).await;
+            assert!(text.contains(error) && text.contains("S3 with a claim_check"), "{text}");
+        }
+    }
+}
