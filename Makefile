@@ -109,6 +109,11 @@ check-python-lowest: ## The Python package with the lowest supported versions of
 	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
 	@set -a; source .local/env; clients/python/check-lowest
 
+.PHONY: check-typescript-lowest
+check-typescript-lowest: ## The TypeScript package's transactions with the lowest supported version of each library
+	@infra/local/up
+	@set -a; source .local/env; clients/typescript/check-lowest
+
 .PHONY: check-migrations
 check-migrations: ## Install and upgrade the outbox with psql, Alembic, Django and Drizzle, from the printed SQL
 	@infra/local/up

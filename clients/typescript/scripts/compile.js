@@ -47,7 +47,7 @@ execSync("tsc --noCheck", { stdio: "inherit" });
 execSync("tsc --noCheck --module commonjs --outDir dist/cjs", { stdio: "inherit" });
 // tsc turns `await import` into a `require` in a callback. That is outside the `try`, so bundlers would insist on optional packages.
 const DEFERRED_REQUIRE = /await Promise\.resolve\(\)\.then\(\(\) => __importStar\((require\("[^"]+"\))\)\)/g;
-for (const file of ["dist/cjs/aws-sdk.js", "dist/cjs/adapters/typeorm-transactional.js"]) {
+for (const file of ["dist/cjs/optional.js", "dist/cjs/adapters/typeorm-transactional.js"]) {
   writeFileSync(file, read(file).replace(DEFERRED_REQUIRE, "$1"));
 }
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');

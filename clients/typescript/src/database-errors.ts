@@ -44,6 +44,11 @@ export function sqlState(error: unknown): unknown {
   return unwrap(error ?? {}).code;
 }
 
+/** pg's `query_timeout` or knex's `timeout`. The library has stopped waiting, but the statement may still run, or may never be sent. */
+export function isClientTimeout(error: unknown): boolean {
+  return /Query read timeout$|^Defined query timeout/.test(unwrap(error ?? {}).message ?? "");
+}
+
 function unwrap(error: DriverError): DriverError {
   const prisma = error.meta?.driverAdapterError?.cause;
   if (prisma) return { code: prisma.originalCode, message: prisma.originalMessage ?? "" };

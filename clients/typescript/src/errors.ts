@@ -3,16 +3,17 @@ export class OutboxError extends Error {
   override name = "OutboxError";
 }
 
+const NOT_OPEN =
+  "tx is not an open transaction: pass the transaction that writes your data, and await the call before that transaction ends";
+
 /** The call was made outside a transaction, where the message and your data could be committed separately. */
 export class NotInTransactionError extends OutboxError {
   override name = "NotInTransactionError";
-}
 
-/** The advice names no way to begin a transaction. A new one around the call alone would part the message from its data. */
-export function notInTransaction(): NotInTransactionError {
-  return new NotInTransactionError(
-    "tx is not an open transaction: pass the transaction that writes your data, and await the call before that transaction ends",
-  );
+  // The advice names no way to begin a transaction. A new one around the call alone would part the message from its data.
+  constructor(message = NOT_OPEN, options?: ErrorOptions) {
+    super(message, options);
+  }
 }
 
 /** The message breaks a limit, so trying again won't help. Roll the transaction back. */

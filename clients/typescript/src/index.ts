@@ -1,13 +1,6 @@
 export type { Adapter, Row } from "./adapter.js";
 export { type ReadOptions, type ReceivedMessage, readEvents, readMessage } from "./consumer/read.js";
-export {
-  MessageIdConflictError,
-  MessageRefusedError,
-  NotInTransactionError,
-  OutboxError,
-  SetupError,
-  UnreadableMessageError,
-} from "./errors.js";
+export * from "./errors.js";
 export type { Message, MessageOf } from "./message.js";
 export { messageIdFor } from "./message-id.js";
 export { Outbox, type OutboxOptions } from "./outbox.js";

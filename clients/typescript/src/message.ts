@@ -3,8 +3,7 @@
 import { types } from "node:util";
 import { MessageRefusedError } from "./errors.js";
 import { UUID } from "./message-id.js";
-import { bytesOf, isThenable, kindOf, toJson } from "./payload.js";
-import type { TraceContext } from "./trace.js";
+import { bytesOf, isThenable, kindOf, refuse, toJson } from "./payload.js";
 
 export interface Message<Type extends string = string, Payload = unknown> {
   /** The name of a destination in the relay's settings. */
@@ -52,9 +51,10 @@ export const FIELDS = new Set<string>([
   "tracestate",
 ] satisfies (keyof Message)[]);
 
+export type TraceContext = Pick<Message, "traceparent" | "tracestate">;
 export type Arguments = ReturnType<typeof toArguments>;
 
-/** The result has the keys that `outbox.enqueue_many` reads. `index` is the message's place in such a call. */
+/** The keys are those that `outbox.enqueue_many` reads, in the order of enqueue.sql. `index` is the message's place in such a call. */
 export function toArguments(message: Message, activeTrace: TraceContext | undefined, index?: number) {
   if (typeof message !== "object" || message === null || Array.isArray(message) || isThenable(message)) {
     const place = index === undefined ? "the message" : `messages[${index}]`;
@@ -89,10 +89,6 @@ function convert(message: Message, activeTrace: TraceContext | undefined) {
     tracestate: optional(text, "tracestate", trace?.tracestate),
     content_type: optional(text, "contentType", message.contentType),
   };
-}
-
-function refuse(field: string, problem: string): never {
-  throw new MessageRefusedError(`${field} ${problem}`, field);
 }
 
 function optional<T>(read: (field: string, value: unknown) => T, field: string, value: unknown): T | undefined {

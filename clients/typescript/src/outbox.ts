@@ -4,10 +4,10 @@ import type { ReceivedMessage } from "./consumer/read.js";
 import { type MessageOf, toArguments } from "./message.js";
 import { schemaName } from "./schema-name.js";
 import { type Source, wakeBody } from "./source.js";
-import { type MessageRef, Statements } from "./statements.js";
+import { cancel, enqueue, enqueueMany, type MessageRef, receive, reschedule } from "./statements.js";
 import { activeTrace } from "./trace.js";
 import { transact } from "./transaction/begin.js";
-import { call, type OpenTransaction } from "./transaction/call.js";
+import { call, type Run } from "./transaction/call.js";
 import { type Logger, Waker, warn } from "./waker.js";
 
 export interface OutboxOptions {
@@ -29,7 +29,6 @@ const OPTIONS: string[] = ["schema", "source", "wakeQueueUrl", "sqs", "logger"] 
 export class Outbox<Tx, Options = never, Events = unknown> {
   readonly adapter: Adapter<Tx, Options>;
   readonly schema: string;
-  readonly #statements: Statements;
   readonly #logger: Logger;
   #waker: Waker | undefined;
   /** Undefined if the source's name is invalid. */
@@ -46,7 +45,6 @@ export class Outbox<Tx, Options = never, Events = unknown> {
     if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
     this.adapter = adapter;
     this.schema = schemaName(options.schema);
-    this.#statements = new Statements(this.schema);
     this.#logger = logger;
     this.#waker = wakeQueueUrl ? Waker.shared(wakeQueueUrl, sqs, logger) : undefined;
     this.#wakeBody = source === "" ? "wake" : wakeBody(source);
@@ -81,43 +79,28 @@ export class Outbox<Tx, Options = never, Events = unknown> {
 
   /** Returns the row's id. If the destination already has this `messageId` and type, it adds nothing and returns the first id. */
   enqueue(tx: Tx, message: MessageOf<Events>): Promise<string> {
-    return this.#call(tx, async (open) => {
-      const id = await open.run(this.#statements.enqueue(toArguments(message, activeTrace())));
-      this.#wakeAfterCommit(open);
-      return id;
-    });
+    return this.#call(tx, async (run) => run(enqueue(toArguments(message, activeTrace()))));
   }
 
   /** Enqueues all messages or none, in one round trip. Returns their ids in the same order. */
   enqueueMany(tx: Tx, messages: Iterable<MessageOf<Events>>): Promise<string[]> {
-    return this.#call(tx, async (open) => {
+    return this.#call(tx, async (run) => {
       // Array.from would turn a single message or a Promise into an empty list.
       if (typeof messages?.[Symbol.iterator] !== "function") throw new TypeError("enqueueMany takes an array or iterable of messages");
       const trace = activeTrace();
       const all = Array.from(messages, (message, index) => toArguments(message, trace, index));
-      if (all.length === 0) return [];
-      const ids = await open.run(this.#statements.enqueueMany(all));
-      this.#wakeAfterCommit(open);
-      return ids.split(",");
+      return all.length === 0 ? [] : (await run(enqueueMany(all))).split(",");
     });
   }
 
   /** Deletes a message, unless a relay has already claimed it. */
   cancel(tx: Tx, message: MessageRef): Promise<"cancelled" | "too_late" | "not_found"> {
-    return this.#call(tx, async (open) => {
-      const outcome = (await open.run(this.#statements.cancel(message))) as "cancelled" | "too_late" | "not_found";
-      if (outcome === "cancelled") this.#wakeAfterCommit(open); // The rest of its group may be due now.
-      return outcome;
-    });
+    return this.#call(tx, async (run) => run(cancel(message)));
   }
 
   /** Changes a message's `availableAt`, unless a relay has already claimed it. */
   reschedule(tx: Tx, message: MessageRef, availableAt: Date): Promise<"rescheduled" | "too_late" | "not_found"> {
-    return this.#call(tx, async (open) => {
-      const outcome = (await open.run(this.#statements.reschedule(message, availableAt))) as "rescheduled" | "too_late" | "not_found";
-      if (outcome === "rescheduled") this.#wakeAfterCommit(open);
-      return outcome;
-    });
+    return this.#call(tx, async (run) => run(reschedule(message, availableAt)));
   }
 
   /**
@@ -125,15 +108,15 @@ export class Outbox<Tx, Options = never, Events = unknown> {
    * Pass what `readMessage` returned, or its `inboxId`.
    */
   receive(tx: Tx, consumer: string, message: Pick<ReceivedMessage, "inboxId"> | string): Promise<boolean> {
-    return this.#call(tx, async (open) => {
-      const messageId = typeof message === "string" ? message : message?.inboxId;
-      return (await open.run(this.#statements.receive(consumer, messageId))) === "true";
-    });
+    const messageId = typeof message === "string" ? message : message?.inboxId;
+    return this.#call(tx, async (run) => (await run(receive(consumer, messageId))) === "true");
   }
 
   /** Wakes the relay after a commit that `transaction` didn't make. Returns at once, and never throws. */
   wake(): void {
     this.#waker?.wake(this.#wakeBody);
+    // Vercel freezes the process after the response, unless it is told what to wait for.
+    if (this.#waker) Reflect.get(globalThis, Symbol.for("@vercel/request-context"))?.get?.()?.waitUntil?.(this.flush());
   }
 
   /** Waits for the pending wakes of all sources, and never rejects. Call it before `process.exit()`. A normal exit waits by itself. */
@@ -146,22 +129,15 @@ export class Outbox<Tx, Options = never, Events = unknown> {
   flushAfter<Args extends unknown[], T = void>(handler: (...args: Args) => void | Promise<T>): (...args: Args) => Promise<Awaited<T>>;
   flushAfter<Args extends unknown[], T>(handler: (...args: Args) => T): (...args: Args) => Promise<Awaited<T>>;
   flushAfter<Args extends unknown[], T>(handler: (...args: Args) => T): (...args: Args) => Promise<Awaited<T>> {
-    return async (...args): Promise<Awaited<T>> => {
-      try {
-        return await handler(...args);
-      } finally {
-        await this.flush();
-      }
-    };
+    const run = async (args: Args): Promise<Awaited<T>> => await handler(...args);
+    return (...args) => run(args).finally(() => this.flush());
   }
 
-  #call<T>(tx: Tx, body: (open: OpenTransaction) => Promise<T>): Promise<T> {
-    return call(this.adapter, this.schema, tx, body);
-  }
-
-  #wakeAfterCommit(open: OpenTransaction): void {
-    if (!this.#waker || open.afterCommit(this.#wake) || this.#warned.ofLostWake) return;
-    this.#warned.ofLostWake = true;
-    warn(this.#logger, "can't see the commit of a transaction that you or your framework began: call outbox.wake() after that commit");
+  #call<T>(tx: Tx, body: (run: Run) => Promise<T>): Promise<T> {
+    return call(this.adapter, this.schema, tx, body, (afterCommit) => {
+      if (!this.#waker || afterCommit(this.#wake) || this.#warned.ofLostWake) return;
+      this.#warned.ofLostWake = true;
+      warn(this.#logger, "can't see the commit of a transaction that you or your framework began: call outbox.wake() after that commit");
+    });
   }
 }

@@ -14,20 +14,21 @@ export function toJson(payload: unknown): string {
   const json = JSON.stringify(payload, function (this: Record<string, unknown>, key, value: unknown) {
     if (typeof value === "bigint") return String(value);
     if (typeof value === "number" ? !Number.isFinite(value) : value === null && types.isDate(this[key])) {
-      refuse("must not be or contain NaN, Infinity or an invalid Date, which would arrive as null");
+      refuse("payload", "must not be or contain NaN, Infinity or an invalid Date, which would arrive as null");
     }
-    if (isThenable(value) || isThenable(this[key])) refuse("is or contains a promise: add the missing await");
+    if (isThenable(value) || isThenable(this[key])) refuse("payload", "is or contains a promise: add the missing await");
     if (typeof value !== "object" || value === null) return value;
 
     while (parents.length > 0 && parents.at(-1) !== this) parents.pop();
-    if (parents.includes(value)) refuse("can't be turned into JSON, because it is circular");
+    if (parents.includes(value)) refuse("payload", "can't be turned into JSON, because it is circular");
     parents.push(value);
     if (hidesContents(value)) {
-      refuse(`would lose the contents of a value of type ${value.constructor?.name}: convert it to a plain object, an array or a string`);
+      const advice = "convert it to a plain object, an array or a string";
+      refuse("payload", `would lose the contents of a value of type ${value.constructor?.name}: ${advice}`);
     }
     return value;
   });
-  return json ?? refuse("can't be turned into JSON: it is a function or a symbol, or its toJSON returns nothing");
+  return json ?? refuse("payload", "can't be turned into JSON: it is a function or a symbol, or its toJSON returns nothing");
 }
 
 /** The queries of Prisma and other libraries are not real Promises. */
@@ -59,6 +60,6 @@ function showsOtherContents(object: object): boolean {
   return showsOtherContents(prototype);
 }
 
-function refuse(problem: string): never {
-  throw new MessageRefusedError(`payload ${problem}`, "payload");
+export function refuse(field: string, problem: string): never {
+  throw new MessageRefusedError(`${field} ${problem}`, field);
 }

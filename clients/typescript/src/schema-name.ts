@@ -5,9 +5,8 @@ export function schemaName(given?: string): string {
   const name = given ?? (process.env.OUTBOX_SCHEMA || "outbox");
   // The name also stands in literals and comments of the schema's SQL, where quoting does not help.
   if (name === "" || Buffer.byteLength(name) > 63 || /['\p{Cc}]/u.test(name)) {
-    throw new TypeError(
-      `schema name ${JSON.stringify(name)} is not allowed; allowed: 1 to 63 bytes without a single quote or control character`,
-    );
+    const allowed = "1 to 63 bytes without a single quote or control character";
+    throw new TypeError(`schema name ${JSON.stringify(name)} is not allowed; allowed: ${allowed}`);
   }
   return name;
 }

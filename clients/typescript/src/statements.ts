@@ -2,7 +2,6 @@
 
 import { STATEMENTS } from "./generated/statements.js";
 import { type Arguments, text, time, uuid } from "./message.js";
-import { render } from "./schema-name.js";
 
 /** The id that `enqueue` returned, or the message's destination and `messageId`. */
 export type MessageRef = string | bigint | { destination: string; messageId: string };
@@ -12,59 +11,34 @@ export interface Statement {
   values: (string | null)[];
   /** Any other result is an error. */
   expected: RegExp;
+  /** After such a result, a message may be due. */
+  needsWake?: RegExp;
 }
 
-export class Statements {
-  readonly #sql: typeof STATEMENTS;
+export function enqueue({ payload_base64, ...message }: Arguments): Statement {
+  const all = { ...message, payload: message.payload ?? payload_base64, headers: message.headers && JSON.stringify(message.headers) };
+  const values = Object.values(all).map((value) => value ?? null);
+  return { sql: payload_base64 === undefined ? STATEMENTS.enqueue : STATEMENTS.enqueue_bytes, values, expected: /^\d+$/, needsWake: /\d/ };
+}
 
-  constructor(schema: string) {
-    const rendered = Object.entries(STATEMENTS).map(([name, sql]) => [name, render(sql, schema)]);
-    this.#sql = Object.fromEntries(rendered);
-  }
+export function enqueueMany(messages: Arguments[]): Statement {
+  return { sql: STATEMENTS.enqueue_many, values: [JSON.stringify(messages)], expected: /^[\d,]+$/, needsWake: /\d/ };
+}
 
-  enqueue(message: Arguments): Statement {
-    return {
-      sql: message.payload === undefined ? this.#sql.enqueue_bytes : this.#sql.enqueue,
-      values: [
-        message.destination,
-        message.message_type,
-        message.payload ?? message.payload_base64,
-        message.message_group,
-        message.message_id,
-        message.headers && JSON.stringify(message.headers),
-        message.available_at,
-        message.correlation_id,
-        message.traceparent,
-        message.tracestate,
-        message.content_type,
-      ].map((value) => value ?? null),
-      expected: /^\d+$/,
-    };
-  }
+/** The rest of a cancelled message's group may be due now. */
+export function cancel(message: MessageRef): Statement {
+  const sql = typeof message === "object" ? STATEMENTS.cancel : STATEMENTS.cancel_by_id;
+  return { sql, values: identify(message), expected: /^(cancelled|too_late|not_found)$/, needsWake: /cancelled/ };
+}
 
-  enqueueMany(messages: Arguments[]): Statement {
-    return { sql: this.#sql.enqueue_many, values: [JSON.stringify(messages)], expected: /^[\d,]+$/ };
-  }
+export function reschedule(message: MessageRef, availableAt: Date): Statement {
+  const sql = typeof message === "object" ? STATEMENTS.reschedule : STATEMENTS.reschedule_by_id;
+  const values = [...identify(message), time("availableAt", availableAt)];
+  return { sql, values, expected: /^(rescheduled|too_late|not_found)$/, needsWake: /rescheduled/ };
+}
 
-  cancel(message: MessageRef): Statement {
-    return {
-      sql: typeof message === "object" ? this.#sql.cancel : this.#sql.cancel_by_id,
-      values: identify(message),
-      expected: /^(cancelled|too_late|not_found)$/,
-    };
-  }
-
-  reschedule(message: MessageRef, availableAt: Date): Statement {
-    return {
-      sql: typeof message === "object" ? this.#sql.reschedule : this.#sql.reschedule_by_id,
-      values: [...identify(message), time("availableAt", availableAt)],
-      expected: /^(rescheduled|too_late|not_found)$/,
-    };
-  }
-
-  receive(consumer: string, messageId: string): Statement {
-    return { sql: this.#sql.receive, values: [text("consumer", consumer), uuid("messageId", messageId)], expected: /^(true|false)$/ };
-  }
+export function receive(consumer: string, messageId: string): Statement {
+  return { sql: STATEMENTS.receive, values: [text("consumer", consumer), uuid("messageId", messageId)], expected: /^(true|false)$/ };
 }
 
 function identify(message: MessageRef): string[] {

@@ -2,7 +2,7 @@
 
 const { setTimeout, clearTimeout } = globalThis;
 /** A longer timer would fire at once. */
-const LONGEST_MS = 2 ** 31 - 1;
+export const LONGEST_MS = 2 ** 31 - 1;
 
 /** Aborts after this time. Fake timers leave `AbortSignal.timeout` alone. It doesn't keep the process alive. */
 export function deadline(ms: number): AbortSignal {
@@ -17,7 +17,7 @@ export function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
     onAbort = () => reject(signal.reason);
     signal.addEventListener("abort", onAbort);
     if (signal.aborted) onAbort();
-    work.then(resolve, reject);
+    Promise.resolve(work).then(resolve, reject);
   }).finally(() => {
     clearTimeout(keepAlive);
     signal.removeEventListener("abort", onAbort);

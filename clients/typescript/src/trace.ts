@@ -3,21 +3,13 @@
 // Every copy of @opentelemetry/api 1.x shares its state under these two symbols. So this also works in a bundle, and when a
 // Lambda layer brings the SDK.
 
+import type { TraceContext } from "./message.js";
+
 const API = Symbol.for("opentelemetry.js.api.1");
 const SPAN = Symbol.for("OpenTelemetry Context Key SPAN");
 
-interface Span {
-  spanContext(): { traceId: string; spanId: string; traceFlags: number; traceState?: { serialize(): string } };
-}
-
-interface Api {
-  context?: { active(): { getValue(key: symbol): Span | undefined } };
-}
-
-export interface TraceContext {
-  traceparent: string;
-  tracestate: string | undefined;
-}
+type Span = { spanContext(): { traceId: string; spanId: string; traceFlags: number; traceState?: { serialize(): string } } };
+type Api = { context?: { active(): { getValue(key: symbol): Span | undefined } } };
 
 /** The W3C trace context of the active span, if there is one. */
 export function activeTrace(): TraceContext | undefined {

@@ -1,9 +1,8 @@
 // Sends wakes in the background. After a failure, the relay's timer sends the messages instead.
 
 import type { AwsClient } from "./aws-client.js";
-import { loadSqs } from "./aws-sdk.js";
 import { SetupError } from "./errors.js";
-import { regionOf } from "./region.js";
+import { loadSqs } from "./optional.js";
 import { deadline, until } from "./timer.js";
 
 /** At most twenty rounds a second, unless a caller waits for them. */
@@ -14,7 +13,7 @@ const MAX_BATCH = 10;
 /** How many requests a round has open at once. */
 const MAX_REQUESTS = 8;
 
-type Send = (bodies: string[], abortSignal: AbortSignal) => Promise<unknown>;
+type Send = (bodies: string[]) => Promise<void>;
 
 export interface Logger {
   warn(message: string): void;
@@ -63,7 +62,9 @@ export class Waker {
   /** Returns at once. Calls during a round share one more after it. The body is undefined if the source's name is invalid. */
   wake(body: string | undefined): void {
     if (body === undefined) {
-      this.#warnOfInvalidName();
+      // The name is left out, because it could be any text.
+      if (!this.#hasWarnedOfName) warn(this.#logger, "could not wake the relay: a source's name has 1 to 63 letters, digits, - and _");
+      this.#hasWarnedOfName = true;
       return;
     }
     if (this.#pending.size === 0) {
@@ -89,7 +90,7 @@ export class Waker {
     const send = await this.#send;
     // Each loop ends at its first failure. So an outage ends the round early, and doesn't delay the process's exit for long.
     const sendBatches = async () => {
-      while (bodies.length > 0) await sendInTime(send, bodies.splice(0, MAX_BATCH));
+      while (bodies.length > 0) await send(bodies.splice(0, MAX_BATCH));
     };
     for (const result of await Promise.allSettled(Array.from({ length: MAX_REQUESTS }, sendBatches))) {
       if (result.status === "rejected") throw result.reason;
@@ -102,13 +103,6 @@ export class Waker {
     if (this.#isFailing) return;
     this.#isFailing = true;
     warn(this.#logger, `could not wake the relay: ${causeOf(error)}`);
-  }
-
-  /** Warns once, and without the name, which could be any text. */
-  #warnOfInvalidName(): void {
-    if (this.#hasWarnedOfName) return;
-    this.#hasWarnedOfName = true;
-    warn(this.#logger, "could not wake the relay: a source's name has 1 to 63 letters, digits, - and _");
   }
 }
 
@@ -127,14 +121,16 @@ async function connect(queueUrl: string, given: AwsClient | undefined): Promise<
   const region = regionOf(queueUrl);
   // By default the SDK prefers the queue's host to AWS_ENDPOINT_URL, and warns on every call where they differ.
   const sqs: AwsClient = given ?? new sdk.SQSClient({ maxAttempts: 2, useQueueUrlAsEndpoint: false, ...(region && { region }) });
-  return async (bodies, abortSignal) => {
+  return async (bodies) => {
     const entries = bodies.map((body, index) => ({ Id: String(index), MessageBody: body }));
     const command =
       bodies.length === 1
         ? new sdk.SendMessageCommand({ QueueUrl: queueUrl, MessageBody: bodies[0] })
         : new sdk.SendMessageBatchCommand({ QueueUrl: queueUrl, Entries: entries });
     try {
-      const reply = (await sqs.send(command, { abortSignal })) as { Failed?: { Code?: string }[] } | undefined;
+      // The SDK ignores the signal while it looks for credentials.
+      const abortSignal = deadline(TIMEOUT_MS);
+      const reply = (await until(abortSignal, sqs.send(command, { abortSignal }))) as { Failed?: { Code?: string }[] } | undefined;
       if (reply?.Failed?.[0]) throw new Error(reply.Failed[0].Code);
     } catch (error) {
       if ((error as Error | undefined)?.name !== "QueueDoesNotExist") throw error;
@@ -143,13 +139,10 @@ async function connect(queueUrl: string, given: AwsClient | undefined): Promise<
   };
 }
 
-/** Rejects at the timeout even if the SDK ignores the signal, as it does while it looks for credentials. */
-async function sendInTime(send: Send, bodies: string[]): Promise<void> {
-  const request = new AbortController();
-  try {
-    await until(deadline(TIMEOUT_MS), send(bodies, request.signal));
-  } catch (error) {
-    request.abort();
-    throw error;
-  }
+/** The AWS region in a queue's URL, if it names one. The rules are those of shared/outbox/src/target.rs. */
+function regionOf(queueUrl: string): string | undefined {
+  const host = new URL(queueUrl).hostname;
+  if (host === "queue.amazonaws.com") return "us-east-1";
+  const found = /^(?:vpce-[^.]+\.)?sqs(?:-fips)?\.([^.]+)/.exec(host) ?? /^([^.]+)\.queue\./.exec(host);
+  return found?.[1]?.includes("-") ? found[1] : undefined;
 }

@@ -22,7 +22,7 @@ import { createOutbox as forTypeorm } from "outbox-relay-client/typeorm";
 import pg from "pg";
 import postgres from "postgres";
 import postgres3 from "postgres-3";
-import { DataSource, EntitySchema } from "typeorm";
+import { DataSource, EntitySchema, Repository } from "typeorm";
 import { PrismaClient } from "./generated/client.js";
 import { messageOf } from "./support/cases.js";
 import { createDatabase } from "./support/database.js";
@@ -190,14 +190,13 @@ test("an own adapter's unexpected result rolls back, even if the error is caught
 test("Drizzle: a statement that fails just before the COMMIT doesn't look like a commit", async () => {
   let failLate = () => {};
   const logQuery = (sql: string) => sql === "commit" && failLate();
-  database.owner.once("acquire", (client) => {
-    failLate = () => void client.query("SELECT 1 / 0").catch(() => {});
-  });
   const outbox = forDrizzle(drizzleOnPg(database.owner, { logger: { logQuery } }));
-  await assert.rejects(
-    outbox.transaction((tx) => outbox.enqueue(tx, messageOf())),
-    /rolled back/,
-  );
+  const failing = outbox.transaction((tx) => {
+    // Drizzle's own methods would reach the connection only after the COMMIT.
+    failLate = () => void (Reflect.get(tx, "session").client as pg.Client).query("SELECT 1 / 0").catch(() => {});
+    return outbox.enqueue(tx, messageOf());
+  });
+  await assert.rejects(failing, /rolled back/);
 });
 
 test("Drizzle: a commit resolves although the pool is closing", async () => {
@@ -294,4 +293,53 @@ test("pg: a method that is replaced on tx doesn't reach the connection's next us
     tx.query = tx.query.bind(tx);
   });
   assert.equal((await pool.query("SELECT")).rowCount, 1);
+});
+
+test("TypeORM: a repository's entity keeps its identity", async (t) => {
+  class Note {
+    text = randomUUID();
+  }
+  const schema = new EntitySchema({ name: "Note", target: Note, tableName: "note", columns: { text: { type: "text", primary: true } } });
+  const source = await new DataSource({ type: "postgres", url: database.ownerUrl, entities: [schema] }).initialize();
+  t.after(() => source.destroy());
+  const notes = [new Note(), new Note(), new Note()] as const;
+  await forTypeorm(source).transaction(async (tx) => {
+    const plain = tx.getRepository(Note);
+    assert.equal(plain.target, Note);
+    await new Repository(plain.target, plain.manager, plain.queryRunner).save(notes[0]);
+    await tx.withRepository(plain).save(notes[1]);
+    await plain.createQueryBuilder().insert().into(plain.target).values(notes[2]).execute();
+  });
+  for (const { text } of notes) assert(await hasNote(text));
+});
+
+test("a call is refused after a ROLLBACK that bypasses tx", async (t) => {
+  const client = new pg.Client(database.ownerUrl);
+  await client.connect();
+  const knex = createKnex({ client: "pg", connection: database.ownerUrl });
+  const source = await new DataSource({ type: "postgres", url: database.ownerUrl }).initialize();
+  t.after(() => Promise.all([client.end(), knex.destroy(), source.destroy()]));
+  async function isRefused<Tx, Options>(outbox: Outbox<Tx, Options>, rollBack: (tx: Tx) => unknown) {
+    const late = async (tx: Tx) => {
+      await rollBack(tx);
+      await outbox.enqueue(tx, messageOf({ messageType: "bypassed" }));
+    };
+    await assert.rejects(outbox.transaction(late), NotInTransactionError);
+  }
+  await isRefused(forPg(client), () => client.query("ROLLBACK"));
+  await isRefused(forDrizzle(drizzleOnPg(client)), () => client.query("ROLLBACK"));
+  await isRefused(forKnex(knex), (trx) => knex.raw("ROLLBACK").transacting(trx));
+  await isRefused(forTypeorm(source), (tx) => tx.queryRunner?.query("ROLLBACK"));
+  await assertNotEnqueued(forPg(database.owner), { messageType: "bypassed" });
+});
+
+test("Drizzle: after a rollback, not even a read reaches the connection's next user", async () => {
+  const outbox = forDrizzle(drizzleOnPg(database.owner));
+  let read = () => {};
+  const failing = outbox.transaction((tx) => {
+    read = () => tx.select();
+    return Promise.reject(new Error("declined"));
+  });
+  await assert.rejects(failing, /declined/);
+  assert.throws(read, NotInTransactionError);
 });

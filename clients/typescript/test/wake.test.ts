@@ -118,6 +118,18 @@ test("a handler returns only after its wake, even if it throws", async () => {
   assert.equal(sent, 2);
 });
 
+test("on Vercel, the request waits for its wake", async (t) => {
+  const waits: Promise<unknown>[] = [];
+  const context = Symbol.for("@vercel/request-context");
+  Reflect.set(globalThis, context, { get: () => ({ waitUntil: (task: Promise<unknown>) => waits.push(task) }) });
+  t.after(() => Reflect.deleteProperty(globalThis, context));
+  const send = t.mock.fn(async () => {});
+  const outbox = createOutbox(database.owner, { wakeQueueUrl: "http://127.0.0.1/unused", sqs: { send } });
+  await outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+  await Promise.all(waits);
+  assert.deepEqual([waits.length, send.mock.callCount()], [1, 1]);
+});
+
 test("a missing queue is logged once and fails nobody, even with a broken logger", async () => {
   const warnings: string[] = [];
   const warn = (warning: string) => {

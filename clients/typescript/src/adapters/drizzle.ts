@@ -2,7 +2,7 @@ import { type SQLWrapper, sql } from "drizzle-orm";
 import type { Row } from "../adapter.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import type { Library } from "../transaction/traits.js";
-import { splitAtParameters } from "./parameters.js";
+import { splitAtParameters, statusOf } from "./shared.js";
 
 interface DrizzleTransaction {
   execute(query: SQLWrapper): PromiseLike<unknown>;
@@ -22,18 +22,23 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
 ): Outbox<Tx, Config> {
   const driver = (db as { $client?: object } | undefined)?.$client ?? {};
   const isPgClient = "escapeLiteral" in driver;
-  const isPgPool = "totalCount" in driver;
   const adapter: Library<Tx, Config> = {
     db,
     transaction: (work, config) => db.transaction(work, config),
     inTransaction: (tx) => typeof tx.rollback === "function",
     query,
     traits: {
-      roles: { savepoint: ["transaction"], builder: ["execute", "insert", "update", "delete"], part: ["with"] },
-      queuesStatements: isPgClient || isPgPool,
+      roles: {
+        savepoint: ["transaction"],
+        builder: ["execute", "insert", "update", "delete", "refreshMaterializedView"],
+        part: ["with"],
+        read: ["select", "selectDistinct", "selectDistinctOn", "query", "$count"],
+      },
+      queuesStatements: isPgClient || "totalCount" in driver,
       hasObjectPerTransaction: true,
-      hidesRollback: true,
       onlyConnection: isPgClient ? driver : undefined,
+      // The transaction has no connection of its own with a single client, or with a pool that Drizzle takes for one.
+      mayRunElsewhere: (tx) => (tx as { session?: { client?: object } }).session?.client === driver && statusOf(driver) !== "T",
     },
   };
   return new Outbox(adapter, options);

@@ -1,7 +1,8 @@
 import type { Knex } from "knex";
 import { Outbox, type OutboxOptions } from "../outbox.js";
+import { innermost } from "../transaction/lookup.js";
 import type { Library } from "../transaction/traits.js";
-import { splitAtParameters } from "./parameters.js";
+import { splitAtParameters } from "./shared.js";
 
 /** The outbox for knex. A transaction's options are those of `knex.transaction`. */
 export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.Transaction, Knex.TransactionConfig> {
@@ -24,7 +25,10 @@ export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.T
       },
       queuesStatements: true,
       hasObjectPerTransaction: true,
-      hidesRollback: true,
+      watch(trx, scope) {
+        if (scope.transaction.begunBy === "application") return; // Its listeners would pile up.
+        trx.on("query", ({ sql }) => scope.transaction.observe(sql)).on("query-error", (error) => innermost(scope).noteError(error));
+      },
     },
   };
   return new Outbox(adapter, options);

@@ -3,6 +3,7 @@ import { Outbox, type OutboxOptions } from "../outbox.js";
 import type { Library } from "../transaction/traits.js";
 
 const TEXT_OID = 25;
+const STREAMS = ["cursor", "forEach", "readable", "writable"];
 
 /** The outbox for postgres.js. A transaction's options are those of `sql.begin`, such as `"isolation level serializable"`. */
 export function createOutbox<Types extends Record<string, unknown>>(
@@ -20,10 +21,9 @@ export function createOutbox<Types extends Record<string, unknown>>(
       return tx.unsafe(statement, typed as never[], { prepare: true }).execute();
     },
     traits: {
-      roles: { savepoint: ["savepoint", "begin"], rollback: ["rollback"], builder: ["()", "unsafe", "file"] },
+      roles: { savepoint: ["savepoint", "begin"], rollback: ["rollback"], builder: ["()", "unsafe", "file"], read: STREAMS },
       queuesStatements: false, // Once the transaction has ended, a queued statement may never get its answer.
       hasObjectPerTransaction: true,
-      hidesRollback: true,
     },
   };
   return new Outbox(adapter, options);

@@ -10,7 +10,6 @@ export function typeormTransactional(source: DataSource): Framework<EntityManage
   if (connectionName === undefined || !followsContext) return undefined;
   return {
     current: source.manager,
-    conflict: "outbox.transaction would commit separately from the open transaction: call outbox.enqueue(dataSource.manager, ...) alone",
     async transaction(work, { isolationLevel } = {}) {
       const { runInTransaction } = await load();
       const options = { connectionName, isolationLevel: isolationLevel as IsolationLevel };

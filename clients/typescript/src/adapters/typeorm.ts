@@ -1,5 +1,7 @@
 import type { DataSource, EntityManager, EntitySubscriberInterface, QueryRunner } from "typeorm";
 import { Outbox, type OutboxOptions } from "../outbox.js";
+import { innermost } from "../transaction/lookup.js";
+import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
 import { typeormTransactional } from "./typeorm-transactional.js";
 
@@ -33,34 +35,45 @@ export function createOutbox(db: DataSource | EntityManager, options?: OutboxOpt
         part: ["getRepository", "getTreeRepository", "withRepository"],
       },
       queuesStatements: true,
-      hidesRollback: true,
-      rollsBackIfSavepointFails: true,
       onlyConnection: runner,
-      afterCommit,
+      watch: (manager, scope) => Object.assign(listen(manager), { scope }),
+      afterCommit: (manager, callback) => listen(manager).onCommit.add(callback),
       framework: () => (runner ? undefined : typeormTransactional("connection" in db ? db.connection : db)),
     },
   };
   return new Outbox(adapter, options);
 }
 
-const callbacks = new WeakMap<QueryRunner, Set<() => void>>();
+const listeners = new WeakMap<QueryRunner, { onCommit: Set<() => void>; scope?: Scope }>();
 
 // TypeORM reports the end of a savepoint with the same events. The transaction is then still active.
 const subscriber: EntitySubscriberInterface = {
+  beforeQuery: ({ queryRunner, query }) => listeners.get(queryRunner)?.scope?.transaction.observe(query),
+  afterQuery({ queryRunner, query, error }) {
+    const scope = listeners.get(queryRunner)?.scope;
+    if (!scope || !error) return;
+    innermost(scope).noteError(error);
+    // TypeORM now rolls back the level above. Later statements would commit by themselves.
+    if (query.startsWith("SAVEPOINT typeorm_")) scope.abort(error);
+    // TypeORM still counts this savepoint. It would roll back to it again at the end, and leave the transaction open.
+    if (query.startsWith("ROLLBACK TO SAVEPOINT typeorm_")) (queryRunner as QueryRunner & { transactionDepth: number }).transactionDepth--;
+  },
   afterTransactionCommit({ queryRunner }) {
     if (queryRunner.isTransactionActive) return;
-    for (const callback of callbacks.get(queryRunner) ?? []) callback();
-    callbacks.delete(queryRunner);
+    for (const callback of listeners.get(queryRunner)?.onCommit ?? []) callback();
+    listeners.delete(queryRunner);
   },
   afterTransactionRollback({ queryRunner }) {
-    if (!queryRunner.isTransactionActive) callbacks.delete(queryRunner);
+    if (!queryRunner.isTransactionActive) listeners.delete(queryRunner);
   },
 };
 
-function afterCommit({ queryRunner }: EntityManager, callback: () => void): void {
-  if (!queryRunner) return;
+function listen(manager: EntityManager): { onCommit: Set<() => void> } {
+  const runner = manager.queryRunner as QueryRunner;
   // Not in createOutbox, because `initialize` replaces the list.
-  const { subscribers } = queryRunner.connection;
+  const { subscribers } = runner.connection;
   if (!subscribers.includes(subscriber)) subscribers.push(subscriber);
-  callbacks.set(queryRunner, (callbacks.get(queryRunner) ?? new Set()).add(callback));
+  const ofRunner = listeners.get(runner) ?? { onCommit: new Set() };
+  listeners.set(runner, ofRunner);
+  return ofRunner;
 }

@@ -2,8 +2,8 @@
 
 import { isUtf8 } from "node:buffer";
 import type { AwsClient } from "../aws-client.js";
-import { loadS3 } from "../aws-sdk.js";
 import { UnreadableMessageError } from "../errors.js";
+import { loadS3 } from "../optional.js";
 import { asObject, asString, parse } from "./json.js";
 
 let defaultClient: AwsClient | undefined;

@@ -1,17 +1,10 @@
 import { OLDEST_VERSION, SCHEMA_VERSION, SCRIPTS } from "../generated/schema.js";
 
-export interface Migration {
-  /** The schema version after it. */
-  version: number;
-  name: string;
-  sql: string;
-}
-
-export function upgradesAfter(version: number): Migration[] {
+/** The `version` of each is the schema's version after it. */
+export function upgradesAfter(version: number): typeof SCRIPTS.upgrades {
   if (!Number.isInteger(version) || version < OLDEST_VERSION || version > SCHEMA_VERSION) {
-    throw new RangeError(
-      `this package upgrades from schema versions ${OLDEST_VERSION} to ${SCHEMA_VERSION}; for an older one, use outbox migrate`,
-    );
+    const range = `${OLDEST_VERSION} to ${SCHEMA_VERSION}`;
+    throw new RangeError(`this package upgrades from schema versions ${range}; for an older one, use outbox migrate`);
   }
   return SCRIPTS.upgrades.filter((upgrade) => upgrade.version > version);
 }

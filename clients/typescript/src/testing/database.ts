@@ -1,7 +1,8 @@
 // Reads and resets a test's outbox.
 
+import { parse } from "../consumer/json.js";
 import { translate } from "../database-errors.js";
-import { notInTransaction, SetupError } from "../errors.js";
+import { NotInTransactionError, SetupError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import type { PayloadIn, TypeIn } from "../message.js";
 import type { Outbox } from "../outbox.js";
@@ -33,7 +34,8 @@ export async function enqueued<Tx, Options, Events = unknown, Type extends TypeI
   if (!mayRead && !(open && (scopeOf(open) || outbox.adapter.inTransaction(open)))) {
     throw new SetupError("this login can't read committed messages: test as the schema's owner, or pass the open transaction");
   }
-  const stored: StoredMessage[] = JSON.parse(await run(outbox, mayRead ? STATEMENTS.enqueued : STATEMENTS.enqueued_in_transaction, open));
+  const rows = mayRead ? "outbox.message" : "outbox.enqueued_in_transaction()";
+  const stored: StoredMessage[] = JSON.parse(await run(outbox, STATEMENTS.enqueued.replace(":rows", rows), open));
   return stored.map(decode).filter(matches) as EnqueuedMessage<AsJson<PayloadIn<Events, Type>>>[];
 }
 
@@ -41,7 +43,7 @@ export async function enqueued<Tx, Options, Events = unknown, Type extends TypeI
 function transactionAround<Tx>(library: Library<Tx>): Tx | undefined {
   const ofFramework = library.traits?.framework?.()?.current;
   if (ofFramework && library.inTransaction(ofFramework)) return ofFramework;
-  const scope = scopesAround().findLast(({ transaction }) => transaction.db === library.db);
+  const scope = scopesAround().findLast(({ transaction }) => transaction.library.db === library.db);
   return scope?.live?.tx as Tx | undefined;
 }
 
@@ -72,7 +74,7 @@ export async function withRollback<Tx, Options, Events = unknown>(
 /** Runs a statement in the given transaction or else in a new one. */
 async function run<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Options, Events>, sql: string, tx: Tx | undefined): Promise<string> {
   // After the end of its transaction, a producer's login would see no messages at all.
-  if (tx && scopeOf(tx) && !scopeOf(tx)?.live) throw notInTransaction();
+  if (tx && scopeOf(tx) && !scopeOf(tx)?.live) throw new NotInTransactionError();
   const query = (open: Tx) => queryText(outbox.adapter, open, render(sql, outbox.schema));
   try {
     return await (tx ? query(tx) : outbox.transaction(query));
@@ -90,13 +92,6 @@ function decode(stored: StoredMessage): EnqueuedMessage {
   const isBase64 = stored.headers.content_transfer_encoding === "base64";
   const body = Buffer.from(stored.payload, isBase64 ? "base64" : "utf8");
   const availableAt = stored.availableAt === null ? null : new Date(stored.availableAt);
-  return { ...stored, payload: isBase64 ? body : parsed(stored.payload), body, availableAt };
-}
-
-function parsed(payload: string): unknown {
-  try {
-    return JSON.parse(payload);
-  } catch {
-    return payload;
-  }
+  const parsed = isBase64 ? body : parse(stored.payload);
+  return { ...stored, payload: parsed === undefined ? stored.payload : parsed, body, availableAt };
 }

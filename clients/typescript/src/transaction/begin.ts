@@ -1,35 +1,33 @@
 // Runs a transaction of the package, and resolves only if Postgres has committed it.
 
-import { sqlState } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 import { confirmCanCommit, confirmCommitted } from "./confirm.js";
 import { enter } from "./handle.js";
 import { register, scopeOf, scopesAround } from "./lookup.js";
 import { inSavepoint, join } from "./savepoint.js";
-import { Scope, Transaction } from "./scope.js";
-import type { Library } from "./traits.js";
+import { type BegunBy, Scope, Transaction } from "./scope.js";
+import type { Library, Work } from "./traits.js";
 
 /** The single connections on which a transaction of ours is beginning, open or ending. */
 const busy = new WeakSet<object>();
 
-export async function transact<Tx, Options, T>(
-  library: Library<Tx, Options>,
-  begunBy: "package" | "test",
-  work: (tx: Tx) => Promise<T>,
-  options?: Options,
-): Promise<T> {
+export async function transact<Tx, Options, T>(library: Library<Tx, Options>, begunBy: BegunBy, work: Work<Tx, T>, options?: Options) {
   const client = library.db as Tx;
   const connection = library.traits?.onlyConnection;
 
   const scope = scopeOf(client);
-  const isTaken = scope ? scope.transaction.db === client && scope.transaction.begunBy === "package" : connection && busy.has(connection);
+  const open = scope?.transaction;
+  const isTaken = open ? open.library.db === client && open.begunBy === "package" : connection && busy.has(connection);
   if (isTaken) throw new OutboxError("a single connection runs one transaction at a time: pass a Pool, or a client that has one");
   if (scope) return inSavepoint(library, scope, work);
   if (library.inTransaction(client)) return join(library, client, work);
 
   // If the framework knew a test's transaction, code that lacks its own would pass.
   const framework = begunBy === "test" ? undefined : library.traits?.framework?.();
-  if (framework && library.inTransaction(framework.current)) throw new OutboxError(framework.conflict);
+  if (framework && library.inTransaction(framework.current)) {
+    const advice = "call outbox.enqueue(dataSource.manager, ...) alone";
+    throw new OutboxError(`outbox.transaction would commit separately from the open transaction: ${advice}`);
+  }
 
   if (connection) busy.add(connection);
   try {
@@ -39,46 +37,28 @@ export async function transact<Tx, Options, T>(
   }
 }
 
-async function commit<Tx, T>(
-  library: Library<Tx>,
-  begunBy: "package" | "test",
-  work: (tx: Tx) => Promise<T>,
-  begin: (body: (tx: Tx) => Promise<T>) => Promise<T>,
-): Promise<T> {
+async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<Tx, T>, begin: (body: Work<Tx, T>) => Promise<T>) {
   const around = scopesAround();
   let scope: Scope | undefined;
-  let result: T;
-  try {
-    result = await begin((tx) => {
+  const result = await new Promise<T>((resolve, reject) => {
+    const body = (tx: Tx) => {
       scope?.close(); // An adapter may retry the work in another transaction.
-      const transaction = new Transaction(library.db, begunBy);
+      const transaction = new Transaction(library, begunBy);
       scope = new Scope(transaction);
-      scope.tx = tx;
+      transaction.isKnownOpen = library.traits !== undefined; // The package can't see an own adapter's statements.
+      // On a single connection, the caller's next statement would join the transaction.
+      if (!library.traits?.onlyConnection) transaction.giveUp = reject;
       // A test's transaction is never committed, and may end with an error that the test expected.
-      if (begunBy === "package")
-        scope.check = () => confirmCanCommit(library, tx, transaction).catch((error) => explain(error, transaction));
-      register(scope);
-      return enter(library, scope, around, work);
-    });
-  } finally {
-    scope?.close();
-  }
+      if (begunBy === "package") scope.check = () => confirmCanCommit(library, tx, transaction);
+      register(scope, tx);
+      library.traits?.watch?.(tx, scope);
+      return enter(library, scope, tx, around, work);
+    };
+    const ended = Promise.resolve(begin(body)).finally(() => scope?.close());
+    ended.then(resolve, reject);
+  });
   if (scope?.state !== "kept") throw new OutboxError("the transaction was rolled back before its work had ended");
   for (const wake of scope.transaction.wakes) wake();
-  await confirmCommitted(library, scope.transaction);
+  if (scope.transaction.uses > scope.usesByWork) await confirmCommitted(library, scope.transaction);
   return result;
-}
-
-/** Throws an error that says why a transaction can't commit. A lost connection or a timeout stays the library's own error. */
-function explain(error: unknown, { lastFailure }: Transaction): never {
-  switch (sqlState(error)) {
-    case "25P02":
-      throw new OutboxError("the transaction was rolled back, because a statement failed: to catch an error and go on, use a savepoint", {
-        cause: lastFailure ?? error,
-      });
-    case "25P01":
-      throw new OutboxError("the work ended its transaction with COMMIT or ROLLBACK: return to commit, or throw to roll back");
-    default:
-      throw error;
-  }
 }

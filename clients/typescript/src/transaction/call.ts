@@ -2,61 +2,59 @@
 
 import { types } from "node:util";
 import { translate } from "../database-errors.js";
-import { NotInTransactionError, notInTransaction } from "../errors.js";
+import { NotInTransactionError } from "../errors.js";
 import { UnreadableResultError } from "../result.js";
+import { render } from "../schema-name.js";
 import type { Statement } from "../statements.js";
-import { type Identity, runInTransaction } from "./confirm.js";
+import { runInTransaction } from "./confirm.js";
 import { scopeOf, scopesAround } from "./lookup.js";
-import type { Scope } from "./scope.js";
+import { type Scope, Transaction } from "./scope.js";
 import type { Library } from "./traits.js";
 
-/** What a call can do in its transaction. */
-export interface OpenTransaction {
-  run(statement: Statement): Promise<string>;
-  /** Returns false if the package can't see this transaction's commit. */
-  afterCommit(wake: () => void): boolean;
-}
+export type Run = <Result extends string = string>(statement: Statement) => Promise<Result>;
+/** Called if the relay needs a wake. `afterCommit` returns false if the package can't see this transaction's commit. */
+type OnDue = (afterCommit: (wake: () => void) => boolean) => void;
 
-/** The ids of the application's own transactions. */
-const identities = new WeakMap<object, Identity>();
+/** The application's own transactions, by the library's object. */
+const known = new WeakMap<object, Transaction>();
 
 /** `body` must be an async function that awaits nothing before `run`, so that calls reach Postgres in the order they were made. */
-export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (open: OpenTransaction) => Promise<T>): Promise<T> {
+export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (run: Run) => Promise<T>, onDue: OnDue): Promise<T> {
   const meant = scopeOf(given) ?? abandonedScope(library);
   const scope = meant?.live;
   const tx = (meant ? scope?.tx : given) as Tx | undefined;
-  if (tx == null || !library.inTransaction(tx)) return Promise.reject(notInTransaction());
+  if (tx == null || !library.inTransaction(tx)) return Promise.reject(new NotInTransactionError());
   if (given === library.db && scope?.transaction.begunBy === "test" && !scope.parent) {
     return Promise.reject(new NotInTransactionError("the first argument is the outbox's client, which is a transaction only in this test"));
   }
 
-  const identity = scope?.transaction ?? identityOf(library, tx);
-  const result = body({
-    run: (statement) => runInTransaction(library, tx, identity, statement).catch((error) => failed(scope, translate(error, schema))),
-    afterCommit: (wake) => afterCommit(library, tx, scope, wake),
+  const transaction = scope?.transaction ?? ownTransaction(library, tx);
+  const result = body(async (statement) => {
+    try {
+      const answer = await runInTransaction(library, tx, transaction, { ...statement, sql: render(statement.sql, schema) });
+      if (statement.needsWake?.test(answer)) onDue((wake) => afterCommit(library, tx, scope, wake));
+      return answer as never;
+    } catch (error) {
+      // Postgres has seen no error, but a commit could keep an inbox row whose work was never done.
+      if (error instanceof UnreadableResultError) scope?.fail(error);
+      transaction.lastFailure = translate(error, schema);
+      throw transaction.lastFailure;
+    }
   });
   return scope ? scope.track(result) : result;
 }
 
 /** A framework's decorator joins our transaction. In a branch that outlives the rollback, it silently begins a new one instead. */
 function abandonedScope<Tx>(library: Library<Tx>): Scope | undefined {
-  const root = scopesAround().findLast(({ transaction }) => transaction.db === library.db)?.root;
+  const root = scopesAround().findLast(({ transaction }) => transaction.library.db === library.db)?.root;
   return root?.state === "undone" && library.traits?.framework?.() ? root : undefined;
 }
 
 /** An object that may serve many transactions has no lasting id. A framework's proxy is such an object. */
-function identityOf<Tx>(library: Library<Tx>, tx: Tx & {}): Identity {
-  if (!library.traits?.hasObjectPerTransaction || types.isProxy(tx)) return {};
-  const identity = identities.get(tx) ?? {};
-  identities.set(tx, identity);
-  return identity;
-}
-
-function failed(scope: Scope | undefined, error: unknown): never {
-  if (scope) scope.transaction.lastFailure = error;
-  // Postgres has seen no error, but a commit could keep an inbox row whose work was never done.
-  if (error instanceof UnreadableResultError) scope?.fail(error);
-  throw error;
+function ownTransaction<Tx>(library: Library<Tx>, tx: Tx & {}): Transaction {
+  const transaction = known.get(tx) ?? new Transaction(library, "application");
+  if (library.traits?.hasObjectPerTransaction && !types.isProxy(tx)) known.set(tx, transaction);
+  return transaction;
 }
 
 function afterCommit<Tx>(library: Library<Tx>, tx: Tx, scope: Scope | undefined, wake: () => void): boolean {

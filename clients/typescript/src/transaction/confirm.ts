@@ -1,39 +1,33 @@
 // Lets Postgres confirm that a call runs in its transaction, and that the transaction has committed.
 //
 // It all rests on the transaction's id. A marker made with SET would pin the session in RDS Proxy. The id is read at the first call and
-// not at BEGIN, because SET TRANSACTION fails after any query.
+// not at BEGIN, because SET TRANSACTION fails after any query. That call needs no guard if the transaction is known to be open.
 
-import { notInTransaction, OutboxError } from "../errors.js";
+import { sqlState } from "../database-errors.js";
+import { NotInTransactionError, OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { queryText, UnreadableResultError } from "../result.js";
 import type { Statement } from "../statements.js";
 import { deadline, until } from "../timer.js";
+import type { Transaction } from "./scope.js";
 import type { Library } from "./traits.js";
 
 /** How long the check after a commit waits for a connection and an answer. */
 const STATUS_TIMEOUT_MS = 1000;
 const ELSEWHERE = "elsewhere";
-
-export interface Identity {
-  /** Postgres's id of the transaction, once it is known. */
-  id?: string;
-  /** A call has found the transaction without an id. Later calls then ask for it too, so that they don't overtake that call. */
-  lackedId?: boolean;
-}
-
-export function assignId<Tx>(library: Library<Tx>, tx: Tx): Promise<string> {
-  return queryText(library, tx, STATEMENTS.assign_id);
-}
+const ABORTED = "the transaction was rolled back, because a statement failed: to catch an error and go on, use a savepoint";
+const ENDED_BY_SQL = "the work ended its transaction with COMMIT or ROLLBACK: return to commit, or throw to roll back";
 
 /** Runs a call's statement in this transaction. In any other, or outside a transaction, it throws and changes nothing. */
-export async function runInTransaction<Tx>(library: Library<Tx>, tx: Tx, identity: Identity, call: Statement): Promise<string> {
+export async function runInTransaction<Tx>(library: Library<Tx>, tx: Tx, transaction: Transaction, call: Statement): Promise<string> {
   const sql = STATEMENTS.guard.replace(":id", () => `$${call.values.length + 1}`).replace(":call", () => call.sql);
-  const runIn = (id: string | null) => queryText(library, tx, sql, [...call.values, id]);
+  const runIn = (id: string) => queryText(library, tx, sql, [...call.values, id]);
 
-  const answer = await (identity.id === undefined ? runFirstCall(library, tx, identity, runIn) : runIn(identity.id));
-  if (answer === ELSEWHERE) throw notInTransaction();
-  const [result = "", id] = answer.split(" ");
-  identity.id ??= id;
+  const id = transaction.id ?? (transaction.isKnownOpen && !library.traits?.mayRunElsewhere?.(tx) ? "any" : undefined);
+  const answer = await (id === undefined ? runWithoutId(library, tx, transaction, runIn) : runIn(id));
+  if (answer === ELSEWHERE) throw new NotInTransactionError();
+  const [result = "", foundId] = answer.split(" ");
+  transaction.id ??= foundId;
   if (!call.expected.test(result)) throw new UnreadableResultError();
   return result;
 }
@@ -42,35 +36,39 @@ export async function runInTransaction<Tx>(library: Library<Tx>, tx: Tx, identit
  * The call starts at once. If it waited for the id, the application's next statement could overtake it, even a rollback.
  * A transaction has no id until it writes. So the call follows a statement that assigns one, or else gets a second try.
  */
-async function runFirstCall<Tx>(library: Library<Tx>, tx: Tx, identity: Identity, runIn: (id: string | null) => Promise<string>) {
-  if (!identity.lackedId) {
-    const assigning = library.traits?.queuesStatements ? assignId(library, tx) : undefined;
-    const calling = runIn(null);
+async function runWithoutId<Tx>(library: Library<Tx>, tx: Tx, transaction: Transaction, runIn: (id: string) => Promise<string>) {
+  if (!transaction.lackedId) {
+    const assigning = library.traits?.queuesStatements ? queryText(library, tx, STATEMENTS.assign_id) : undefined;
+    const calling = runIn("assigned");
     await Promise.allSettled([assigning, calling]);
     await assigning;
     if ((await calling) !== ELSEWHERE) return calling;
-    identity.lackedId = true;
+    transaction.lackedId = true;
   }
-  return runIn(await assignId(library, tx));
+  return runIn(await queryText(library, tx, STATEMENTS.assign_id));
 }
 
 /** Before a commit: throws if Postgres has aborted the transaction, or if the application has rolled it back with SQL. */
-export async function confirmCanCommit<Tx>(library: Library<Tx>, tx: Tx, identity: Identity): Promise<void> {
-  const current = await queryText(library, tx, STATEMENTS.current_id);
-  if (current !== "none") identity.id ??= current;
-  if (identity.id === undefined) {
-    await library.query(tx, "SAVEPOINT outbox_client_probe", []); // Fails outside a transaction.
-  } else if (identity.id !== current && (await queryText(library, tx, STATEMENTS.status, [identity.id])) !== "committed") {
+export async function confirmCanCommit<Tx>(library: Library<Tx>, tx: Tx, transaction: Transaction): Promise<void> {
+  // A lost connection or a timeout stays the library's own error.
+  const explain = (state: string, message: string) => (error: unknown) => {
+    throw sqlState(error) === state ? new OutboxError(message, { cause: transaction.lastFailure ?? error }) : error;
+  };
+  const current = await queryText(library, tx, STATEMENTS.current_id).catch(explain("25P02", ABORTED));
+  if (current !== "none") transaction.id ??= current;
+  if (transaction.id === undefined) {
+    if (!transaction.isKnownOpen) await library.query(tx, "SAVEPOINT outbox_client_probe", []).catch(explain("25P01", ENDED_BY_SQL));
+  } else if (transaction.id !== current && (await queryText(library, tx, STATEMENTS.status, [transaction.id])) !== "committed") {
     throw new OutboxError("the transaction was rolled back before its work had ended");
   }
 }
 
 /**
- * After a commit: throws if Postgres rolled back instead. A statement that nobody awaits can fail just before the COMMIT.
+ * After a commit during which `tx` was still in use: throws if Postgres rolled back instead, because such a statement failed.
  * Without an answer, the check before the commit stands. Otherwise a closing or busy pool would make real commits look failed.
  */
-export async function confirmCommitted<Tx>(library: Library<Tx>, { id }: Identity): Promise<void> {
-  if (id === undefined || !library.traits?.hidesRollback) return;
+export async function confirmCommitted<Tx>(library: Library<Tx>, { id }: Transaction): Promise<void> {
+  if (id === undefined || !library.traits) return;
   const status = until(deadline(STATUS_TIMEOUT_MS), queryText(library, library.db as Tx, STATEMENTS.status, [id]));
   if ((await status.catch(() => "unknown")) === "aborted") {
     throw new OutboxError("the transaction was rolled back, because a statement failed after its work had ended: add the missing await");

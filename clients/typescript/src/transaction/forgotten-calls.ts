@@ -2,16 +2,21 @@
 
 /** A call's promise. `await` skips `then` on a plain Promise, but calls it on a subclass. */
 export class Call<T> extends Promise<T> {
-  #isAwaited = false;
-  #hasFailed = false;
+  /** The application has got the result, or is waiting for it. */
+  isAwaited = false;
+  /** Resolves when the call ends, and is undefined afterwards. */
+  running: Promise<void> | undefined;
+
+  /** The call stays in the set unless it succeeds. */
+  constructor(result: Promise<T>, calls: Set<Call<unknown>>) {
+    super((resolve, reject) => result.then(resolve, reject));
+    calls.add(this);
+    const end = () => (this.running = undefined);
+    this.running = super.then(() => calls.delete(this)).then(end, end);
+  }
 
   static override get [Symbol.species]() {
     return Promise;
-  }
-
-  /** The call has failed, and the application has got its error. */
-  get isHandled(): boolean {
-    return this.#hasFailed && this.#isAwaited;
   }
 
   // biome-ignore lint/suspicious/noThenProperty: This is a Promise.
@@ -19,20 +24,8 @@ export class Call<T> extends Promise<T> {
     onResult?: ((result: T) => A | PromiseLike<A>) | null,
     onError?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    this.#isAwaited = true;
+    this.isAwaited = true;
     return super.then(onResult, onError);
-  }
-
-  /** Keeps this call in the set unless it succeeds. */
-  addTo(calls: Set<Call<unknown>>): this {
-    calls.add(this);
-    super.then(
-      () => calls.delete(this),
-      () => {
-        this.#hasFailed = true;
-      },
-    );
-    return this;
   }
 }
 

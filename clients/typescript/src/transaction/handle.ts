@@ -1,29 +1,59 @@
 // The `tx` that the application gets: the library's own object behind a proxy, which ties it to one scope.
 // Postgres can't know which transaction a caller meant, and libraries reuse their objects and connections.
 
-import { notInTransaction } from "../errors.js";
+import { isClientTimeout } from "../database-errors.js";
+import { NotInTransactionError } from "../errors.js";
+import { STATEMENTS } from "../generated/statements.js";
+import { deadline, until } from "../timer.js";
 import { innermost, runWithin, SCOPE, scopesAround } from "./lookup.js";
 import { guardBuilder, runStatement } from "./own-statements.js";
 import { intercept, type Method } from "./proxy.js";
-import type { Scope, Transaction } from "./scope.js";
-import type { Library, Role } from "./traits.js";
+import { mayEnd, type Scope } from "./scope.js";
+import type { Library } from "./traits.js";
+
+const never = () => new Promise<never>(() => {});
 
 /** Runs the application's work with a handle for the scope. */
-export function enter<Tx, T>(library: Library<Tx>, scope: Scope, around: Scope[], work: (tx: Tx) => T | Promise<T>): Promise<T> {
+export async function enter<Tx, T>(library: Library<Tx>, scope: Scope, tx: Tx, around: Scope[], work: (tx: Tx) => T | Promise<T>) {
+  scope.tx = tx;
   // An application's own adapter may rely on the object's identity, so it gets no proxy.
-  const tx = (library.traits ? handleFor(library, scope, scope.tx as object) : scope.tx) as Tx;
-  return scope.perform(() =>
-    runWithin(around, scope, async () => {
-      const result = work(tx);
-      // postgres.js lets the work return an array of queries, which run only when they are awaited.
-      return Array.isArray(result) ? (Promise.all(result) as Promise<T>) : result;
-    }),
-  );
+  const handle = library.traits ? (handleFor(library, scope, tx as object) as Tx) : tx;
+  const run = async () => {
+    const result = work(handle);
+    // postgres.js lets the work return an array of queries, which run only when they are awaited.
+    return Array.isArray(result) ? (Promise.all(result) as Promise<T>) : result;
+  };
+  try {
+    return await scope.perform(() => runWithin(around, scope, run));
+  } catch (error) {
+    if (library.traits && !library.traits.closesStuckConnection) await waitForConnection(library, scope, error);
+    throw error;
+  } finally {
+    // If this settled after a lost connection, postgres.js 3 would send its COMMIT or ROLLBACK to the connection's next user.
+    if (library.traits && scope.transaction.hasEnded) await never();
+  }
+}
+
+/**
+ * Waits until the connection is free for a ROLLBACK. pg drops one that waits for longer than `query_timeout`, and the next request would
+ * then commit this one's work. Kysely's ROLLBACK overtakes waiting statements, which then commit by themselves.
+ */
+async function waitForConnection<Tx>(library: Library<Tx>, { tx, root, parent, transaction }: Scope, error: unknown): Promise<void> {
+  // postgres.js 3 notices a broken socket one turn of the event loop late. A ROLLBACK in between would block the reopened connection.
+  if (!library.traits?.queuesStatements) return until(deadline(1), never()).catch(() => {});
+  if (!parent && isClientTimeout(error)) transaction.giveUp?.(error);
+  while (await library.query(tx as Tx, STATEMENTS.nothing, []).then(() => false, isClientTimeout)) {
+    root.abort(error);
+    transaction.giveUp?.(error);
+  }
 }
 
 function handleFor<Tx>(library: Library<Tx>, scope: Scope, object: object): object {
   const onCall = (name: string, method: Method, args: unknown[]) => {
-    switch (roleOf(library, name)) {
+    const role = scope.transaction.roleOf(name);
+    const takesSql = !library.traits?.watch && (role === "query" || role === "builder");
+    if (takesSql && (name === "file" || mayEnd(args[0]))) scope.transaction.isKnownOpen = false; // postgres.js reads a file later.
+    switch (role) {
       case "savepoint":
         return openSavepoint(library, scope, method, args);
       case "query":
@@ -46,54 +76,22 @@ function handleFor<Tx>(library: Library<Tx>, scope: Scope, object: object): obje
   };
   return intercept(object, onCall, (name) => {
     scope.transaction.uses++;
+    if (scope.root.state === "undone" && scope.transaction.roleOf(String(name)) === "read") throw new NotInTransactionError();
     return name === SCOPE ? scope : undefined;
   });
 }
 
-function roleOf<Tx>(library: Library<Tx>, name: string): Role | undefined {
-  const roles = library.traits?.roles ?? {};
-  return (Object.keys(roles) as Role[]).find((role) => roles[role]?.includes(name));
-}
-
 function openSavepoint<Tx>(library: Library<Tx>, scope: Scope, method: Method, args: unknown[]): unknown {
   const outer = innermost(scope).live;
-  if (!outer) return Promise.reject(notInTransaction());
+  if (!outer) return Promise.reject(new NotInTransactionError());
   const place = args.findIndex((argument) => typeof argument === "function");
   if (place < 0) return method(...args);
 
   const work = (tx: Tx) => {
     const result = (args[place] as Method)(tx) as Partial<PromiseLike<unknown>> | undefined;
     // In knex, a callback that returns no promise commits by hand later.
-    return library.traits?.roles?.commit && !result?.then ? new Promise(() => {}) : result;
+    return library.traits?.roles?.commit && !result?.then ? never() : result;
   };
   const around = scopesAround();
-  return outer.nest(async (savepoint) => {
-    const release = library.traits?.rollsBackIfSavepointFails ? holdQueries(scope.transaction) : undefined;
-    const callback = (tx: Tx) => {
-      release?.();
-      savepoint.tx = tx;
-      return enter(library, savepoint, around, work);
-    };
-    try {
-      return await method(...args.with(place, callback));
-    } catch (error) {
-      if (release && savepoint.tx === undefined) {
-        scope.root.abort(error);
-        release();
-      }
-      throw error;
-    }
-  });
-}
-
-/** Returns a function that lets the queries go on. */
-function holdQueries(transaction: Transaction): () => void {
-  let release: () => void;
-  transaction.riskySavepoint = new Promise((resolve) => {
-    release = resolve;
-  });
-  return () => {
-    transaction.riskySavepoint = undefined;
-    release();
-  };
+  return outer.nest(async (savepoint) => method(...args.with(place, (tx: Tx) => enter(library, savepoint, tx, around, work))));
 }

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { Scope } from "./scope.js";
 
 /** The property in which a handle has its scope. It can be read through a framework's proxy, and by the package's other module format. */
-export const SCOPE = Symbol.for("outbox-relay-client.scope.1");
+export const SCOPE = Symbol.for("outbox-relay-client.scope.2");
 
 interface Registry {
   /** The scopes whose work has started the running code. The innermost is last. */
@@ -28,9 +28,9 @@ export function runWithin<T>(around: Scope[], scope: Scope, work: () => T): T {
 }
 
 /** Until the transaction ends, the library's own object leads to it too. */
-export function register(scope: Scope): void {
-  byObject.set(scope.tx, scope);
-  scope.transaction.cleanUps.push(() => byObject.get(scope.tx) === scope && byObject.delete(scope.tx));
+export function register(scope: Scope, tx: unknown): void {
+  byObject.set(tx, scope);
+  scope.transaction.cleanUps.push(() => byObject.get(tx) === scope && byObject.delete(tx));
 }
 
 /** Code in a savepoint means that savepoint, even if it uses the outer handle. */

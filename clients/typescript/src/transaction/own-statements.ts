@@ -2,7 +2,7 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { types } from "node:util";
-import { notInTransaction } from "../errors.js";
+import { NotInTransactionError } from "../errors.js";
 import { innermost } from "./lookup.js";
 import { intercept, type Method } from "./proxy.js";
 import type { Scope } from "./scope.js";
@@ -11,8 +11,6 @@ import type { Scope } from "./scope.js";
 export function runStatement(scope: Scope, method: Method, args: unknown[]): unknown {
   const live = innermost(scope).live;
   if (!live) return refuse(args);
-  const { riskySavepoint } = scope.transaction;
-  if (riskySavepoint) return riskySavepoint.then(() => runStatement(scope, method, args));
 
   // pg would call a callback outside the caller's async context.
   const callback = callbackIn(args);
@@ -38,13 +36,10 @@ export function guardBuilder(scope: Scope, builder: unknown): unknown {
       lastRun = runStatement(scope, method, args);
       return lastRun;
     }
+    if (scope.root.state === "undone" && scope.transaction.roleOf(name) === "read") throw new NotInTransactionError();
     const result = method(...args);
-    return result !== builder && isBuilder(result) ? guardBuilder(scope, result) : result;
+    return result !== builder && "execute" in Object(result) ? guardBuilder(scope, result) : result;
   });
-}
-
-function isBuilder(value: unknown): boolean {
-  return typeof value === "object" && value !== null && "execute" in value;
 }
 
 /** The queries of postgres.js are promises too, but have more methods. */
@@ -59,6 +54,6 @@ function callbackIn(args: unknown[]): Method | undefined {
 
 function refuse(args: unknown[]): Promise<unknown> {
   // For a cursor or stream of pg, the caller expects no promise.
-  if (typeof (args[0] as { submit?: unknown } | undefined)?.submit === "function") throw notInTransaction();
-  return Promise.reject(notInTransaction()).catch(callbackIn(args));
+  if (typeof (args[0] as { submit?: unknown } | undefined)?.submit === "function") throw new NotInTransactionError();
+  return Promise.reject(new NotInTransactionError()).catch(callbackIn(args));
 }

@@ -20,7 +20,7 @@ export function intercept(
       const supplied = onRead?.(name) ?? replaced.get(name);
       if (supplied !== undefined) return supplied;
       const value = Reflect.get(object, name);
-      if (typeof value !== "function" || name === "constructor") return value;
+      if (typeof value !== "function" || name === "constructor" || isClass(value)) return value;
       return new Proxy(value, { apply: (method, _this, args) => call(String(name), method, args) });
     },
     set(_, name, value) {
@@ -32,4 +32,9 @@ export function intercept(
     apply: (_, _this, args) => call("()", object as Method, args),
   });
   return proxy;
+}
+
+/** A class is data, such as a repository's entity, and must keep its identity. A compiler may have turned it into a function. */
+function isClass(value: Method): boolean {
+  return /^[A-Z]/.test(value.name) || Object.getOwnPropertyDescriptor(value, "prototype")?.writable === false;
 }

@@ -1,37 +1,60 @@
 // The life of a transaction or savepoint: whether it still takes calls, and what it must wait for before it ends.
 
-import { notInTransaction, OutboxError } from "../errors.js";
-import type { Identity } from "./confirm.js";
+import { isClientTimeout, sqlState } from "../database-errors.js";
+import { NotInTransactionError, OutboxError } from "../errors.js";
 import { Call, watchUnhandled } from "./forgotten-calls.js";
+import type { Role, Traits } from "./traits.js";
 
 /** A transaction gives up after this many checks, if work that nobody awaits has used it during each. */
 const MOST_CHECKS = 100;
+const BROKEN_SOCKET: unknown[] = ["ECONNRESET", "EPIPE", "ETIMEDOUT"];
+
+export type BegunBy = "package" | "test" | "application";
 
 /** What a transaction shares with its savepoints. */
-export class Transaction implements Identity {
-  id?: string;
-  lackedId?: boolean;
+export class Transaction {
+  /** Postgres's id of the transaction, once it is known. */
+  id: string | undefined;
+  /** A call has found the transaction without an id. Later calls then ask for it too, so that they don't overtake that call. */
+  lackedId = false;
+  /** The package began it, and has seen no SQL that could end it. */
+  isKnownOpen = false;
+  /** The library has given up the connection. */
+  hasEnded = false;
   /** To be called after the commit. */
   readonly wakes = new Set<() => void>();
-  /** The calls that have not ended yet. These promises never reject. */
-  readonly running = new Set<Promise<unknown>>();
   /** To be called at the end, whatever the outcome. */
   readonly cleanUps: (() => void)[] = [];
   /** Grows with every use of one of its handles. */
   uses = 0;
   /** The error of the last call that failed in the database. */
   lastFailure: unknown;
-  /** Set while a SAVEPOINT runs whose failure would end the transaction. Queries wait for it. */
-  riskySavepoint: Promise<void> | undefined;
+  /** Rejects the caller's promise now. The rollback follows in the background. */
+  giveUp: ((error: unknown) => void) | undefined;
 
   constructor(
-    readonly db: unknown,
-    readonly begunBy: "package" | "test" | "application",
+    readonly library: { db: unknown; traits?: Pick<Traits<never, never>, "roles" | "queuesStatements"> },
+    readonly begunBy: BegunBy,
   ) {}
 
-  async callsEnded(): Promise<void> {
-    while (this.running.size > 0) await Promise.all(this.running);
+  roleOf(method: string): Role | undefined {
+    const roles = this.library.traits?.roles ?? {};
+    return (Object.keys(roles) as Role[]).find((role) => roles[role]?.includes(method));
   }
+
+  /** Notes a statement that the library has reported. The package's own checks and the COMMIT are no use of the transaction. */
+  observe(sql: string): void {
+    this.isKnownOpen &&= !mayEnd(sql);
+    if (!/^COMMIT|pg_current_xact_id|pg_xact_status|outbox_client_probe/.test(sql)) this.uses++;
+  }
+}
+
+/** Takes a string, the parts of a template, or a library's object for raw SQL. A wrong "yes" only costs a statement. */
+export function mayEnd(statement: unknown): boolean {
+  if (typeof statement === "string") return /(^|;|\*\/)[ \t]*(commit|rollback|abort|end|prepare)\b/im.test(statement);
+  if (Array.isArray(statement)) return statement.some(mayEnd);
+  const { text, sql, queryChunks, value } = Object(statement);
+  return statement != null && mayEnd(text ?? sql ?? queryChunks ?? value);
 }
 
 export class Scope {
@@ -43,8 +66,11 @@ export class Scope {
   isRolledBackByHand = false;
   /** Asks Postgres whether the work can be committed. A savepoint needs no check, because its RELEASE would fail. */
   check: (() => Promise<void>) | undefined;
+  /** The transaction's count of uses when the work ended. */
+  usesByWork = 0;
+  /** The outbox's calls that are running or have failed. */
   readonly #calls = new Set<Call<unknown>>();
-  /** The application's own statements that are running. These promises never reject. */
+  /** The statements that are running, those of calls too. These promises never reject. */
   readonly #statements = new Set<Promise<unknown>>();
   #finishing: Promise<unknown> | undefined;
   #fault: { error: unknown } | undefined;
@@ -52,7 +78,7 @@ export class Scope {
   /** The savepoint that is open in this scope. */
   #savepoint: Scope | undefined;
   /** Resolves when all savepoints of this scope have ended. It is undefined if they have. */
-  #savepoints: Promise<void> | undefined;
+  savepoints: Promise<void> | undefined;
   /** The outer scopes that ran a statement while this savepoint was open. A rollback undoes those statements too. */
   readonly #bystanders = new Set<Scope>();
 
@@ -73,10 +99,6 @@ export class Scope {
     return this.parent?.root ?? this;
   }
 
-  get hasSavepoints(): boolean {
-    return this.#savepoints !== undefined;
-  }
-
   isWithin(other: Scope): boolean {
     return this === other || this.parent?.isWithin(other) === true;
   }
@@ -87,30 +109,33 @@ export class Scope {
     if (scope) scope.#fault ??= { error };
   }
 
+  /** After a client's timeout, nobody knows whether the statement runs, and Postgres has not aborted the transaction. */
+  noteError(error: unknown): void {
+    if (isClientTimeout(error)) this.fail(error);
+    // postgres.js 3 would accept another statement for the broken socket, and later confuse its answer with another request's.
+    if (BROKEN_SOCKET.includes(sqlState(error)) && !this.transaction.library.traits?.queuesStatements) this.root.abort(error);
+  }
+
   noteStatement(running?: Promise<unknown>): void {
     this.transaction.uses++;
     for (let inner = this.#savepoint; inner && !inner.isRolledBackByHand; inner = inner.#savepoint) inner.#bystanders.add(this);
     if (!running) return;
     const onEnd = () => this.#statements.delete(ended);
-    const ended: Promise<unknown> = running.then(onEnd, onEnd);
+    const ended: Promise<unknown> = running.then(onEnd, (error) => onEnd() && this.noteError(error));
     this.#statements.add(ended);
   }
 
   /** Notes one of the outbox's calls, which has just started. */
   track<T>(call: Promise<T>): Promise<T> {
-    const { running, cleanUps } = this.transaction;
-    this.noteStatement();
-    const ended: Promise<unknown> = call
-      .catch((error) => this.live && cleanUps.push(watchUnhandled(error, () => this.fail(error))))
-      .then(() => running.delete(ended));
-    running.add(ended);
-    return new Call<T>((resolve, reject) => call.then(resolve, reject)).addTo(this.#calls);
+    call.catch((error) => this.live && this.transaction.cleanUps.push(watchUnhandled(error, () => this.fail(error))));
+    this.noteStatement(call);
+    return new Call(call, this.#calls);
   }
 
-  /** Runs the scope's work. Afterwards none of its calls or savepoints is running, so the library can commit or roll back. */
+  /** Runs the scope's work. Afterwards none of its statements or savepoints is running, so the library can commit or roll back. */
   async perform<T>(work: () => Promise<T>): Promise<T> {
     try {
-      if (!this.live) throw notInTransaction();
+      if (!this.live) throw new NotInTransactionError();
       return await new Promise<T>((resolve, reject) => {
         this.#interrupt = reject;
         work()
@@ -119,8 +144,7 @@ export class Scope {
       });
     } catch (error) {
       this.undo();
-      await Promise.all([this.#savepoints, ...this.#statements]);
-      await this.transaction.callsEnded();
+      await Promise.all([this.savepoints, ...this.#statements]);
       throw error;
     }
   }
@@ -143,13 +167,14 @@ export class Scope {
   }
 
   async #finish(): Promise<void> {
+    this.usesByWork = this.transaction.uses;
     let wasInUse = false;
     for (let checks = 0; this.state === "open"; checks++) {
       if (checks === MOST_CHECKS) throw new OutboxError("the transaction is still in use after its work has ended: add the missing await");
       const uses = this.transaction.uses;
       for (let pending = this.#pending(); pending.length > 0; pending = this.#pending()) await Promise.all(pending);
 
-      if (this.check && !this.#fault) await this.check();
+      if (this.check && this.live && !this.#fault) await this.check();
       if (this.#fault) throw this.#fault.error;
       // A check can overtake a statement that has only just started, so every use is followed by two checks.
       const isInUse = this.transaction.uses !== uses;
@@ -160,14 +185,14 @@ export class Scope {
 
   /** The calls that are running or have failed unnoticed, the running statements, and the savepoints. */
   #pending(): Promise<unknown>[] {
-    const calls = [...this.#calls].filter((call) => !call.isHandled);
-    return [...calls, ...this.#statements, ...(this.#savepoints ? [this.#savepoints] : [])];
+    const calls = [...this.#calls].filter((call) => call.running || !call.isAwaited);
+    return [...calls, ...this.#statements, ...(this.savepoints ? [this.savepoints] : [])];
   }
 
   /** Refuses further calls. An open savepoint ends at once, or its RELEASE would later reach the connection's next user. */
   undo(): void {
     this.state = "undone";
-    this.#savepoint?.abort(notInTransaction());
+    this.#savepoint?.abort(new NotInTransactionError());
   }
 
   /** Rolls back without waiting for the work. */
@@ -179,25 +204,30 @@ export class Scope {
   /** Runs a savepoint after the earlier ones. Postgres keeps savepoints on a stack, so two at once would undo each other's work. */
   nest<T>(run: (savepoint: Scope) => PromiseLike<T>): Promise<T> {
     this.transaction.uses++;
-    const result = this.#runSavepoint(this.#savepoints, run);
+    const result = this.#runSavepoint(this.savepoints, run);
     const ended = Promise.allSettled([result]).then(() => {
-      if (this.#savepoints === ended) this.#savepoints = undefined;
+      if (this.savepoints === ended) this.savepoints = undefined;
     });
-    this.#savepoints = ended;
+    this.savepoints = ended;
     return ended.then(() => result);
   }
 
   async #runSavepoint<T>(earlier: Promise<void> | undefined, run: (savepoint: Scope) => PromiseLike<T>): Promise<T> {
     if (earlier) await earlier;
-    while (this.transaction.running.size > 0) await this.transaction.callsEnded();
-    if (!this.live) throw notInTransaction();
+    const runningCalls = () => [...this.#calls].flatMap((call) => call.running ?? []);
+    while (runningCalls().length > 0) await Promise.all(runningCalls());
+    if (!this.live) throw new NotInTransactionError();
     const savepoint = new Scope(this.transaction, this);
     this.#savepoint = savepoint;
     // The savepoint can't wait for a running statement, because that statement's own hook may have opened it.
     for (let outer = savepoint.parent; outer; outer = outer.parent) if (outer.#statements.size > 0) savepoint.#bystanders.add(outer);
     try {
-      return await run(savepoint);
+      return await new Promise<T>((resolve, reject) => {
+        this.transaction.cleanUps.push(() => reject(new NotInTransactionError()));
+        run(savepoint).then(resolve, reject);
+      });
     } catch (error) {
+      if (savepoint.state !== "undone") this.noteError(error); // The library's SAVEPOINT or RELEASE has failed.
       savepoint.undo();
       throw error;
     } finally {
@@ -211,6 +241,7 @@ export class Scope {
   /** Ends a transaction's outermost scope. */
   close(): void {
     if (this.state === "open") this.undo();
+    this.transaction.hasEnded = true;
     for (const cleanUp of this.transaction.cleanUps.splice(0)) cleanUp();
   }
 }

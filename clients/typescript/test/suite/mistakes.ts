@@ -138,6 +138,16 @@ export function mistakeCases(setup: Setup): void {
     await assertCommitted("b");
   });
 
+  test("a ROLLBACK is noticed behind a comment too", async () => {
+    const ended = setup.outbox.transaction(async (tx) => {
+      await sql(tx)`-- Undo it.
+        /* All of it. */ abort`;
+      await assert.rejects(setup.outbox.enqueue(tx, messageOf()));
+    });
+    await assert.rejects(ended, (error) => !(error instanceof assert.AssertionError));
+    await assertCommitted();
+  });
+
   test("after a ROLLBACK in SQL, calls are refused and the transaction rejects", async () => {
     for (const before of [(tx: unknown) => write(tx, "a"), async () => {}]) {
       let outcome: string | undefined;

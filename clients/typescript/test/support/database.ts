@@ -5,7 +5,7 @@ import { variable } from "./environment.js";
 
 export type Database = Awaited<ReturnType<typeof createDatabase>>;
 
-/** A scratch database. Unless it is to be empty, it has an outbox and the table `note`, which stands for the application's data. */
+/** A scratch database. Unless it is to be empty, it has an outbox and the application's tables `note`, `cart` and `line`. */
 export async function createDatabase({ isEmpty = false } = {}) {
   const name = `client_ts_${randomBytes(6).toString("hex")}`;
   const password = randomBytes(16).toString("hex");
@@ -18,6 +18,10 @@ export async function createDatabase({ isEmpty = false } = {}) {
   if (!isEmpty) {
     await owner.query(installSql());
     await owner.query(`CREATE TABLE note (text text PRIMARY KEY DEFERRABLE INITIALLY DEFERRED); GRANT SELECT, INSERT ON note TO ${name}`);
+    await owner.query(`
+      CREATE TABLE cart (id text PRIMARY KEY, version integer NOT NULL DEFAULT 0, details jsonb);
+      CREATE TABLE line (text text PRIMARY KEY, cart_id text NOT NULL REFERENCES cart);
+      GRANT SELECT, INSERT, UPDATE ON cart, line TO ${name}`);
     await owner.query(`GRANT outbox_producer, outbox_consumer TO ${name}`);
   }
   url.username = name;

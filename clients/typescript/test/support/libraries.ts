@@ -19,7 +19,7 @@ import pg from "pg";
 import postgres from "postgres";
 import postgres3 from "postgres-3";
 import { DataSource, type EntityManager } from "typeorm";
-import { type Prisma, PrismaClient } from "../generated/client.js";
+import { Prisma, PrismaClient } from "../generated/client.js";
 
 type Work<Tx> = (tx: Tx) => Promise<unknown>;
 
@@ -31,7 +31,7 @@ export interface Library<Tx = unknown, Options = unknown> {
   /** A transaction that the library begins itself. */
   ownTransaction(work: Work<Tx>): Promise<unknown>;
   savepoint(tx: Tx, work: Work<Tx>): Promise<unknown>;
-  /** `savepoint` has to write its SQL by hand. */
+  /** The library has no call for a savepoint. */
   lacksSavepoints?: boolean;
   /** The package sees the commit of the library's own transactions. */
   reportsCommits?: boolean;
@@ -39,6 +39,10 @@ export interface Library<Tx = unknown, Options = unknown> {
   derive?(tx: Tx): Tx;
   /** Runs SQL as a user of the library would. */
   byHand(tx: Tx, sql: TemplateStringsArray, ...values: (string | null)[]): PromiseLike<unknown>;
+  /** Updates the cart and adds a line, in one call that sends several statements. */
+  nestedWrite?(tx: Tx, cart: string, line: string): PromiseLike<unknown>;
+  /** The options for a transaction that the library ends after this time. */
+  timeLimit?(ms: number): Options;
   close(): Promise<unknown>;
 }
 
@@ -46,6 +50,9 @@ export interface Library<Tx = unknown, Options = unknown> {
 const library = <Tx, Options>(typed: Library<Tx, Options>) => typed as Library;
 
 const numbered = (parts: TemplateStringsArray) => parts.reduce((sql, part, index) => `${sql}$${index}${part}`);
+
+/** Without the listener, an idle connection that is killed would end the process. */
+const pool = (connectionString: string, max = 10) => new pg.Pool({ connectionString, max }).on("error", () => {});
 
 const postgresJs = (url: string, isPooled: boolean, max = 10) => postgres(url, { prepare: !isPooled, max });
 
@@ -75,12 +82,12 @@ function onPostgresJs(sql: postgres.Sql): Library {
     ownTransaction: (work) => sql.begin(work),
     savepoint: (tx, work) => tx.savepoint(work),
     byHand: (tx, statement, ...values) => tx(statement, ...values),
-    close: () => sql.end(),
+    close: () => sql.end({ timeout: 0 }), // After a lost connection, version 3 would wait forever.
   });
 }
 
 function onKysely({ CamelCasePlugin, Kysely, PostgresDialect, sql: kyselySql }: typeof kysely, url: string, max?: number): Library {
-  const dialect = new PostgresDialect({ pool: new pg.Pool({ connectionString: url, max }) });
+  const dialect = new PostgresDialect({ pool: pool(url, max) });
   const db = new Kysely<object>({ dialect, plugins: [new CamelCasePlugin()] });
   return library({
     createOutbox: (options, tx?: kysely.Transaction<object>) => forKysely(tx ?? db, options),
@@ -108,12 +115,12 @@ export const olderLibraries: Record<string, Connect> = {
 
 export const libraries: Record<string, Connect> = {
   async pg(url, _isPooled, max = 10) {
-    const pool = new pg.Pool({ connectionString: url, max });
+    const db = pool(url, max);
     return library({
-      createOutbox: (options, tx?: pg.ClientBase) => forPg(tx ?? pool, options),
+      createOutbox: (options, tx?: pg.ClientBase) => forPg(tx ?? db, options),
       serializable: { isolationLevel: "serializable" },
       async ownTransaction(work) {
-        const client = await pool.connect();
+        const client = await db.connect();
         await between(
           (sql) => client.query(sql),
           TRANSACTION,
@@ -128,7 +135,7 @@ export const libraries: Record<string, Connect> = {
           () => work(client),
         ),
       byHand: (client, sql, ...values) => client.query(numbered(sql), values),
-      close: () => pool.end(),
+      close: () => db.end(),
     });
   },
 
@@ -140,18 +147,21 @@ export const libraries: Record<string, Connect> = {
     // The defaults, two seconds to begin and five to finish, are too short for a loaded machine.
     const transactionOptions = { maxWait: 600_000, timeout: 3_600_000 };
     const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max }), transactionOptions });
-    return library({
+    return library<Prisma.TransactionClient, Parameters<typeof prisma.$transaction>[1]>({
       createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
       serializable: { isolationLevel: "Serializable" },
       ownTransaction: (work) => prisma.$transaction(work),
+      lacksSavepoints: /^7\.[0-4]\./.test(Prisma.prismaVersion.client),
       savepoint: (tx, work) => tx.$transaction(work),
       byHand: (tx, sql, ...values) => tx.$queryRaw(sql, ...values),
+      nestedWrite: (tx, id, text) => tx.cart.update({ where: { id }, data: { version: { increment: 1 }, lines: { create: [{ text }] } } }),
+      timeLimit: (timeout) => ({ timeout }),
       close: () => prisma.$disconnect(),
     });
   },
 
   async "Drizzle on pg"(url, _isPooled, max = 10) {
-    const db = drizzleOnPg(new pg.Pool({ connectionString: url, max }));
+    const db = drizzleOnPg(pool(url, max));
     type Tx = Parameters<Parameters<typeof db.transaction>[0]>[0];
     return library({
       createOutbox: (options, tx?: Tx) => forDrizzle(tx ?? db, options),
@@ -172,7 +182,7 @@ export const libraries: Record<string, Connect> = {
       ownTransaction: (work) => db.transaction(work),
       savepoint: (tx, work) => tx.transaction(work),
       byHand: (tx, sql, ...values) => tx.execute(drizzleSql(sql, ...values)),
-      close: () => db.$client.end(),
+      close: () => db.$client.end({ timeout: 0 }),
     });
   },
 

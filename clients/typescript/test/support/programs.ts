@@ -9,13 +9,18 @@ const BLOCKS = ["parallel", "race", "savepoint", "nestedOutbox", "derive", "swal
 
 export type Step = (typeof ACTIONS)[number] | [(typeof BLOCKS)[number], ...Step[]];
 
-export function randomProgram(seed: number): Step[] {
+export function seeded(seed: number) {
   let state = Math.imul(seed, 0x9e3779b1);
   const below = (limit: number) => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
     return Math.floor((state / 2 ** 32) * limit);
   };
   const pick = <T>(items: readonly T[]) => items[below(items.length)] as T;
+  return { below, pick };
+}
+
+export function randomProgram(seed: number): Step[] {
+  const { below, pick } = seeded(seed);
   const steps = (depth: number): Step[] => Array.from({ length: 1 + below(3) }, () => step(depth));
   const step = (depth: number): Step => {
     if (depth === 0 || below(5) < 2) return below(3) === 0 ? "write" : pick(ACTIONS);

@@ -1,6 +1,0 @@
--- The same as enqueued.sql for a producer's login, which sees only the messages of its open transaction.
-SELECT coalesce(json_agg(json_build_object(
-           'id', id::text, 'messageId', message_id, 'destination', destination, 'messageType', message_type, 'payload', payload,
-           'messageGroup', message_group, 'headers', headers, 'availableAt', available_at, 'correlationId', correlation_id,
-           'contentType', content_type, 'traceparent', traceparent, 'tracestate', tracestate) ORDER BY id), '[]')::text AS result
-FROM outbox.enqueued_in_transaction()

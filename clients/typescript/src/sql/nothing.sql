@@ -1,0 +1,1 @@
+/* An empty statement. It succeeds even in an aborted transaction. */

@@ -1,0 +1,123 @@
+// Prisma's timeout, extensions and error codes.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { after, beforeEach, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { PrismaPg } from "@prisma/adapter-pg";
+import { NotInTransactionError } from "outbox-relay-client";
+import { createOutbox } from "outbox-relay-client/prisma";
+import { Prisma, PrismaClient } from "./generated/client.js";
+import { messageOf } from "./support/cases.js";
+import { createDatabase } from "./support/database.js";
+
+const database = await createDatabase();
+const connect = (timeout: number) =>
+  new PrismaClient({ adapter: new PrismaPg({ connectionString: database.ownerUrl }), transactionOptions: { maxWait: 600_000, timeout } });
+const prisma = connect(3_600_000);
+beforeEach(() => database.owner.query("DELETE FROM outbox.message; DELETE FROM line; DELETE FROM cart; INSERT INTO cart VALUES ('a')"));
+after(() => prisma.$disconnect().then(database.drop));
+
+const ADD_LINE = { where: { id: "a" }, data: { version: 1, lines: { create: [{ text: "a" }] } } };
+const hasCode = (code: string) => (error: unknown) => error instanceof Prisma.PrismaClientKnownRequestError && error.code === code;
+
+async function assertStored(count: number): Promise<void> {
+  const { rows } = await database.owner.query(
+    "SELECT (SELECT count(*) FROM line)::int AS lines, count(*)::int AS messages FROM outbox.message",
+  );
+  assert.deepEqual(rows, [{ lines: count, messages: count }]);
+}
+
+test("the client's timeout waits for a nested write, and rejects with Prisma's error", async (t) => {
+  const hasty = connect(100);
+  t.after(() => hasty.$disconnect());
+  const outbox = createOutbox(hasty);
+  const blocker = await database.owner.connect();
+  await blocker.query("BEGIN; UPDATE cart SET version = 2");
+  let work: Promise<unknown> | undefined;
+  const expiring = outbox.transaction((tx) => {
+    // Timers fire in order, so the lock outlasts the timeout.
+    void sleep(300).then(() => blocker.query("COMMIT").finally(() => blocker.release()));
+    work = tx.cart.update(ADD_LINE).then(() => outbox.enqueue(tx, messageOf()));
+    return work;
+  });
+  await assert.rejects(expiring, hasCode("P2028"));
+  await Promise.allSettled([work]);
+  await assertStored(0);
+});
+
+test("a failed branch doesn't roll back in the middle of a nested write", async () => {
+  let writing: Promise<unknown> | undefined;
+  const failing = createOutbox(prisma).transaction((tx) => {
+    writing = tx.cart.update(ADD_LINE).then();
+    return Promise.all([writing, new Promise(setImmediate).then(() => Promise.reject(new Error("declined")))]);
+  });
+  await assert.rejects(failing, /declined/);
+  await writing;
+  await assertStored(0);
+});
+
+test("a write is refused if an extension moves it into a transaction of its own", async () => {
+  type Operation = { args: unknown; query(args: never): unknown };
+  const asTenant = async ({ args, query }: Operation) =>
+    (await prisma.$transaction([prisma.$executeRaw`SELECT set_config('shop.tenant', 'north', true)`, query(args as never) as never]))[1];
+  const outbox = createOutbox(prisma.$extends({ query: { $allModels: { $allOperations: asTenant } } }));
+  await assert.rejects(
+    outbox.transaction((tx) => tx.cart.update(ADD_LINE)),
+    /update would commit separately/,
+  );
+  assert.equal(await outbox.transaction((tx) => tx.cart.count()), 1);
+
+  const withRawQueries = createOutbox(prisma.$extends({ query: { $allOperations: asTenant } }));
+  await assert.rejects(
+    withRawQueries.transaction((tx) => withRawQueries.enqueue(tx, messageOf())),
+    /would commit separately/,
+  );
+  await assertStored(0);
+});
+
+test("a call is refused if an extension repeats it on the client", async () => {
+  const outbox = createOutbox(prisma.$extends({ query: { $queryRawUnsafe: ({ args }) => prisma.$queryRawUnsafe(...args) } }));
+  await assert.rejects(
+    outbox.transaction((tx) => outbox.enqueue(tx, messageOf())),
+    NotInTransactionError,
+  );
+  await assertStored(0);
+});
+
+test("arguments, $parent and a wrapper's $transaction work as in Prisma alone", async () => {
+  class Price {
+    toJSON() {
+      return "9.99";
+    }
+  }
+  const { details } = await createOutbox(prisma).transaction((tx) =>
+    tx.cart.update({ where: { id: "a" }, data: { details: new Price() } }),
+  );
+  assert.equal(details, "9.99");
+
+  const calls: string[] = [];
+  function count(this: unknown): Promise<number> {
+    calls.push("count");
+    return (Prisma.getExtensionContext(this) as { $parent: PrismaClient }).$parent.cart.count();
+  }
+  const extended = prisma.$extends({ model: { cart: { count } } });
+  assert.equal(await createOutbox(extended).transaction((tx) => tx.cart.count()), 1);
+
+  const $transaction = (work: never) => prisma.$transaction(work).finally(() => calls.push("wrapper"));
+  const wrapper = new Proxy(prisma, { get: (_, name) => (name === "$transaction" ? $transaction : Reflect.get(prisma, name)) });
+  await createOutbox(wrapper).transaction(async () => {});
+  assert.deepEqual(calls, ["count", "wrapper"]);
+});
+
+test("a conflict in a call has the code that retry loops expect", async () => {
+  const outbox = createOutbox(prisma);
+  const racing = async (tx: Prisma.TransactionClient) => {
+    const message = messageOf({ messageId: randomUUID() });
+    await tx.cart.count();
+    await outbox.transaction((other) => outbox.enqueue(other, message));
+    await outbox.enqueue(tx, message);
+  };
+  await assert.rejects(outbox.transaction(racing, { isolationLevel: "Serializable" }), hasCode("P2034"));
+  await assert.rejects(prisma.$transaction(racing, { isolationLevel: "Serializable" }), hasCode("P2034"));
+});
