@@ -1,4 +1,5 @@
-//! How many messages the next claim asks for. It is fewer than the setting near the deadline, and after large messages.
+//! How many messages the next claim asks for. It is fewer than the setting near the deadline, after large messages, and after
+//! a run that had more to send than it had time for.
 
 use std::time::Duration;
 
@@ -13,23 +14,33 @@ pub(crate) struct BatchSize {
     fitting: u32,
     /// Time per message of the fastest claim. A slower one may only have waited for a destination that hangs.
     per_message: Option<Duration>,
+    /// How many more messages the run may claim before it knows `per_message`.
+    allowance: u32,
 }
 
 impl BatchSize {
     pub(crate) fn new(setting: u32) -> Self {
-        Self { setting, fitting: setting, per_message: None }
+        Self { setting, fitting: setting, per_message: None, allowance: u32::MAX }
+    }
+
+    /// The last run sent this many messages in all of its time. This one starts with a quarter more, so that the number can grow.
+    pub(crate) fn follow_full_run(&mut self, n_dispatched: u64) {
+        self.allowance = u32::try_from(n_dispatched + n_dispatched / 4).unwrap_or(u32::MAX);
     }
 
     /// No more than can be sent by `until`: the rest would be leased only to be released.
     pub(crate) fn next(&self, until: Option<Instant>) -> u32 {
-        let Some((until, per_message)) = until.zip(self.per_message) else { return self.fitting };
+        let Some(until) = until else { return self.fitting };
         let left = until.saturating_duration_since(Instant::now());
-        let in_time = left.as_nanos() / per_message.as_nanos().max(1);
-        u32::try_from(in_time).unwrap_or(u32::MAX).max(SMALLEST_CLAIM).min(self.fitting)
+        let in_time = self.per_message.map_or(self.allowance, |per_message| {
+            u32::try_from(left.as_nanos() / per_message.as_nanos().max(1)).unwrap_or(u32::MAX)
+        });
+        in_time.max(SMALLEST_CLAIM).min(self.fitting)
     }
 
     pub(crate) fn claimed(&mut self, n_messages: usize, is_cut: bool) {
         let n_messages = u32::try_from(n_messages).unwrap_or(u32::MAX);
+        self.allowance = self.allowance.saturating_sub(n_messages);
         if is_cut {
             self.fitting = n_messages.max(1);
         } else if n_messages >= self.fitting {

@@ -21,7 +21,7 @@ const SMALLEST_GROUP_PAGE: u32 = 20;
 const REFUSED_BY_A_REGION: [&str; 2] = ["InvalidClientTokenId", "UnrecognizedClient"];
 
 /// What the next run inherits for each destination: the position among its groups, and its bucket's health.
-pub(crate) type Memory = HashMap<String, (String, Bucket)>;
+pub(crate) type DestinationMemory = HashMap<String, (String, Bucket)>;
 
 #[derive(Default)]
 pub(crate) struct DestinationStates {
@@ -32,16 +32,16 @@ pub(crate) struct DestinationStates {
     next: usize,
     /// Destinations whose breaker is being written.
     pub(crate) being_written: Vec<usize>,
-    memory: Memory,
+    memory: DestinationMemory,
 }
 
 impl DestinationStates {
-    pub(crate) fn new(memory: Memory) -> Self {
+    pub(crate) fn new(memory: DestinationMemory) -> Self {
         // The start is random, so that short runs don't always serve the same destinations.
         Self { memory, next: fastrand::usize(..), ..Self::default() }
     }
 
-    pub(crate) fn into_memory(mut self) -> Memory {
+    pub(crate) fn into_memory(mut self) -> DestinationMemory {
         for it in self.all {
             self.memory.insert(it.settings.name.clone(), (it.groups.position, it.bucket));
         }

@@ -14,7 +14,7 @@ use tracing::Instrument;
 
 use crate::calls::Calls;
 use crate::cutoff::{Times, within};
-use crate::destinations::{DestinationStates, Memory};
+use crate::destinations::{DestinationMemory, DestinationStates};
 use crate::error::Error;
 use crate::report::{FinishedRun, FullReport};
 use crate::run::Run;
@@ -26,6 +26,14 @@ use crate::targets::TargetRecorder;
 
 /// A run that lasts this long records the targets beside its work. A shorter one does so at its end, on the same connection.
 const LONG_RUN: Duration = Duration::from_secs(2);
+
+/// What a run leaves for the next one.
+#[derive(Default)]
+struct Memory {
+    destinations: DestinationMemory,
+    /// How many messages it sent, if its time ran out during a backlog.
+    n_sent_in_full_run: Option<u64>,
+}
 
 /// A [`Relay`](crate::Relay) for any store.
 pub(crate) struct Engine<P, S> {
@@ -124,12 +132,20 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             self.is_checked.store(true, Ordering::Relaxed);
         }
 
-        let mut destinations = DestinationStates::new(std::mem::take(&mut *self.memory()));
+        let memory = std::mem::take(&mut *self.memory());
+        let mut destinations = DestinationStates::new(memory.destinations);
         // The run cancels this token when it fails, which must not stop the caller.
         let stop = stop.child_token();
-        let sender = Sender::new(&self.calls, times, &stop, &mut destinations, report);
+        let mut sender = Sender::new(&self.calls, times, &stop, &mut destinations, report);
+        if let Some(n_sent) = memory.n_sent_in_full_run {
+            sender.batch_size.follow_full_run(n_sent);
+        }
         let ended = Run::new(&self.calls, &self.checker, times, sender).drain().await;
-        *self.memory() = destinations.into_memory();
+        let was_full = times.is_too_late_to_claim() && !report.counts.drained;
+        *self.memory() = Memory {
+            destinations: destinations.into_memory(),
+            n_sent_in_full_run: was_full.then_some(report.counts.dispatched),
+        };
         ended
     }
 

@@ -209,3 +209,23 @@ async fn fail_and_check(fault: Fault, failing: std::ops::Range<usize>) {
     let n_marked = counts.dispatched + counts.retried + counts.dead + counts.released;
     assert_eq!(counts.claimed, n_marked + n_unmarked, "{case}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn turns_in_a_backlog_claim_little_more_than_they_can_send_and_stay_as_fast() {
+    let mut rig = Rig::default();
+    rig.policy.concurrency = 4;
+    rig.enqueue_many(2_000, SLOW);
+    let engine = rig.engine(&rig.stop);
+    let turn = async || {
+        let now = Instant::now();
+        let times = crate::cutoff::Times::new(now, Some(now + 60 * SECOND), &rig.policy);
+        engine.run_within(times.of_turn(now, SECOND), &rig.stop).await.report.counts
+    };
+    let first = turn().await;
+    assert!(first.claimed > 10 * first.dispatched, "nothing is known yet: {first:?}");
+    for _ in 0..5 {
+        let later = turn().await;
+        assert_eq!(later.dispatched, first.dispatched);
+        assert!(later.claimed <= 2 * later.dispatched, "{later:?}");
+    }
+}
