@@ -2,7 +2,7 @@
 
 use outbox_tests::Database;
 
-use super::model::Model;
+use super::model::{Model, Origin};
 use super::world::{Tenant, World};
 use crate::upgrade::{dump, run_psql};
 
@@ -126,7 +126,9 @@ impl World {
 
     fn a_name_is_gone(&mut self) {
         for Tenant { model, .. } in &mut self.tenants {
-            model.may_have_lost_original = model.is_clone;
+            if model.origin == Origin::Clone {
+                model.origin = Origin::Orphan;
+            }
         }
     }
 

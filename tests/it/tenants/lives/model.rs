@@ -11,13 +11,20 @@ pub(super) struct Model {
     pub(super) rows: Vec<(Message, Status)>,
     pub(super) stored: Vec<Stored>,
     pub(super) is_paused: bool,
-    pub(super) is_clone: bool,
-    /// A clone can't know that it is one after its original has been renamed or deleted.
-    pub(super) may_have_lost_original: bool,
+    pub(super) origin: Origin,
     /// Its tables have been restored, so its earlier places are unconfirmed.
     pub(super) was_restored: bool,
     /// Numbers the message ids, so that they are equal among tenants.
     pub(super) n_enqueued: u128,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Origin {
+    #[default]
+    New,
+    Clone,
+    /// Its original may have been renamed or deleted, so it can't know that it is a clone.
+    Orphan,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +70,8 @@ impl Message {
 impl Model {
     /// A copy of the database has the rows, and owns none of the objects.
     pub(super) fn copied(&self) -> Self {
-        Self { stored: Vec::new(), is_clone: true, was_restored: false, ..self.clone() }
+        let origin = self.origin.max(Origin::Clone);
+        Self { stored: Vec::new(), origin, was_restored: false, ..self.clone() }
     }
 
     pub(super) fn with_status(&self, status: Status) -> Vec<Message> {

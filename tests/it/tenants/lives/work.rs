@@ -6,7 +6,7 @@ use outbox_tests::Process;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::model::{ARCHIVE, Kind, Message, Status, Stored};
+use super::model::{ARCHIVE, Kind, Message, Origin, Status, Stored};
 use super::world::{Tenant, World};
 
 const GROUPS: [&str; 2] = ["customer-ada", "customer-bob"];
@@ -98,7 +98,7 @@ impl World {
     /// Does what the manual says about unconfirmed places. Returns the options that name the tenant's own.
     async fn answer_questions(&self, tenant: usize) -> String {
         let Tenant { schema, model, .. } = &self.tenants[tenant];
-        if model.may_have_lost_original {
+        if model.origin == Origin::Orphan {
             let forget = format!(
                 "DELETE FROM {schema}.place WHERE NOT is_own; UPDATE {schema}.identity SET unsure_ids = '{{}}'"
             );
