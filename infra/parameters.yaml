@@ -192,25 +192,7 @@ Groups:
         Replace:
           'For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}.':
             The relay gets permission to send to every target. docs/destinations.md describes the options.
-        Type: |-
-          map(object({
-            target            = string
-            max_bytes         = optional(number)
-            fair              = optional(bool)
-            on_dead           = optional(string)
-            batch_groups      = optional(bool)
-            ordered_groups    = optional(bool)
-            max_age           = optional(string)
-            envelope          = optional(string)
-            source            = optional(string)
-            detail_type       = optional(string)
-            detail            = optional(string)
-            type_attribute    = optional(string)
-            subject_from      = optional(string)
-            binary_headers    = optional(list(string))
-            claim_check       = optional(string)
-            claim_check_above = optional(number)
-          }))
+        # The type and the other validations come from destinations.yaml.
         Default: "{}"
         Validations:
           - Condition: |-
@@ -219,55 +201,6 @@ Groups:
                 can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus(v2/[A-Za-z0-9_.-]+)?/)[A-Za-z0-9_.-]+$", replace(arn, "{source}", "SOURCE")))
               ])
             Message: Each target must be the ARN of one queue, topic or event bus, such as aws_sqs_queue.orders.arn.
-          - Condition: 'alltrue([for value in compact(values(var.destinations)[*].on_dead) : contains(["continue", "hold"], value)])'
-            Message: on_dead must be continue or hold.
-          - Condition: 'alltrue([for value in compact(values(var.destinations)[*].envelope) : contains(["raw", "cloudevents"], value)])'
-            Message: envelope must be raw or cloudevents.
-          - Condition: |-
-              alltrue([
-                for value in values(var.destinations)[*].max_age : value == null || can(regex("^([1-9][0-9]*[smhd] ?)+$", value))
-              ])
-            Message: max_age must be a duration in s, m, h or d, such as 10m.
-          - Condition: |-
-              alltrue([
-                for it in var.destinations :
-                can(regex("^arn:[^:]+:events:", it.target)) && contains(["wrapped", "payload", "payload_with_id"], it.detail)
-                if it.detail != null
-              ])
-            Message: detail needs an event bus, and must be wrapped, payload or payload_with_id.
-          - Condition: 'alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.type_attribute != null])'
-            Message: type_attribute needs a queue or a topic.
-          - Condition: 'alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.binary_headers != null])'
-            Message: binary_headers needs a queue or a topic.
-          - Condition: |-
-              alltrue([
-                for it in var.destinations :
-                can(regex("^arn:[^:]+:sns:", it.target)) && (it.subject_from == "type" || startswith(it.subject_from, "header:"))
-                if it.subject_from != null
-              ])
-            Message: subject_from needs a topic, and must be type or header:NAME.
-          - Condition: |-
-              alltrue([
-                for name in concat(
-                  [for it in var.destinations : it.type_attribute if it.type_attribute != null],
-                  [for it in var.destinations : trimprefix(it.subject_from, "header:") if it.subject_from != null],
-                  flatten([for it in var.destinations : it.binary_headers if it.binary_headers != null]),
-                  ) : alltrue([
-                    length(name) <= 256,
-                    can(regex("^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$", replace(name, "{source}", "SOURCE"))),
-                    !can(regex("^(aws|amazon)[.]", lower(name))),
-                    !contains(["message_id", "message_type", "content_type", "correlation_id", "traceparent", "tracestate"], name),
-                    !contains(["outbox_source", "content_transfer_encoding", "ExtendedPayloadSize", "SQSLargePayloadSize"], name),
-                ])
-              ])
-            Message: A name in type_attribute, subject_from or binary_headers must be an attribute name that AWS allows and the relay doesn't use, such as eventType.
-          - Condition: |-
-              alltrue([
-                for it in var.destinations :
-                it.fair == true && it.on_dead != "hold" && can(regex("^arn:[^:]+:(sqs|sns):", it.target)) && !endswith(it.target, ".fifo")
-                if it.ordered_groups == false
-              ])
-            Message: ordered_groups = false needs fair = true and a standard queue or topic. It doesn't work with on_dead hold.
     DestinationsFile:
       Setting: OUTBOX_DESTINATIONS_FILE
       Replace: { "The same JSON in a file, if it is": "The destinations in a JSON file, if they are" }
@@ -449,6 +382,10 @@ Groups:
     BackoffMaxMs:
       Setting: OUTBOX_BACKOFF_MAX_MS
       Replace: { the base: "`BackoffBaseMs`" }
+      Terraform:
+        Validations:
+          - Condition: var.backoff_max_ms >= var.backoff_base_ms
+            Message: backoff_max_ms must be at least backoff_base_ms.
     PurgeSchedule:
       Type: String
       Description: When the purge runs.

@@ -1,5 +1,6 @@
 """Runs infra/deploy with a `sam` that records its calls, and reads the parameters with the real SAM CLI's parser."""
 
+import contextlib
 import json
 import re
 import shlex
@@ -12,7 +13,8 @@ import unittest
 from pathlib import Path
 
 from outbox_deploy.common import Error
-from outbox_deploy.destinations import DESTINATION_KEYS, grants
+from outbox_deploy.destination_rules import OPTIONS
+from outbox_deploy.destinations import grants
 from samcli.cli.types import CfnParameterOverridesType
 
 INFRA = Path(__file__).resolve().parent.parent
@@ -80,6 +82,17 @@ class Deploy(unittest.TestCase):
                     grants({"Destinations": json.dumps({"a": destination | {option: value}})}, None)
         self.config.write_text(filled(dict(enumerate(accepted))))
         self.assertEqual(list(json.loads(self.deployed()["Destinations"]).values()), accepted)
+
+    def test_generated_destinations_get_the_verdict_of_the_relay(self) -> None:
+        targets, *cases = map(json.loads, (INFRA / "check/destination-verdicts.ndjson").read_bytes().splitlines())
+        for case in cases:
+            accepted = []
+            for label, target in targets.items():
+                destinations = json.dumps({case["name"]: {"target": target} | case["options"]})
+                with contextlib.suppress(Error):
+                    grants({"Destinations": destinations, "ClaimCheckLocation": "s3://bodies"}, None)
+                    accepted.append(label)
+            self.assertEqual(accepted, case["accepted"], case)
 
     def test_each_target_is_granted_once_and_the_json_survives(self) -> None:
         destinations = {"a": QUEUE, "b": f" {QUEUE} ", "c": {"target": TOPIC}, "é": {"target": BUS, "detail_type": 'it\'s "A=b" \\ \\'}}
@@ -191,7 +204,11 @@ class Deploy(unittest.TestCase):
             (filled({"a": f"{QUEUE},*"}), "destination 'a'"),
             (filled({"a": "https://queue.amazonaws.com/123456789012/*"}), "destination 'a'"),
             (filled({"a": {"fair": True}}), "destination 'a'"),
-            (filled({"a": {"target": QUEUE, "max_atempts": 3}}), "ordered_groups, not max_atempts"),
+            (filled({"a": {"target": QUEUE, "fair": None}}), "fair must be true or false"),
+            (filled({"a": {"target": QUEUE, "max_bytes": 2048.0}}), "max_bytes must be a whole number"),
+            (filled({"a": {"target": QUEUE, "batch_groups": False}}), "batch_groups is refused, because the target is not FIFO"),
+            (filled({"a": QUEUE, "b": TOPIC}).replace('"b"', '"a"'), "'a' twice"),
+            (filled({"a": {"target": QUEUE, "max_atempts": 3}}), "not max_atempts. Did you mean max_bytes?"),
             (filled({"a": {"target": QUEUE, "fair": True, "ordered_groups": "false"}}), "without quotes"),
             (filled({"a": QUEUE}, 'Architecture = "amd64"'), "Architecture must be arm64 or x86_64, not 'amd64'"),
             (filled({"a": QUEUE}).replace("resolve_s3", "WakeUp"), "default.deploy.parameters.WakeUp would be ignored"),
@@ -203,6 +220,8 @@ class Deploy(unittest.TestCase):
             (filled({"a": QUEUE}, "[parameter_overrides]\nWakeUp = true"), "parameter_overrides would be ignored"),
             (filled({"a": QUEUE}, "[default.global.parameters.parameter_overrides]\nWakeUp = true"), "overrides.WakeUp would be ignored"),
             ("[[default.deploy.parameters]]", "default.deploy.parameters must be a table"),
+            (filled({"a": QUEUE}, "BackoffBaseMs = 600000"), "BackoffMaxMs to at least BackoffBaseMs (600000)"),
+            (filled({"a": QUEUE}).replace('DatabaseHost = "given"', 'DatabaseHost = "db:5432"'), "DatabaseHost must be one host"),
             (filled([QUEUE]), "at least one name"),
             (filled({"a": QUEUE}).replace('"a"', "a"), "not valid JSON"),
             (filled({"a": QUEUE}, "Wakeup = true"), "Did you mean WakeUp?"),
@@ -216,7 +235,7 @@ class Deploy(unittest.TestCase):
     def test_the_destination_keys_are_those_of_the_relay(self) -> None:
         source = (INFRA.parent / "shared/outbox/src/destinations/given.rs").read_text()
         fields = re.findall(r"^    (\w+):", source.partition("struct Given {")[2].partition("\n}")[0], re.MULTILINE)
-        self.assertEqual(DESTINATION_KEYS, fields)
+        self.assertEqual(list(OPTIONS), fields)
 
     def test_the_advice_on_quotes_works_in_a_shell(self) -> None:
         self.config.write_text(filled({"a": QUEUE}))

@@ -1,11 +1,12 @@
 """The checks of the parameters that need no call to AWS."""
 
+import ipaddress
 import json
 import re
 import sys
 
 from .common import Error, check_names
-from .destinations import SOURCE
+from .destination_rules import SOURCE
 
 # The schedule group PREFIX-outbox may have 64 characters.
 MAX_STACK_NAME = 57
@@ -23,6 +24,20 @@ def check_parameters(parameters: dict[str, str], defaults: dict[str, str], stack
         raise Error(f"the stack name has more than {MAX_STACK_NAME} characters, too many for its resources' names. Set NamePrefix")
     warn_of_a_kept_alarm_period(parameters)
     check_sources(parameters, defaults)
+    check_start(defaults | parameters)
+
+
+def check_start(values: dict[str, str]) -> None:
+    """CloudFormation would accept these values, and the relay would then refuse to start."""
+    base, longest = values["BackoffBaseMs"], values["BackoffMaxMs"]
+    if base.isdecimal() and longest.isdecimal() and int(longest) < int(base):
+        raise Error(f"set BackoffMaxMs to at least BackoffBaseMs ({base})")
+    host = values["DatabaseHost"].strip()
+    if re.search(r"[:/@,?\s]", host) and "{{resolve:" not in host:
+        try:
+            ipaddress.ip_address(host)
+        except ValueError:
+            raise Error("DatabaseHost must be one host, without a port and not as a URL") from None
 
 
 def warn_of_a_kept_alarm_period(parameters: dict[str, str]) -> None:

@@ -321,19 +321,19 @@ variable "destinations" {
     target            = string
     max_bytes         = optional(number)
     fair              = optional(bool)
-    on_dead           = optional(string)
-    batch_groups      = optional(bool)
-    ordered_groups    = optional(bool)
-    max_age           = optional(string)
     envelope          = optional(string)
     source            = optional(string)
     detail_type       = optional(string)
+    claim_check       = optional(string)
+    claim_check_above = optional(number)
+    batch_groups      = optional(bool)
+    max_age           = optional(string)
+    on_dead           = optional(string)
     detail            = optional(string)
     type_attribute    = optional(string)
     subject_from      = optional(string)
+    ordered_groups    = optional(bool)
     binary_headers    = optional(list(string))
-    claim_check       = optional(string)
-    claim_check_above = optional(number)
   }))
   default  = {}
   nullable = false
@@ -347,74 +347,354 @@ variable "destinations" {
   }
 
   validation {
-    condition     = alltrue([for value in compact(values(var.destinations)[*].on_dead) : contains(["continue", "hold"], value)])
-    error_message = "on_dead must be continue or hold."
-  }
-
-  validation {
-    condition     = alltrue([for value in compact(values(var.destinations)[*].envelope) : contains(["raw", "cloudevents"], value)])
-    error_message = "envelope must be raw or cloudevents."
-  }
-
-  validation {
     condition = alltrue([
-      for value in values(var.destinations)[*].max_age : value == null || can(regex("^([1-9][0-9]*[smhd] ?)+$", value))
+      for name, it in var.destinations :
+      false
+      if it.ordered_groups != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.ordered_groups == false
     ])
-    error_message = "max_age must be a duration in s, m, h or d, such as 10m."
+    error_message = "A destination's ordered_groups is refused, because its target is an event bus, so ordered_groups can't be false; allowed: false only for a standard queue or topic, for example with \"fair\": true."
   }
 
   validation {
     condition = alltrue([
-      for it in var.destinations :
-      can(regex("^arn:[^:]+:events:", it.target)) && contains(["wrapped", "payload", "payload_with_id"], it.detail)
+      for name, it in var.destinations :
+      false
+      if it.ordered_groups != null && can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && it.ordered_groups == false
+    ])
+    error_message = "A destination's ordered_groups is refused, because its target is FIFO, so ordered_groups can't be false; allowed: false only for a standard queue or topic, for example with \"fair\": true."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.ordered_groups != null && (it.fair == null || it.fair == false) && it.ordered_groups == false
+    ])
+    error_message = "A destination's ordered_groups is refused, because its target is not set to be fair, so ordered_groups can't be false; allowed: false only together with fair, for example \"fair\": true, \"ordered_groups\": false."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.ordered_groups != null && it.on_dead == "hold" && it.ordered_groups == false
+    ])
+    error_message = "A destination's ordered_groups is refused, because its target is set to hold a group at a dead message, so ordered_groups can't be false; allowed: only one of the two, for example \"on_dead\": \"hold\" without ordered_groups."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.batch_groups != null && it.batch_groups == true && it.on_dead == "hold"
+    ])
+    error_message = "A destination's batch_groups is refused, because its target is set to hold a group at a dead message, but batch_groups would let later messages pass it; allowed: only one of the two, for example \"on_dead\": \"hold\" without batch_groups."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.batch_groups != null && it.batch_groups == false && !can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && (it.on_dead == null || it.on_dead == "continue")
+    ])
+    error_message = "A destination's batch_groups is refused, because its target is not FIFO, so its groups are batched and batch_groups can't turn that off; allowed: no batch_groups, or for example \"on_dead\": \"hold\", which sends one message of a group at a time."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.detail_type != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's detail_type is refused, because its target is not an event bus, so it takes no detail_type; allowed: detail_type only for an event bus, for example \"detail_type\": \"Order Changed\"."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.detail != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's detail is refused, because its target is not an event bus, so it takes no detail; allowed: detail only for an event bus, for example \"detail\": \"payload\"."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.subject_from != null && !can(regex("(?s)^(arn:[^:]*:sns:.*)$", it.target))
+    ])
+    error_message = "A destination's subject_from is refused, because its target is not a topic, so it takes no subject_from; allowed: subject_from only for a topic, for example \"subject_from\": \"header:subject\"."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.fair != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.fair == true
+    ])
+    error_message = "A destination's fair is refused, because its target is an event bus, which can't be fair; allowed: fair only for a queue or topic, for example \"fair\": true."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.envelope != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.envelope == "cloudevents"
+    ])
+    error_message = "A destination's envelope is refused, because its target is an event bus, which has its own envelope; allowed: an envelope only for a queue or topic, for example \"envelope\": \"cloudevents\"."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.claim_check != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's claim_check is refused, because its target is an event bus, which takes no claim_check; allowed: claim_check only for a queue or topic, for example \"claim_check\": \"s3://my-bucket/outbox\"."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.claim_check_above != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's claim_check_above is refused, because its target is an event bus, which takes no claim_check_above; allowed: claim_check_above only for a queue or topic, for example \"claim_check_above\": 262144."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.type_attribute != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's type_attribute is refused, because its target is an event bus, which has a detail-type and takes no type_attribute; allowed: type_attribute only for a queue or topic, for example \"type_attribute\": \"eventType\"."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.binary_headers != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's binary_headers is refused, because its target is an event bus, which has no attributes and takes no binary_headers; allowed: binary_headers only for a queue or topic, for example \"binary_headers\": [\"_datadog\"]."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(.{1,128})$", name)) && !can(regex("(?s)^(\\*|.*\\{source\\}.*)$", name))
+      if name != null
+    ])
+    error_message = "A destination's name must be 1 to 128 characters without {source}, and not *; for example: orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(arn:([A-Za-z0-9_.-]+):s[nq]s:([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|arn:([A-Za-z0-9_.-]+):events:([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+):event-bus/([A-Za-z0-9_.-]+)|arn:([A-Za-z0-9_.-]+):events:([A-Za-z0-9_.-]+):[0-9]{12}:event-busv2/[A-Za-z0-9][A-Za-z0-9_.-]{0,255}/[a-z0-9]{25}|https?://[A-Za-z0-9_.:\\[\\]-]+/([A-Za-z0-9_./-]*/)?([A-Za-z0-9_.-]+)/([A-Za-z0-9_.-]+)/*)$", replace(it.target, "{source}", "source")))
+      if it.target != null
+    ])
+    error_message = "A destination's target must be a queue's URL, or the ARN of one queue, topic or event bus; for example: arn:aws:sqs:eu-west-1:123456789012:orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(continue|hold)$", replace(it.on_dead, "{source}", "source")))
+      if it.on_dead != null
+    ])
+    error_message = "A destination's on_dead must be continue or hold; for example: hold."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(raw|cloudevents)$", replace(it.envelope, "{source}", "source")))
+      if it.envelope != null
+    ])
+    error_message = "A destination's envelope must be raw or cloudevents; for example: cloudevents."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(wrapped|payload|payload_with_id)$", replace(it.detail, "{source}", "source")))
       if it.detail != null
     ])
-    error_message = "detail needs an event bus, and must be wrapped, payload or payload_with_id."
-  }
-
-  validation {
-    condition     = alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.type_attribute != null])
-    error_message = "type_attribute needs a queue or a topic."
-  }
-
-  validation {
-    condition     = alltrue([for it in var.destinations : can(regex("^arn:[^:]+:(sqs|sns):", it.target)) if it.binary_headers != null])
-    error_message = "binary_headers needs a queue or a topic."
+    error_message = "A destination's detail must be wrapped, payload or payload_with_id; for example: payload."
   }
 
   validation {
     condition = alltrue([
-      for it in var.destinations :
-      can(regex("^arn:[^:]+:sns:", it.target)) && (it.subject_from == "type" || startswith(it.subject_from, "header:"))
+      for name, it in var.destinations :
+      it.max_bytes >= 1024 && it.max_bytes <= 1048576 && it.max_bytes % 1 == 0
+      if it.max_bytes != null
+    ])
+    error_message = "A destination's max_bytes must be 1024 to 1048576; for example: 262144."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^( *([0-9]{1,15}(\\.[0-9]{1,3})? *[a-z]+ *)+)$", replace(it.max_age, "{source}", "source"))) && !can(regex("(?s)^(.*[0-9 ](y|yr|yrs) *[0-9.]+ *m([0-9 ].*)?)$", replace(it.max_age, "{source}", "source"))) && try([for parts in [[for term in regexall("([0-9.]+) *([a-z]+)", it.max_age) : floor(term[0] * 1000 + 0.5) * { d = 86400000, day = 86400000, days = 86400000, h = 3600000, hour = 3600000, hours = 3600000, hr = 3600000, hrs = 3600000, m = 60000, millis = 1, min = 60000, mins = 60000, minute = 60000, minutes = 60000, month = 2630016000, months = 2630016000, ms = 1, msec = 1, s = 1000, sec = 1000, second = 1000, seconds = 1000, secs = 1000, w = 604800000, week = 604800000, weeks = 604800000, wk = 604800000, wks = 604800000, y = 31557600000, year = 31557600000, years = 31557600000, yr = 31557600000, yrs = 31557600000 }[term[1]] / 1000000]] : alltrue([for part in parts : floor(part) == part]) && sum(parts) >= 1 && sum(parts) <= 315360000][0], false)
+      if it.max_age != null
+    ])
+    error_message = "A destination's max_age must be whole seconds from 1s to 3650d; for example: 10m."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(it.type_attribute, "{source}", "source"))) && !can(regex("(?s)^((.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(it.type_attribute, "{source}", "source")))
+      if it.type_attribute != null
+    ])
+    error_message = "A destination's type_attribute must be an attribute name that AWS allows and the relay doesn't use; for example: eventType."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      alltrue([for item in it.binary_headers : can(regex("(?s)^(([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(item, "{source}", "source"))) && !can(regex("(?s)^((.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(item, "{source}", "source")))])
+      if it.binary_headers != null
+    ])
+    error_message = "A destination's binary_headers must be a list of attribute names that AWS allows and the relay doesn't use; for example: [\"_datadog\"]."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(type|header:([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(it.subject_from, "{source}", "source"))) && !can(regex("(?s)^(header:(.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(it.subject_from, "{source}", "source")))
       if it.subject_from != null
     ])
-    error_message = "subject_from needs a topic, and must be type or header:NAME."
+    error_message = "A destination's subject_from must be type, or header:NAME with an attribute name that AWS allows and the relay doesn't use; for example: header:subject."
   }
 
   validation {
     condition = alltrue([
-      for name in concat(
-        [for it in var.destinations : it.type_attribute if it.type_attribute != null],
-        [for it in var.destinations : trimprefix(it.subject_from, "header:") if it.subject_from != null],
-        flatten([for it in var.destinations : it.binary_headers if it.binary_headers != null]),
-        ) : alltrue([
-          length(name) <= 256,
-          can(regex("^[A-Za-z0-9_-]+([.][A-Za-z0-9_-]+)*$", replace(name, "{source}", "SOURCE"))),
-          !can(regex("^(aws|amazon)[.]", lower(name))),
-          !contains(["message_id", "message_type", "content_type", "correlation_id", "traceparent", "tracestate"], name),
-          !contains(["outbox_source", "content_transfer_encoding", "ExtendedPayloadSize", "SQSLargePayloadSize"], name),
-      ])
+      for name, it in var.destinations :
+      can(regex("(?s)^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/([A-Za-z0-9_.-]+))*/?)$", replace(it.claim_check, "{source}", "source"))) && !can(regex("(?s)^(s3://[^/]*\\.\\..*|.*/\\.\\.?(/.*)?|s3://[^/]*/.{512}([^/]|..+))$", replace(it.claim_check, "{source}", "source")))
+      if it.claim_check != null
     ])
-    error_message = "A name in type_attribute, subject_from or binary_headers must be an attribute name that AWS allows and the relay doesn't use, such as eventType."
+    error_message = "A destination's claim_check must be s3://BUCKET or s3://BUCKET/PREFIX, with up to 512 letters, digits and . _ - / in the prefix; for example: s3://my-bucket/outbox."
   }
 
   validation {
     condition = alltrue([
-      for it in var.destinations :
-      it.fair == true && it.on_dead != "hold" && can(regex("^arn:[^:]+:(sqs|sns):", it.target)) && !endswith(it.target, ".fifo")
-      if it.ordered_groups == false
+      for name, it in var.destinations :
+      false
+      if it.claim_check_above != null && it.claim_check == null
     ])
-    error_message = "ordered_groups = false needs fair = true and a standard queue or topic. It doesn't work with on_dead hold."
+    error_message = "A destination's claim_check_above must be used only together with claim_check; for example: 262144."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      it.claim_check_above >= 0 && it.claim_check_above <= it.max_bytes && it.claim_check_above % 1 == 0
+      if it.claim_check_above != null && it.max_bytes != null
+    ])
+    error_message = "A destination's claim_check_above must be 0 to max_bytes; for example: 262144."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      it.claim_check_above >= 0 && it.claim_check_above <= 1048576 && it.claim_check_above % 1 == 0
+      if it.claim_check_above != null && it.max_bytes == null
+    ])
+    error_message = "A destination's claim_check_above must be 0 to 1048576; for example: 262144."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      it.claim_check_above >= 0 && it.claim_check_above <= 262144 && it.claim_check_above % 1 == 0
+      if it.claim_check_above != null && it.max_bytes == null && can(regex("(?s)^(arn:[^:]*:sns:.*)$", it.target))
+    ])
+    error_message = "A destination's claim_check_above must be 0 to 262144 for a topic, unless you raise max_bytes; for example: 262144."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if it.source != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && (it.envelope == null || it.envelope == "raw")
+    ])
+    error_message = "A destination's source must be used only for an event bus, or with the envelope cloudevents; for example: /shop/orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^(([A-Za-z0-9._~:/?#\\[\\]@!$&'()*+,;=-]|%[0-9A-Fa-f]{2})+)$", replace(it.source, "{source}", "source"))) && !can(regex("(?s)^(.{1000}.{25,})$", replace(it.source, "{source}", "source")))
+      if it.source != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's source must be a URI or a path of up to 1024 characters; for example: /shop/orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^([!-~]{1,256})$", replace(it.source, "{source}", "source"))) && !can(regex("(?s)^(aws\\..*)$", replace(it.source, "{source}", "source")))
+      if it.source != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+    ])
+    error_message = "A destination's source must be 1 to 256 ASCII characters without spaces on an event bus, not starting with \"aws.\"; for example: /shop/orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      !can(regex("(?s)^(aws\\..*)$", replace(name, "{source}", "source")))
+      if name != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.source == null
+    ])
+    error_message = "A destination's name must be without \"aws.\" at its start on an event bus, unless you set source; for example: orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      can(regex("(?s)^([^\\x00-\\x1f\\x7f-\\x9f]{1,128})$", replace(it.detail_type, "{source}", "source"))) && !can(regex("(?s)^([ \\xa0\\x{1680}\\x{2000}-\\x{200a}\\x{2028}\\x{2029}\\x{202f}\\x{205f}\\x{3000}]+)$", replace(it.detail_type, "{source}", "source")))
+      if it.detail_type != null
+    ])
+    error_message = "A destination's detail_type must be 1 to 128 printable characters; for example: Order Changed."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      !can(regex("(?s)^(.*[$%]\\{source\\}.*)$", it.source))
+      if it.source != null
+    ])
+    error_message = "A destination's source must be without a $ or % before {source}; for example: /shop/orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      !can(regex("(?s)^(.*[$%]\\{source\\}.*)$", it.detail_type))
+      if it.detail_type != null
+    ])
+    error_message = "A destination's detail_type must be without a $ or % before {source}; for example: Order Changed."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      !can(regex("(?s)^(.*[{}](([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])([^A-Za-z].*)?|(.*[^A-Za-z])?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])(([^A-Za-z ./:=-])([^ ./:=-]*))?[{}].*|(.*([ ./:=-]))?[$<]((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))([^A-Za-z].*)?|(.*([ ./:=-]))?%((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))(([^A-Za-z ./:=-])([^ ./:=-]*))?%(([ ./:=-]).*)?)$", replace(it.source, "{source}", "source")))
+      if it.source != null
+    ])
+    error_message = "A destination's source must be without a placeholder that nothing replaces. Only {source} is replaced; for example: /shop/orders."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      !can(regex("(?s)^(.*[{}](([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])([^A-Za-z].*)?|(.*[^A-Za-z])?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])(([^A-Za-z ./:=-])([^ ./:=-]*))?[{}].*|(.*([ ./:=-]))?[$<]((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))([^A-Za-z].*)?|(.*([ ./:=-]))?%((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))(([^A-Za-z ./:=-])([^ ./:=-]*))?%(([ ./:=-]).*)?)$", replace(it.detail_type, "{source}", "source")))
+      if it.detail_type != null
+    ])
+    error_message = "A destination's detail_type must be without a placeholder that nothing replaces. Only {source} is replaced; for example: Order Changed."
   }
 }
 
@@ -745,6 +1025,11 @@ variable "backoff_max_ms" {
   validation {
     condition     = var.backoff_max_ms >= 1 && var.backoff_max_ms <= 86400000 && var.backoff_max_ms % 1 == 0
     error_message = "backoff_max_ms must be a whole number from 1 to 86400000."
+  }
+
+  validation {
+    condition     = var.backoff_max_ms >= var.backoff_base_ms
+    error_message = "backoff_max_ms must be at least backoff_base_ms."
   }
 }
 

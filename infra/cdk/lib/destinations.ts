@@ -1,12 +1,12 @@
-import { Stack, Token } from 'aws-cdk-lib';
+import { Resource, Stack, Token } from 'aws-cdk-lib';
 import type { IEventBus } from 'aws-cdk-lib/aws-events';
 import type { IKey } from 'aws-cdk-lib/aws-kms';
 import type { IQueue } from 'aws-cdk-lib/aws-sqs';
 import type { Construct } from 'constructs';
-import { checkOptions, inJson, SOURCE } from './options';
+import { checkDestination, inJson, isFifoTarget, SOURCE } from './options';
 import { exampleOf, PARAMETERS } from './parameters';
 import type { DestinationSettings, OutboxRelayProps, Target } from './props';
-import { isPlaceholder, isUnknown } from './unknown';
+import { hasKnownEnd, isPlaceholder, isUnknown } from './unknown';
 import { refusal } from './validate';
 
 /** The destinations as the relay reads them, and what its role may send to. */
@@ -35,8 +35,8 @@ export function destinations(scope: Construct, props: OutboxRelayProps): Destina
     }
     const granted = arn.replaceAll(SOURCE, '*');
     permit(name, granted, target, { queueArns, topicArns, eventBusArns });
-    const kind = eventBusArns.has(granted) ? 'bus' : topicArns.has(granted) ? 'topic' : 'queue';
-    if (settings) checkOptions(name, settings, { kind, isFifo: isFifo(target) });
+    const facts = { bus: eventBusArns.has(granted), topic: topicArns.has(granted), fifo: isFifo(target) };
+    checkDestination(name, { ...settings, target: arn }, isPlaceholder(arn) ? {} : facts);
     const key = keyOf(target);
     if (key) kmsKeyArns.add(key.keyArn);
     return [name, settings ? { target: arn, ...inJson(settings) } : arn] as const;
@@ -69,8 +69,14 @@ function isQueue(target: Exclude<Target, string>): target is IQueue {
   return 'queueArn' in target;
 }
 
-function isFifo(target: Target): boolean {
-  return typeof target === 'string' ? /\.fifo\/?$/.test(target) : !isBus(target) && target.fifo;
+/** Undefined if only CloudFormation knows. */
+function isFifo(target: Target): boolean | undefined {
+  const arn = arnOf(target);
+  if (hasKnownEnd(arn) && /^(arn|https?):/.test(arn)) return isFifoTarget(arn);
+  if (typeof target === 'string') return isFifoTarget(arn) || arn.endsWith('.fifo') || undefined;
+  const fifo = !isBus(target) && target.fifo;
+  // For a resource that is imported by a token, false is only the CDK's guess.
+  return fifo || Resource.isOwnedResource(target) ? fifo : undefined;
 }
 
 function keyOf(target: Target): IKey | undefined {
@@ -107,13 +113,14 @@ function claimCheckLocation({ destinations = {}, claimCheckLocation: given }: Ou
   for (const [name, entry] of Object.entries(destinations)) {
     const place = hasSettings(entry) ? entry.claimCheck : undefined;
     if (place === undefined) continue;
+    const prop = `destinations.${name}.claimCheck`;
     const pattern = PARAMETERS.ClaimCheckLocation?.AllowedPattern as string;
-    const isPlace = place !== '' && (isUnknown(place) || new RegExp(pattern).test(place));
+    if (location === undefined && !isUnknown(place) && !new RegExp(pattern).test(place)) {
+      throw refusal(prop, place, `${pattern}, unless you set claimCheckLocation`, exampleOf('claimCheckLocation'));
+    }
     location ??= place;
-    if (isPlaceholder(place) || isPlaceholder(location)) continue;
-    if (!isPlace || (place !== location && !place.startsWith(`${location}/`))) {
-      const allowed = isPlace ? `${location} or below, or a claimCheckLocation that holds all` : pattern;
-      throw refusal(`destinations.${name}.claimCheck`, place, allowed, exampleOf('claimCheckLocation'));
+    if (!isPlaceholder(place) && !isPlaceholder(location) && !`${place}/`.startsWith(`${location}/`)) {
+      throw refusal(prop, place, `${location} or below, or a claimCheckLocation that holds all`, exampleOf('claimCheckLocation'));
     }
   }
   return location;

@@ -1,92 +1,124 @@
-// A destination's options: which values the relay accepts, and under which names.
+// Follows destination-rules.json, so that synthesis refuses what the relay would. infra/destinations.yaml explains the rules' keys.
 
-import { Token } from 'aws-cdk-lib';
+import * as table from './destination-rules.json';
 import type { DestinationSettings } from './props';
+import { isUnknown } from './unknown';
 import { refusal } from './validate';
 
 /** In a target or an option, this stands for each source's name. */
 export const SOURCE = '{source}';
 
-const MAX_AGE = /^([1-9][0-9]*[smhd] ?)+$/;
-const DETAILS = ['wrapped', 'payload', 'payload_with_id'];
-const ATTRIBUTE_NAME = /^(?!aws\.|amazon\.)[\w-]+(\.[\w-]+)*$/i;
-const MAX_ATTRIBUTE_NAME = 256;
-const ALLOWED_NAME = "an attribute name that AWS allows and the relay doesn't use";
-const RESERVED_ATTRIBUTES = [
-  'message_id',
-  'message_type',
-  'content_type',
-  'correlation_id',
-  'traceparent',
-  'tracestate',
-  'outbox_source',
-  'content_transfer_encoding',
-  'ExtendedPayloadSize',
-  'SQSLargePayloadSize',
-];
-
-interface TargetFacts {
-  readonly kind: 'queue' | 'topic' | 'bus';
-  readonly isFifo: boolean;
+interface Option {
+  readonly name: string;
+  readonly type: string;
+  readonly default?: unknown;
+  readonly example: string;
 }
 
-/** @throws Error if an option would stop the relay from starting. The value of a token is left to the relay. */
-export function checkOptions(name: string, settings: DestinationSettings, { kind, isFifo }: TargetFacts): void {
-  const refuse = (option: keyof DestinationSettings, allowed: string, example: string): never => {
-    throw refusal(`destinations.${name}.${option}`, settings[option], allowed, example);
-  };
-  const { maxAge, detail, typeAttribute, subjectFrom, binaryHeaders, orderedGroups, fair, onDead } = settings;
+interface Rule {
+  readonly option: string;
+  readonly when: Facts;
+  readonly matches?: string;
+  readonly except?: string;
+  readonly as_written?: boolean;
+  readonly min?: number;
+  readonly max?: number | string;
+  readonly units?: Record<string, number>;
+  readonly problem?: string;
+  readonly allowed: string;
+}
 
-  if (detail !== undefined && kind !== 'bus') refuse('detail', 'only for an event bus', 'target: bus');
-  if (typeAttribute !== undefined && kind === 'bus') refuse('typeAttribute', 'only for a queue or topic', 'target: topic');
-  if (subjectFrom !== undefined && kind !== 'topic') refuse('subjectFrom', 'only for a topic', 'target: topic');
-  if (binaryHeaders !== undefined && kind === 'bus') refuse('binaryHeaders', 'only for a queue or topic', 'target: topic');
+/** Options under the relay's names, and what is known of the target. Null means not given. */
+type Facts = Record<string, unknown>;
 
-  if (isKnown(maxAge) && !MAX_AGE.test(maxAge)) refuse('maxAge', 'a duration in s, m, h or d', "'10m'");
-  if (isKnown(detail) && !DETAILS.includes(detail)) refuse('detail', DETAILS.join(', '), "'payload'");
-  if (isKnown(typeAttribute) && !isAttributeName(typeAttribute)) refuse('typeAttribute', ALLOWED_NAME, "'eventType'");
-  if (isKnown(subjectFrom) && !isSubjectSource(subjectFrom)) {
-    refuse('subjectFrom', `type, or header:NAME with ${ALLOWED_NAME}`, "'header:subject'");
+/** Each is undefined if it isn't known at synthesis. */
+export interface TargetFacts {
+  readonly bus?: boolean;
+  readonly topic?: boolean;
+  readonly fifo?: boolean;
+}
+
+const OPTIONS: Option[] = table.options;
+const RULES: Rule[] = table.rules;
+
+const TYPES: Record<string, { words: string; has: (value: unknown) => boolean }> = {
+  string: { words: 'a string', has: (value) => typeof value === 'string' },
+  number: { words: 'a whole number', has: Number.isInteger },
+  bool: { words: 'true, false', has: (value) => typeof value === 'boolean' },
+  list: { words: 'a list of strings', has: (value) => Array.isArray(value) && value.every((item) => typeof item === 'string') },
+};
+
+/** The options that are given, under the names that the relay knows. */
+export function inJson(settings: Partial<DestinationSettings>): Facts {
+  const named = OPTIONS.map(({ name }) => [name, (settings as Facts)[camelCase(name)]] as const);
+  return Object.fromEntries(named.filter(([name, value]) => name !== 'target' && value !== undefined && value !== null));
+}
+
+export function isFifoTarget(arn: string): boolean {
+  return matches(table.targets.fifo, arn);
+}
+
+/** @throws Error if the destination would stop the relay from starting. The value of a token is left to the relay. */
+export function checkDestination(name: string, settings: DestinationSettings & { target: string }, target: TargetFacts): void {
+  const path = (option: string) => (option === 'name' ? `the name of destinations.${name}` : `destinations.${name}.${camelCase(option)}`);
+  const props = OPTIONS.map((option) => camelCase(option.name));
+  const unknown = Object.keys(settings).find((prop) => !props.includes(prop));
+  if (unknown) throw new Error(`OutboxRelay: destinations.${name} has the unknown option ${unknown}; allowed: ${props.join(', ')}`);
+
+  const given: Facts = { ...inJson(settings), target: settings.target };
+  const facts: Facts = { ...target, name };
+  for (const { name: option, type, default: standard = null, example } of OPTIONS) {
+    const value = given[option];
+    if (value !== undefined && !isUnknown(value) && !TYPES[type].has(value)) throw refusal(path(option), value, TYPES[type].words, example);
+    facts[option] = value ?? standard;
   }
-  if (binaryHeaders?.some((header) => isKnown(header) && !isAttributeName(header))) {
-    refuse('binaryHeaders', `a list, each item ${ALLOWED_NAME}`, "['_datadog']");
+  const broken = RULES.find((rule) => applies(rule, facts) && !accepts(rule, facts));
+  if (broken) {
+    const reason = broken.problem ? `, but the target is ${broken.problem}` : '';
+    const advice = withPropNames(`${reason}; allowed: ${broken.allowed}`);
+    throw new Error(`OutboxRelay: ${path(broken.option)} is ${JSON.stringify(facts[broken.option])}${advice}`);
   }
-  if (orderedGroups === false && (!fair || kind === 'bus' || isFifo || onDead === 'hold')) {
-    refuse('orderedGroups', "false only with fair, on a standard queue or topic, and without onDead 'hold'", 'fair: true');
+}
+
+function applies({ option, when }: Rule, facts: Facts): boolean {
+  return facts[option] !== null && Object.entries(when).every(([name, wanted]) => facts[name] === wanted);
+}
+
+function accepts(rule: Rule, facts: Facts): boolean {
+  const value = facts[rule.option];
+  const hasPattern = rule.matches !== undefined || rule.except !== undefined;
+  if (hasPattern && ![value].flat().every((text) => isUnknown(text) || acceptsText(rule, text as string))) return false;
+  if (rule.max === undefined) return hasPattern;
+  const max = typeof rule.max === 'string' ? facts[rule.max] : rule.max;
+  if (max === null || isUnknown(max) || isUnknown(value)) return true;
+  const number = rule.units ? seconds(value as string, rule.units) : (value as number);
+  return number >= (rule.min ?? 0) && number <= (max as number);
+}
+
+function acceptsText(rule: Rule, written: string): boolean {
+  const text = rule.as_written ? written : written.replaceAll(SOURCE, 'source');
+  return matches(rule.matches ?? '.*', text) && !(rule.except && matches(rule.except, text));
+}
+
+function matches(pattern: string, text: string): boolean {
+  return new RegExp(`^(${pattern})$`, 'su').test(text);
+}
+
+/** NaN unless each part has a known unit and is whole seconds. */
+function seconds(duration: string, units: Record<string, number>): number {
+  let total = 0;
+  for (const [, number, unit] of duration.matchAll(/([0-9.]+) *([a-z]+)/g)) {
+    // Thousandths times milliseconds, so that the arithmetic is exact.
+    const part = (Math.round(Number(number) * 1000) * units[unit]) / 1_000_000;
+    total += Number.isInteger(part) ? part : Number.NaN;
   }
+  return total;
 }
 
-function isKnown(value: string | undefined): value is string {
-  return value !== undefined && !Token.isUnresolved(value);
+function withPropNames(text: string): string {
+  return text.replace(/\w+/g, (word) => (OPTIONS.some(({ name }) => name === word) ? camelCase(word) : word));
 }
 
-function isAttributeName(name: string): boolean {
-  if (name.length > MAX_ATTRIBUTE_NAME || RESERVED_ATTRIBUTES.includes(name)) return false;
-  return ATTRIBUTE_NAME.test(name.replaceAll(SOURCE, 'SOURCE'));
-}
-
-function isSubjectSource(text: string): boolean {
-  return text === 'type' || (text.startsWith('header:') && isAttributeName(text.slice('header:'.length)));
-}
-
-/** The settings under the names that the relay knows. */
-export function inJson(settings: DestinationSettings): Record<string, unknown> {
-  const named = {
-    max_bytes: settings.maxBytes,
-    fair: settings.fair,
-    envelope: settings.envelope,
-    source: settings.source,
-    detail_type: settings.detailType,
-    detail: settings.detail,
-    type_attribute: settings.typeAttribute,
-    subject_from: settings.subjectFrom,
-    binary_headers: settings.binaryHeaders,
-    claim_check: settings.claimCheck,
-    claim_check_above: settings.claimCheckAbove,
-    on_dead: settings.onDead,
-    batch_groups: settings.batchGroups,
-    ordered_groups: settings.orderedGroups,
-    max_age: settings.maxAge,
-  };
-  return Object.fromEntries(Object.entries(named).filter(([, value]) => value !== undefined));
+function camelCase(name: string): string {
+  return name.replace(/_(.)/g, (_all, letter: string) => letter.toUpperCase());
 }

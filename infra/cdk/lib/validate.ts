@@ -1,7 +1,8 @@
+import { isIP } from 'node:net';
 import { type Stack, Token } from 'aws-cdk-lib';
 import { allowed, exampleOf, PARAMETERS, type Parameter, parameterOf, wordsOfBoolean } from './parameters';
 import type { OutboxRelayProps } from './props';
-import { isPlaceholder } from './unknown';
+import { isPlaceholder, isUnknown, knownPart } from './unknown';
 
 /** The schedule group `PREFIX-outbox` may have 64 characters. */
 export const MAX_STACK_NAME = 57;
@@ -25,6 +26,8 @@ export function validate(props: OutboxRelayProps, stack: Stack): void {
     check(prop, value, parameter);
   }
   checkNetwork(props);
+  checkHost(props);
+  checkBackoff(props);
   checkDestinations(props);
   checkAuth(props);
   checkResourceIds(props);
@@ -80,6 +83,19 @@ function checkNetwork({ subnetIds = [], securityGroupIds = [], vpcId }: OutboxRe
     const allowed = 'a list of at least one id, or none and vpcId, where one is made';
     throw refusal('securityGroupIds', securityGroupIds, allowed, "['sg-0123456789abcdef0']");
   }
+}
+
+/** The relay would refuse to start. A port is found after a token too, as in an endpoint's `socketAddress`. */
+function checkHost({ databaseHost }: OutboxRelayProps): void {
+  if (isIP(databaseHost) || !/[:/@,?\s]/.test(knownPart(databaseHost).trim())) return;
+  throw refusal('databaseHost', '(not shown)', 'one host, without a port and not as a URL', exampleOf('databaseHost'));
+}
+
+/** The relay would refuse to start. */
+function checkBackoff({ backoffBaseMs, backoffMaxMs }: OutboxRelayProps): void {
+  const base = backoffBaseMs ?? Number(PARAMETERS.BackoffBaseMs?.Default);
+  const max = backoffMaxMs ?? Number(PARAMETERS.BackoffMaxMs?.Default);
+  if (max < base && ![base, max].some(isUnknown)) throw refusal('backoffMaxMs', max, 'at least backoffBaseMs', `${base}`);
 }
 
 function checkDestinations({ destinations = {}, destinationsFile }: OutboxRelayProps): void {

@@ -98,14 +98,15 @@ for (const [kind, lookUp] of Object.entries(LOOKUPS)) {
 test('looked-up parameters are checked once their values are known', () => {
   const define = (stack: Stack) => {
     const value = (name: string) => StringParameter.valueFromLookup(stack, name);
-    const orders = { target: value('target'), claimCheck: value('bodies') };
+    const orders = { target: value('target'), claimCheck: value('bodies'), maxAge: value('age'), subjectFrom: 'type' as const };
     new OutboxRelay(stack, 'Outbox', { ...LEAST, databaseResourceId: value('id'), destinations: { orders } });
   };
-  const found = { target: `arn:aws:sns:${ACCOUNT}:orders`, bodies: 's3://bodies', id: 'db-FOUND' };
+  const found = { target: `arn:aws:sns:${ACCOUNT}:orders`, bodies: 's3://bodies', age: '10m', id: 'db-FOUND' };
   const answers = (values: Record<string, string>) => (_: string, key: string) => values[/parameterName=(\w+)/.exec(key)?.[1] ?? ''];
 
   assert.deepEqual(granted(lookedUp(define, answers(found)), 'RelayRole', 'PublishToTopics'), [found.target]);
   assert.throws(() => lookedUp(define, answers({ ...found, id: 'shop-db' })), /databaseResourceId is "shop-db"/);
+  assert.throws(() => lookedUp(define, answers({ ...found, age: '600' })), /maxAge is "600"/);
 });
 
 test('imported queues, topics and buses are destinations', () => {
@@ -153,6 +154,14 @@ test("an imported cluster's secret may be imported by a name, unless that looks 
   };
   assert.equal(granted(migrating('shop-owner'), 'AdminRole', 'ReadMigrationSecret'), `${SECRETS}:shop-owner-??????`);
   assert.throws(() => migrating('shop-master'), /migrationSecretArn is .*allowed: the complete ARN/);
+});
+
+test("CloudFormation's dynamic references are passed on unchecked", () => {
+  const stack = newStack();
+  const [databaseHost, migrationSecretArn, orders] = ['host', 'secret', 'queue'].map((name) => `{{resolve:ssm:/shop/${name}}}`);
+  new OutboxRelay(stack, 'Outbox', { ...MIGRATING, databaseHost, migrationSecretArn, destinations: { orders }, queueArns: [orders] });
+  assert.equal(settingsOf(stack, 'RelayFunction').OUTBOX_DATABASE_HOST, databaseHost);
+  assert.equal(granted(stack, 'AdminRole', 'ReadMigrationSecret'), migrationSecretArn);
 });
 
 test("a key's alias gets a warning, unless the key is AWS's own", () => {

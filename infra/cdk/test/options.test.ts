@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CfnParameter, Stack } from 'aws-cdk-lib';
+import { CfnParameter, Fn, Stack } from 'aws-cdk-lib';
 import { EventBus } from 'aws-cdk-lib/aws-events';
 import { Topic } from 'aws-cdk-lib/aws-sns';
 import { Queue } from 'aws-cdk-lib/aws-sqs';
 import { destinations } from '../lib/destinations';
 import type { DestinationSettings } from '../lib/props';
 import { LEAST, stackOf } from './support/cases';
-import { ACCEPTED, REFUSED } from './support/options';
+import { ACCEPTED, REFUSED, verdicts } from './support/options';
 
 test('the options that the relay accepts reach it under its own names', () => {
   const stack = new Stack();
@@ -21,6 +21,39 @@ test('the options that the relay refuses are refused at synthesis', () => {
     const props = { ...LEAST, destinations: { orders: asProps(destination) } };
     assert.throws(() => stackOf(props), new RegExp(`destinations.orders.${camelCase(option)} is `), JSON.stringify(destination));
   }
+});
+
+test("generated destinations get the relay's verdict", () => {
+  const stack = new Stack();
+  for (const { name, destination, isAccepted } of verdicts()) {
+    const claimCheckLocation = /^s3:\/\/[^/]*/.exec(String(destination.claim_check))?.[0];
+    const props = { ...LEAST, sources: 'TABLE tenant', claimCheckLocation, destinations: { [name]: asProps(destination) } };
+    const check = () => JSON.parse(stack.resolve(destinations(stack, props).json));
+    if (isAccepted) assert.deepEqual(check(), { [name]: destination });
+    else assert.throws(check, /^Error: OutboxRelay: /, JSON.stringify({ [name]: destination }));
+  }
+});
+
+test('an unknown option and a wrong type are refused, for those who write JavaScript', () => {
+  const target = LEAST.queueArns?.[0];
+  const check = (options: object) => () => stackOf({ ...LEAST, destinations: { orders: { target, ...options } as DestinationSettings } });
+  assert.throws(check({ on_dead: 'hold' }), /unknown option on_dead; allowed: .*onDead/);
+  for (const options of [{ fair: 'true' }, { maxBytes: 2048.5 }, { maxAge: 600 }, { binaryHeaders: '_datadog' }]) {
+    assert.throws(check(options), new RegExp(`destinations.orders.${Object.keys(options)} is `));
+  }
+});
+
+test('a rule about FIFO is applied only if the construct knows whether the target is', () => {
+  const stack = new Stack();
+  const check = (target: DestinationSettings['target']) => () =>
+    destinations(stack, { ...LEAST, destinations: { orders: { target, batchGroups: false } } });
+  const named = (name: string) => Queue.fromQueueArn(stack, name, stack.formatArn({ service: 'sqs', resource: name }));
+
+  assert.throws(check(new Queue(stack, 'Standard')), /batchGroups is false, but the target is not FIFO/);
+  assert.throws(check(named('orders')), /not FIFO/);
+  assert.doesNotThrow(check(named('orders.fifo')));
+  assert.doesNotThrow(check(new Queue(stack, 'Fifo', { fifo: true })));
+  assert.doesNotThrow(check(Queue.fromQueueArn(stack, 'Exported', Fn.importValue('orders'))));
 });
 
 test('options are checked against a target whose ARN is a token', () => {

@@ -17,6 +17,10 @@ import type { Template, Value } from './support/resolve';
 const REFUSED: [prop: string, value: unknown, named?: string][] = [
   ['databaseHost', ''],
   ['databaseHost', undefined],
+  ['databaseHost', 'db.example.com:5432'],
+  ['databaseHost', 'postgres://db.example.com/shop'],
+  ['backoffMaxMs', 999],
+  ['backoffBaseMs', 300_001, 'backoffMaxMs'],
   ['databasePort', 0],
   ['databasePort', 65_536],
   ['databasePort', 54.32],

@@ -6,6 +6,7 @@
 
 mod codes;
 mod commands;
+mod destinations;
 mod markdown;
 mod metrics;
 mod parameters;
@@ -20,6 +21,7 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 use clap::Parser;
 
+use crate::destinations::{Rules, verdicts};
 use crate::parameters::{Parameters, SOURCE, cdk, reference, template, terraform};
 
 const TEMPLATE: &str = "infra/template.yaml";
@@ -38,7 +40,8 @@ struct Args {
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let read = |name| fs::read_to_string(args.root.join(name)).context(name);
-    let parameters = Parameters::read(&read(SOURCE)?).context(SOURCE)?;
+    let rules = Rules::read().context(destinations::SOURCE)?;
+    let parameters = Parameters::read(&read(SOURCE)?, &rules).context(SOURCE)?;
     let files = [
         (".env.example", settings::env_example()),
         ("docs/reference/settings.md", settings::page()),
@@ -50,6 +53,12 @@ fn main() -> anyhow::Result<()> {
         (TEMPLATE, template::updated(&read(TEMPLATE)?, &parameters).context(TEMPLATE)?),
         ("infra/cdk/lib/props.ts", cdk::props(&parameters).context(SOURCE)?),
         ("infra/terraform/variables.tf", terraform::variables(&parameters).context(SOURCE)?),
+        ("infra/cdk/lib/destination-rules.json", rules.json()?),
+        ("infra/outbox_deploy/destination_rules.json", rules.json()?),
+        (
+            "infra/check/destination-verdicts.ndjson",
+            verdicts::lines(&rules).context(verdicts::SOURCE)?,
+        ),
         (
             "docs/reference/sql.md",
             sql::page(&read(sql::SOURCE)?, &read(sql::CATALOG)?).context(sql::SOURCE)?,

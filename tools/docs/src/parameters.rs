@@ -12,7 +12,8 @@ mod text;
 use anyhow::{Context, bail, ensure};
 use outbox_runtime::settings::{self, Allowed, Setting, WhenUnset};
 
-use source::{CdkOptions, Entry, Scalar, TerraformOptions, Type};
+use crate::destinations::{self, Rules};
+use source::{CdkOptions, Entry, Scalar, TerraformOptions, Type, Validation};
 
 pub(crate) const SOURCE: &str = "infra/parameters.yaml";
 
@@ -54,12 +55,15 @@ enum Limit {
 }
 
 impl Parameters {
-    pub(crate) fn read(yaml: &str) -> anyhow::Result<Self> {
+    pub(crate) fn read(yaml: &str, rules: &Rules) -> anyhow::Result<Self> {
         let file = source::read(yaml)?;
         let mut groups = Vec::new();
         for (label, entries) in file.groups {
             let mut parameters = Vec::new();
-            for (name, entry) in entries {
+            for (name, mut entry) in entries {
+                if name == "Destinations" {
+                    add_rules(&mut entry.terraform, rules);
+                }
                 parameters.push(Parameter::new(&name, entry).context(name)?);
             }
             groups.push(Group { label, parameters });
@@ -153,6 +157,14 @@ impl Parameter {
         }
         text
     }
+}
+
+fn add_rules(options: &mut TerraformOptions, rules: &Rules) {
+    options.kind = Some(destinations::terraform::variable_type(rules));
+    let validations = destinations::terraform::validations(rules);
+    options
+        .validations
+        .extend(validations.map(|(condition, message)| Validation { condition, message }));
 }
 
 fn own_limit(entry: &Entry) -> anyhow::Result<Option<Limit>> {

@@ -23,3 +23,18 @@ function destinations(verdict: 'accepted' | 'refused'): Pick<Case, 'option' | 'd
 export const ACCEPTED = Object.fromEntries(destinations('accepted').map(({ destination }, index) => [`d${index}`, destination]));
 
 export const REFUSED = destinations('refused');
+
+export interface Verdict {
+  name: string;
+  destination: Record<string, Value>;
+  isAccepted: boolean;
+}
+
+/** Generated destinations, and whether the relay starts with each if sources are set. */
+export function verdicts(): Verdict[] {
+  const text = fs.readFileSync(`${PACKAGE}/../check/destination-verdicts.ndjson`, 'utf8');
+  const [targets, ...lines] = text.trimEnd().split('\n').map((line) => JSON.parse(line));
+  return lines.flatMap(({ name, options, accepted }) =>
+    Object.entries(targets).map(([label, target]) => ({ name, destination: { target, ...options }, isAccepted: accepted.includes(label) })),
+  );
+}

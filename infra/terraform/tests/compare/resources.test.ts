@@ -43,7 +43,7 @@ const cases = Object.entries({
     eventBusArns: [BUS],
     destinations: {
       events: { target: TOPIC, type_attribute: 'eventType', subject_from: 'type', fair: true, ordered_groups: false },
-      shop: { target: BUS, detail: 'payload' },
+      shop: { target: BUS, detail: 'payload', detail_type: 'order' },
       orders: {
         target: LEAST.queueArns?.[0],
         max_bytes: 262144,
@@ -53,7 +53,6 @@ const cases = Object.entries({
         max_age: '10m',
         envelope: 'cloudevents',
         source: '/shop',
-        detail_type: 'order',
         claim_check: 's3://bodies/orders',
         claim_check_above: 1000,
       },

@@ -1,11 +1,12 @@
 // Checks that the variables accept and refuse what the template's parameters do.
 
 import assert from 'node:assert/strict';
+import * as fs from 'node:fs';
 import { test } from 'node:test';
-import { ACCEPTED, REFUSED } from '../../../cdk/dist/test/support/options';
+import { ACCEPTED, REFUSED, verdicts } from '../../../cdk/dist/test/support/options';
 import type { Value } from '../../../cdk/dist/test/support/resolve';
 import { translate } from '../../../cdk/dist/test/support/sam';
-import { type Attributes, snakeCase, Workspace } from './terraform';
+import { type Attributes, MODULE, snakeCase, Workspace } from './terraform';
 
 /** Variables, and those that must be refused. */
 type Trial = [variables: Attributes, ...refused: string[]];
@@ -68,15 +69,23 @@ test("each variable has its parameter's limits", () => {
   // To save time, trial N tries the Nth sample of every variable.
   const trials: Trial[] = [];
   for (const [parameter, limits] of parameters) {
-    if (parameter === 'Sources') continue; // It excludes values of other variables, so it has its own test.
+    if (parameter === 'Sources' || parameter === 'BackoffMaxMs') continue; // They depend on other variables, so they have their own tests.
     for (const [index, [value, isValid]] of samples(parameter, limits).entries()) {
-      trials[index] ??= [{ relay_secret_arn: SECRET, admin_secret_arn: SECRET }];
+      trials[index] ??= [{ relay_secret_arn: SECRET, admin_secret_arn: SECRET, backoff_max_ms: 86_400_000 }];
       const trial = trials[index];
       trial[0][snakeCase(parameter)] = value;
       if (!isValid) trial.push(snakeCase(parameter));
     }
   }
   plan(trials);
+});
+
+test("the longest backoff has its parameter's limits, and is at least the first", () => {
+  const limits = samples('BackoffMaxMs', template.Parameters?.BackoffMaxMs ?? assert.fail()).map(([value, isValid]): Trial => {
+    const variables = { backoff_base_ms: 1, backoff_max_ms: value };
+    return isValid ? [variables] : [variables, 'backoff_max_ms'];
+  });
+  plan([...limits, [{ backoff_base_ms: 600_000 }, 'backoff_max_ms']]);
 });
 
 test("the module covers the template's rules", () => {
@@ -103,6 +112,24 @@ test('mistakes in zips, destinations and the host are refused', () => {
 
 test("a destination's options are checked as the relay checks them", () => {
   plan([[{ destinations: ACCEPTED }], ...REFUSED.map(({ destination }): Trial => [orders(destination), 'destinations'])]);
+});
+
+// A plan for each would take minutes, so one plan evaluates the variable's conditions on all of them.
+test("generated destinations get the relay's verdict", () => {
+  const source = fs.readFileSync(`${MODULE}/variables.tf`, 'utf8');
+  const variable = /^variable "destinations" \{$.*?^\}$/ms.exec(source)?.[0] ?? '';
+  const type = /^ {2}type += (.*?)\n {2}default/ms.exec(variable)?.[1];
+  const conditions = [...variable.matchAll(/^ {4}condition += (.*?)\n {4}error_message/gms)].map(([, condition]) => condition);
+  const isAccepted = `alltrue([${conditions.join(',\n').replaceAll('var.destinations', 'destinations')}])`;
+
+  const cases = verdicts();
+  const workspace = new Workspace();
+  workspace.write('variables.tf', `variable "cases" {\ntype = list(${type})\n}`);
+  workspace.write('outputs.tf', `output "verdicts" {\nvalue = [for destinations in var.cases : ${isAccepted}]\n}`);
+  workspace.write('terraform.tfvars.json', JSON.stringify({ cases: cases.map(({ name, destination }) => ({ [name]: destination })) }));
+  workspace.run('apply', '-auto-approve');
+  const found: boolean[] = JSON.parse(workspace.run('output', '-json')).verdicts.value;
+  assert.deepEqual(cases.filter((it, index) => it.isAccepted !== found[index]), []);
 });
 
 test('sources are a list or a query without passwords, and only they allow {source} in a target', () => {

@@ -1,5 +1,6 @@
 //! One entry of the map as it was given: a target alone, or an object with limits and more.
 
+mod conflicts;
 mod keys;
 mod shape;
 
@@ -88,8 +89,8 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     })?;
     let of_target = |source| DestinationError::Target { name: name.clone(), source };
     let target = given.target(&name).map_err(of_target)?;
-    given.check_batch_groups(&target).map_err(of_target)?;
-    let shape = given.shape(&target).map_err(of_target)?;
+    given.check_conflicts(value, &target).map_err(of_target)?;
+    let shape = given.shape().map_err(of_target)?;
     let max_age = given.max_age().map_err(of_target)?;
     let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
     given.check_placeholders(&target).map_err(of_target)?;
@@ -142,28 +143,15 @@ impl Given {
         Self { target, ..Self::default() }
     }
 
-    /// The target, with the options of a bus. Refuses options that are for another kind of target.
+    /// The target, with the options of a bus.
     fn target(&self, name: &str) -> Result<Target, TargetError> {
-        let given = self.target.trim();
-        let target = Target::parse(given)?;
-        let problem = match target.bus() {
-            None if self.detail_type.is_none() => return Ok(target),
-            None => "not an event bus, so it takes no detail_type",
-            Some(_) if self.fair => "an event bus, which can't be fair",
-            Some(_) if self.claim_check.is_some() || self.claim_check_above.is_some() => {
-                "an event bus, which takes no claim_check"
-            }
-            Some(_) if matches!(self.envelope, EnvelopeName::CloudEvents) => {
-                "an event bus, which has its own envelope"
-            }
+        let target = Target::parse(self.target.trim())?;
+        match target.bus() {
             Some(bus) => {
-                return bus.with_options(name, self.source.as_deref(), self.detail_type.as_deref());
+                bus.with_options(name, self.source.as_deref(), self.detail_type.as_deref())
             }
-        };
-        let allowed = "an event bus with source, detail_type, detail, max_bytes, max_age, on_dead and batch_groups, for example \
-                       {\"target\": \"arn:aws:events:eu-west-1:123456789012:event-bus/shop\", \
-                       \"source\": \"shop.orders\"}";
-        Err(TargetError::new(given, problem, allowed))
+            None => Ok(target),
+        }
     }
 
     /// Checks the texts whose own syntax would let a placeholder pass.
@@ -176,22 +164,6 @@ impl Given {
             return Ok(());
         };
         let allowed = "no placeholder but {source}, which needs OUTBOX_SOURCES, for example \"orders-{source}\"";
-        Err(TargetError::new(self.target.trim(), problem, allowed))
-    }
-
-    /// Refuses a `batch_groups` that the relay would not follow.
-    fn check_batch_groups(&self, target: &Target) -> Result<(), TargetError> {
-        let (problem, allowed) = match (self.batch_groups, self.on_dead) {
-            (Some(true), OnDead::Hold) => (
-                "set to hold a group at a dead message, but batch_groups would let later messages pass it",
-                "only one of the two, for example \"on_dead\": \"hold\" without batch_groups",
-            ),
-            (Some(false), OnDead::Continue) if !target.is_fifo() => (
-                "not FIFO, so its groups are batched and batch_groups can't turn that off",
-                "no batch_groups, or for example \"on_dead\": \"hold\", which sends one message of a group at a time",
-            ),
-            _ => return Ok(()),
-        };
         Err(TargetError::new(self.target.trim(), problem, allowed))
     }
 
