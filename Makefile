@@ -192,7 +192,7 @@ mutants: ## Mutation tests of the decisions and the engine: over an hour (docs/r
 FAULT_BUILD := $(if $(filter release,$(PROFILE)),--release --package outbox-fault --package relay --package outbox-admin --bins,--workspace --all-targets)
 
 .PHONY: fault
-fault: ## Faults of every kind on the real programs, and a checker (SECONDS=120 or MESSAGES=, SEED=, PROFILE=release, STACK=localstack, SOURCES=1, AGAIN=1: only judge)
+fault: ## Faults of every kind on the real programs, and a checker (SECONDS=120 or MESSAGES=, SEED=, PROFILE=release, STACK=localstack, SOURCES=1, TRIALS=1, AGAIN=1: only judge)
 	@env -u STACK infra/local/up
 	@cargo build $(FAULT_BUILD)
 	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
@@ -200,7 +200,7 @@ fault: ## Faults of every kind on the real programs, and a checker (SECONDS=120 
 		exec "$${CARGO_TARGET_DIR:-target}/$(if $(filter release,$(PROFILE)),release,debug)/fault" \
 		$(if $(SEED),--seed $(SEED)) $(if $(MESSAGES),--messages $(MESSAGES),--seconds $(or $(SECONDS),120)) \
 		$(if $(filter localstack,$(STACK)),--stack localstack --to target/fault-localstack) $(if $(PAGE),--page none) $(if $(AGAIN),--again) \
-		$(if $(SOURCES),--sources)
+		$(if $(SOURCES),--sources) $(if $(TRIALS),--trials)
 
 .PHONY: defects
 defects: ## Plant known defects, one at a time, and see each caught by the campaign, the model or a test (ONLY=purge: with that in its name)

@@ -7,11 +7,13 @@ mod erasures;
 mod expiry;
 mod journal;
 mod order;
+mod probes;
 mod replays;
 mod requests;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod trials;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -25,6 +27,9 @@ use crate::history::{
 
 /// How many examples are told of each finding.
 const EXAMPLES: usize = 5;
+
+/// The pulse beats twice a second. A longer gap than this means that the machine stood still.
+const LONGEST_BEAT: i64 = 2_000_000;
 
 /// What the checker found.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -107,6 +112,18 @@ pub struct Findings {
     pub erased: usize,
     /// Messages that a successful erasure left, or that were erased without being selected.
     pub wrong_erasures: usize,
+    /// How often `status` and `/readyz` gave each answer.
+    pub probes: BTreeMap<String, usize>,
+    /// Answers of `status` that said "healthy" while a message was overdue.
+    pub false_healthy: usize,
+    /// Answers of `/readyz` that still passed long after the database had become read-only.
+    pub false_ready: usize,
+    /// How many messages had to follow each kind of switchover, and how many commands ran on staging copies.
+    pub trials: BTreeMap<String, usize>,
+    /// Messages in the new database of a switchover that were sent too late, or never.
+    pub left_behind: usize,
+    /// Commands on a staging copy that changed the original's bucket.
+    pub changed_by_copy: usize,
     /// How often the machine stood still for longer than a lease.
     pub standstills: usize,
     /// Some of the messages behind the counts.
@@ -120,7 +137,7 @@ impl Findings {
     }
 
     /// What must be 0, by the name that it has in summary.json.
-    pub fn violations(&self) -> [(&'static str, usize); 18] {
+    pub fn violations(&self) -> [(&'static str, usize); 22] {
         [
             ("lost", self.lost),
             ("phantom", self.phantom),
@@ -140,6 +157,10 @@ impl Findings {
             ("wrong_replays", self.wrong_replays),
             ("wrong_expiries", self.wrong_expiries),
             ("wrong_erasures", self.wrong_erasures),
+            ("false_healthy", self.false_healthy),
+            ("false_ready", self.false_ready),
+            ("left_behind", self.left_behind),
+            ("changed_by_copy", self.changed_by_copy),
         ]
     }
 
@@ -217,7 +238,16 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
     requests::check(history, &traces, &mut findings);
     journal::check(&traces, &mut findings);
     copies::check(history, &traces, &mut findings);
+    probes::check(history, &traces, &mut findings);
+    trials::check(history, &mut findings);
     Ok(findings)
+}
+
+/// The time between two moments, without the gaps in the machine's pulse.
+fn running_time(history: &History, from: i64, until: i64) -> i64 {
+    let gaps = history.pulse.windows(2).filter(|beats| beats[1] - beats[0] > LONGEST_BEAT);
+    let stood_still = gaps.map(|beats| (beats[1].min(until) - beats[0].max(from)).max(0));
+    until - from - stood_still.sum::<i64>()
 }
 
 /// The traces of each message, by its id.

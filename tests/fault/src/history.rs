@@ -5,10 +5,12 @@
 //! what the endpoint got, that is the source which the payload names.
 
 mod read;
+mod trials;
 
 use std::collections::HashMap;
 
 pub use read::{Fields, read};
+pub use trials::{Listing, Probe, Span, Switchover};
 
 /// Splits a message id or a destination's name into its source and the rest. A single outbox has no source.
 pub fn split_source(name: &str) -> (&str, &str) {
@@ -281,6 +283,16 @@ pub struct History {
     pub bookings: HashMap<u64, i64>,
     /// By name. `destinations.tsv`: name, then the fields in their order.
     pub destinations: HashMap<String, Destination>,
+    /// The answers of `outbox status`, in no order.
+    pub statuses: Vec<Probe>,
+    /// The answers of `/readyz`, in no order.
+    pub readiness: Vec<Probe>,
+    /// In no order.
+    pub read_only: Vec<Span>,
+    /// In no order.
+    pub switchovers: Vec<Switchover>,
+    /// In order.
+    pub staging: Vec<Listing>,
 }
 
 /// A destination of the campaign.

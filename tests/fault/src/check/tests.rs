@@ -5,6 +5,7 @@ mod expiry;
 mod groups;
 mod sources;
 mod support;
+mod trials;
 
 use std::collections::HashMap;
 

@@ -8,7 +8,8 @@ use anyhow::{Context, bail, ensure};
 
 use super::{
     Cancel, CancelOutcome, Change, ChangeKind, Destination, Ended, Erasure, Fault, History,
-    Message, Receipt, Replay, ReplayedRow, Request, Row, Transaction,
+    Listing, Message, Probe, Receipt, Replay, ReplayedRow, Request, Row, Span, Switchover,
+    Transaction,
 };
 
 /// The fields of a line.
@@ -66,6 +67,7 @@ pub fn read(directory: &Path) -> anyhow::Result<History> {
     read_endpoint(directory, &mut history)?;
     read_machine(directory, &mut history)?;
     read_database(directory, &mut history)?;
+    read_trials(directory, &mut history)?;
     Ok(history)
 }
 
@@ -189,6 +191,37 @@ fn read_machine(directory: &Path, history: &mut History) -> anyhow::Result<()> {
     })?;
     each(directory, "pulse.tsv", |f| {
         history.pulse.push(f.number()?);
+        Ok(())
+    })
+}
+
+fn read_trials(directory: &Path, history: &mut History) -> anyhow::Result<()> {
+    for (name, probes) in
+        [("statuses.tsv", &mut history.statuses), ("readiness.tsv", &mut history.readiness)]
+    {
+        each(directory, name, |f| {
+            let (outbox, from, until) = (f.owned()?, f.number()?, f.number()?);
+            probes.push(Probe { outbox, from, until, has_passed: f.flag()? });
+            Ok(())
+        })?;
+    }
+    each(directory, "read_only.tsv", |f| {
+        history.read_only.push(Span { outbox: f.owned()?, from: f.number()?, until: f.number()? });
+        Ok(())
+    })?;
+    each(directory, "switchovers.tsv", |f| {
+        history.switchovers.push(Switchover {
+            outbox: f.owned()?,
+            kind: f.owned()?,
+            committed_at: f.number()?,
+            moved_at: f.number()?,
+            unsent_at: f.number()?,
+            has_arrived: f.flag()?,
+        });
+        Ok(())
+    })?;
+    each(directory, "staging.tsv", |f| {
+        history.staging.push(Listing { step: f.owned()?, objects: f.list()? });
         Ok(())
     })
 }

@@ -50,9 +50,7 @@ impl Cluster {
         let data = directory.join("data").display().to_string();
         let how = ["-D", &data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale"];
         output(&program("initdb"), &[&how[..], &["--no-sync"]].concat()).await;
-        let port = free_port().await;
-        let process = Mutex::new(spawn(&data, port)?);
-        let cluster = Self { directory, port, process };
+        let cluster = Self::start_in(directory).await?;
         let client = cluster.superuser().await?;
         for sql in [outbox_store::roles_sql(), include_str!("server.sql")] {
             client.batch_execute(sql).await?;
@@ -63,6 +61,44 @@ impl Cluster {
             }
             cluster.superuser_in(database).await?.batch_execute(include_str!("schema.sql")).await?;
         }
+        Ok(cluster)
+    }
+
+    /// Another server that starts from a base backup of this one, as after a snapshot.
+    pub(crate) async fn backup(&self) -> anyhow::Result<Self> {
+        self.start_from_backup(&[]).await
+    }
+
+    /// The same as a standby that follows this one.
+    pub(crate) async fn standby(&self) -> anyhow::Result<Self> {
+        self.start_from_backup(&["--write-recovery-conf"]).await
+    }
+
+    /// Another server, into which a dump of the schema `outbox` is restored.
+    pub(crate) async fn dump(&self) -> anyhow::Result<Self> {
+        let copy = Self::start(&[MAIN]).await?;
+        let file = copy.directory.join("dump").display().to_string();
+        let [from, to] = [self, &copy].map(|it| it.url("postgres", it.port, MAIN));
+        output(&program("pg_dump"), &["-Fc", "--schema=outbox", "-f", &file, &from]).await;
+        output(&program("pg_restore"), &["--exit-on-error", "-d", &to, &file]).await;
+        Ok(copy)
+    }
+
+    async fn start_from_backup(&self, more: &[&str]) -> anyhow::Result<Self> {
+        let directory = fresh_directory("fault").await;
+        let data = directory.join("data").display().to_string();
+        let from = self.url("postgres", self.port, MAIN);
+        let how = ["-D", &data, "-d", &from, "--checkpoint=fast", "--no-sync", "--no-manifest"];
+        output(&program("pg_basebackup"), &[&how[..], more].concat()).await;
+        Self::start_in(directory).await
+    }
+
+    /// Returns once it takes connections.
+    async fn start_in(directory: PathBuf) -> anyhow::Result<Self> {
+        let port = free_port().await;
+        let process = Mutex::new(spawn(&directory.join("data").display().to_string(), port)?);
+        let cluster = Self { directory, port, process };
+        cluster.superuser().await?;
         Ok(cluster)
     }
 

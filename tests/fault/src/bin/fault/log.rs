@@ -26,6 +26,11 @@ pub(crate) struct Log {
     faults: Sheet,
     deadlines: Sheet,
     pulse: Sheet,
+    statuses: Sheet,
+    readiness: Sheet,
+    read_only: Sheet,
+    switchovers: Sheet,
+    staging: Sheet,
     n_faults: AtomicU64,
 }
 
@@ -52,6 +57,11 @@ impl Log {
             faults: sheet("faults")?,
             deadlines: sheet("deadlines")?,
             pulse: sheet("pulse")?,
+            statuses: sheet("statuses")?,
+            readiness: sheet("readiness")?,
+            read_only: sheet("read_only")?,
+            switchovers: sheet("switchovers")?,
+            staging: sheet("staging")?,
             n_faults: AtomicU64::new(0),
         })
     }
@@ -84,6 +94,26 @@ impl Log {
         self.receipts.line(fields);
     }
 
+    pub(crate) fn status(&self, fields: &[&dyn Display]) {
+        self.statuses.line(fields);
+    }
+
+    pub(crate) fn readiness(&self, fields: &[&dyn Display]) {
+        self.readiness.line(fields);
+    }
+
+    pub(crate) fn read_only(&self, fields: &[&dyn Display]) {
+        self.read_only.line(fields);
+    }
+
+    pub(crate) fn switchover(&self, fields: &[&dyn Display]) {
+        self.switchovers.line(fields);
+    }
+
+    pub(crate) fn staging(&self, fields: &[&dyn Display]) {
+        self.staging.line(fields);
+    }
+
     pub(crate) fn fault(&self, kind: &str, whom: &str, from: i64, until: i64) {
         self.n_faults.fetch_add(1, Ordering::Relaxed);
         self.faults.line(&[&kind, &whom, &from, &until]);
@@ -114,7 +144,9 @@ impl Log {
             [&self.transactions, &self.messages, &self.cancels, &self.requests, &self.receipts];
         let of_support = [&self.replays, &self.erasures];
         let of_machine = [&self.faults, &self.deadlines, &self.pulse];
-        for sheet in of_work.into_iter().chain(of_support).chain(of_machine) {
+        let of_trials =
+            [&self.statuses, &self.readiness, &self.read_only, &self.switchovers, &self.staging];
+        for sheet in of_work.into_iter().chain(of_support).chain(of_machine).chain(of_trials) {
             sheet.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?;
         }
         Ok(())

@@ -10,6 +10,7 @@
 //! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
 //! `canceller.rs` the cancels, `faults.rs` the faults, `wakes.rs` the wake queue, `catalogue.rs` the sources; `log.rs` writes the history.
 //! `bookmark.rs` makes the bookmark come and go, and `damage.rs` damages that of another outbox. `support.rs` replays and erases.
+//! `probes.rs` asks `status` and `/readyz`. `switchover.rs` and `staging.rs` are trials beside a round.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 
@@ -26,11 +27,14 @@ mod local;
 mod log;
 mod operator;
 mod outbox;
+mod probes;
 mod producer;
 mod relays;
 mod round;
+mod staging;
 mod summary;
 mod support;
+mod switchover;
 mod wakes;
 mod world;
 
@@ -86,6 +90,9 @@ struct Args {
     /// Run only a round with sources. Without this, a campaign has one from 200 seconds on.
     #[arg(long, conflicts_with = "stack")]
     sources: bool,
+    /// Also try switchovers and staging copies, which takes over a minute. Without this, a campaign does from 120 seconds on.
+    #[arg(long)]
+    trials: bool,
     /// Who takes the messages.
     #[arg(long, value_enum, default_value_t = Stack::Endpoint)]
     stack: Stack,
@@ -113,6 +120,10 @@ impl Args {
         self.messages.is_some() || self.seconds >= summary::ENOUGH_SECONDS
     }
 
+    fn has_trials(&self) -> bool {
+        self.trials || self.is_long()
+    }
+
     /// How `make fault` is told the length and the stack.
     fn length(&self) -> String {
         let length = match self.messages {
@@ -120,6 +131,7 @@ impl Args {
             None => format!("SECONDS={}", self.seconds),
         };
         let length = if self.sources { length + " SOURCES=1" } else { length };
+        let length = if self.trials { length + " TRIALS=1" } else { length };
         if self.stack == Stack::Localstack { length + " STACK=localstack" } else { length }
     }
 }
@@ -178,7 +190,7 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
     // The checker is a program of its own, which knows the files only.
     let verdict = tell(&Summary::new(seed, began.elapsed(), counted, &args.to)?, &args)?;
-    ensure!(crashes.is_empty(), "relays ended by themselves: {crashes:#?}");
+    ensure!(crashes.is_empty(), "relays ended by themselves, or trials broke off: {crashes:#?}");
     Ok(verdict)
 }
 
@@ -189,6 +201,9 @@ fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
     summary.ensure_enough(is_long)?;
     if summary.number("rounds_with_sources") > 0 {
         summary.ensure_sources()?;
+    }
+    if args.has_trials() {
+        summary.ensure_trials()?;
     }
     if is_long {
         summary.ensure_bookmarks()?;
@@ -274,6 +289,7 @@ async fn run(world: &Arc<World>, args: &Args, round: Round, began: Instant) -> a
     parts.spawn(beat(Arc::clone(world)));
     parts.spawn(operator::watch(Arc::clone(world)));
     parts.spawn(operator::look_after_the_dead(Arc::clone(world)));
+    parts.spawn(probes::watch_status(Arc::clone(world)));
     parts.spawn(operator::purge(Arc::clone(world)));
     if round.has_sources {
         parts.spawn(catalogue::change(Arc::clone(world)));
@@ -287,6 +303,7 @@ async fn run(world: &Arc<World>, args: &Args, round: Round, began: Instant) -> a
     ending.spawn(canceller::cancel(Arc::clone(world)));
     ending.spawn(support::replay_and_erase(Arc::clone(world)));
     ending.spawn(faults::inject(Arc::clone(world)));
+    let trials = start_trials(world, args, round);
 
     let mut told = Instant::now();
     loop {
@@ -316,12 +333,27 @@ async fn run(world: &Arc<World>, args: &Args, round: Round, began: Instant) -> a
     }
     println!("no more faults; what waits is to be sent within {TO_SETTLE:?}");
     settle(world).await;
+    trials.join_all().await;
     progress(world, began);
     world.over.cancel();
     while let Some(ended) = parts.join_next().await {
         ended?;
     }
     Ok(())
+}
+
+/// Each round has switchovers, and the first has the staging copies.
+fn start_trials(world: &Arc<World>, args: &Args, round: Round) -> JoinSet<()> {
+    let mut trials = JoinSet::new();
+    if args.has_trials() {
+        let switchovers = switchover::run(Arc::clone(world));
+        trials.spawn(Arc::clone(world).try_beside("switchovers", switchovers));
+        if round == args.rounds()[0] {
+            let copies = staging::run(Arc::clone(world));
+            trials.spawn(Arc::clone(world).try_beside("staging copies", copies));
+        }
+    }
+    trials
 }
 
 /// The machine's pulse, from which the checker knows when it stood still.

@@ -16,7 +16,7 @@ use crate::faults::Long;
 use crate::{RELAYS, catalogue, destination, round};
 
 /// What must be 0.
-const VIOLATIONS: [&str; 18] = [
+const VIOLATIONS: [&str; 22] = [
     "lost",
     "phantom",
     "altered",
@@ -35,6 +35,10 @@ const VIOLATIONS: [&str; 18] = [
     "wrong_replays",
     "wrong_expiries",
     "wrong_erasures",
+    "false_healthy",
+    "false_ready",
+    "left_behind",
+    "changed_by_copy",
 ];
 
 /// Each round of a long campaign must have some of these.
@@ -179,6 +183,22 @@ impl Summary {
         Ok(())
     }
 
+    /// The rules for probes prove nothing unless both answers were given, and some were due in times of trouble.
+    pub(crate) fn ensure_trials(&self) -> anyhow::Result<()> {
+        for name in [
+            "status_passed",
+            "status_failed_while_overdue",
+            "readyz_passed",
+            "readyz_failed_while_read_only",
+        ] {
+            ensure!(!self.0["probes"][name].is_null(), "too few probes: {name} is 0");
+        }
+        for name in ["switchover_read_only", "switchover_writable", "staging_commands"] {
+            ensure!(!self.0["trials"][name].is_null(), "too few trials: {name} is 0");
+        }
+        Ok(())
+    }
+
     /// A round with sources proves nothing unless they had equal ids, and came and went.
     pub(crate) fn ensure_sources(&self) -> anyhow::Result<()> {
         ensure!(self.number("shared_ids") > 0, "no message id was committed in several sources");
@@ -239,6 +259,8 @@ impl Summary {
             ("damage to the bookmark of another outbox", "damage"),
             ("hidden messages by kind of damage", "hidden_by_damage"),
             ("requests with ten or more messages of one group", "full_requests"),
+            ("answers of status and /readyz", "probes"),
+            ("switchovers and staging copies", "trials"),
             ("copies by window", "copies_by_window"),
         ] {
             println!("{title}");

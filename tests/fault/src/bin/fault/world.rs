@@ -31,7 +31,7 @@ pub(crate) struct World {
     pub(crate) most_waiting: usize,
     pub(crate) slots: Vec<Arc<Slot>>,
     pub(crate) clock: ClockShift,
-    /// Relays that ended by themselves, with their last words.
+    /// Relays that ended by themselves, with their last words, and trials that broke off.
     pub(crate) crashes: Mutex<Vec<String>>,
     /// How often relays found the bookmark wrong. They repair it, so the checker might not notice.
     pub(crate) n_wrong_bookmarks: AtomicUsize,
@@ -59,6 +59,19 @@ impl World {
             let crash =
                 format!("{login}: code {:?}, signal {:?}: {last_words}", ended.code, ended.signal);
             self.crashes.lock().unwrap_or_else(PoisonError::into_inner).push(crash);
+        }
+    }
+
+    /// Runs a trial beside the round. If it breaks off, the campaign fails.
+    pub(crate) async fn try_beside(
+        self: Arc<Self>,
+        name: &str,
+        trial: impl Future<Output = anyhow::Result<()>>,
+    ) {
+        if let Err(error) = trial.await {
+            let failure = format!("the trial of {name} broke off: {error:#}");
+            println!("{failure}");
+            self.crashes.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
         }
     }
 
