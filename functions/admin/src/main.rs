@@ -8,6 +8,7 @@ mod deploy;
 mod log;
 mod logins;
 mod migrate;
+mod owner;
 mod settings;
 mod sources;
 

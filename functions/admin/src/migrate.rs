@@ -7,23 +7,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox_advice::{Command, FailureKind};
-use outbox_ops::{Failure, Migrate, MigrateReport};
+use outbox_ops::{Failure, Migrate, MigrateReport, Migrated};
 use outbox_runtime::settings::{Migration, Role};
-use outbox_runtime::{Connectors, Database, connect_directly, describe};
+use outbox_runtime::{Connectors, Database, describe};
 use outbox_sources::Outbox;
 use outbox_store::{
-    ListedSource, Login, Schema, TimeLimits, end_session_when_idle, is_schema_newer,
+    Access, Client, ListedSource, Login, Schema, TimeLimits, become_owner, end_session_when_idle,
+    ensure_access, is_schema_newer,
 };
 
-use crate::log;
 use crate::logins::Logins;
+use crate::{log, owner};
 
-const DIRECT_HOST: &str =
-    "set MigrationDatabaseHost (OUTBOX_MIGRATION_HOST) to the database's own host";
-const SESSION_POOLER: &str = "Or use the pooler's port for session mode, with \
-    MigrationSessionPooler=true (OUTBOX_MIGRATION_SESSION_POOLER)";
-const OWNER: &str = "the login in MigrationSecretArn must own the schema, and needs CREATE on \
-    the database and the right to create and grant roles. On RDS, use a member of rds_superuser";
 const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished migrations are \
     kept, and the running one continues in the database. Run migrate again";
 
@@ -102,41 +97,71 @@ impl Job<'_> {
     }
 
     async fn set_up(self, migration: &Migration, mode: Mode) -> Result<MigrateReport, Failure> {
-        let explain = |error: outbox_store::Error| {
-            let failure = Failure::from(describe(&migration.database, &error));
-            if error.is_forbidden() { failure.and(OWNER) } else { failure }
-        };
+        let database = &migration.database;
+        let failure = |error: outbox_store::Error| Failure::from(describe(database, &error));
         let is_check = mode == Mode::Check;
         // The secrets come first, because the session ends when it is idle.
         let wanted = self.with_retries(mode, async || Ok(Logins::fetch(migration).await?)).await?;
-        let connect =
-            async || connect_directly(&migration.database).await.map_err(connection_failure);
-        let mut client = self.with_retries(mode, connect).await?;
-        end_session_when_idle(&client).await.map_err(explain)?;
+        let connect = async || owner::connect(database, is_check).await;
+        let (mut client, to_connect) = self.with_retries(mode, connect).await?;
+        end_session_when_idle(&client).await.map_err(failure)?;
+        let step = ensure_access(&client, Access::CreateSchema(self.schema), is_check).await;
+        let to_create = owner::require(step.map_err(failure)?)?;
 
-        // A repair would give back rights that the later release has revoked.
-        let is_rollback =
-            mode == Mode::Deploy && is_schema_newer(&client, self.schema).await.map_err(explain)?;
-        let mut command = Migrate::default();
-        command.check = is_check || is_rollback;
-        let schema = command.execute(&mut client, self.schema).await.map_err(explain)?;
-        let (logins, mut problems) = wanted.set_up(&client, is_check).await.map_err(explain)?;
+        let (schema, is_schema_ready) = match self.migrate_with_rights(&mut client, mode).await {
+            Ok(migrated) => migrated,
+            Err(error) => return Err(owner::explain(&client, database, self.schema, &error).await),
+        };
+        let (for_logins, mut problems) = wanted.set_up(&client, is_check).await.map_err(failure)?;
+        let logins: Vec<_> = to_connect.into_iter().chain(to_create).chain(for_logins).collect();
         drop(client);
 
-        let is_schema_ready = schema.is_ready() || is_rollback;
         if is_schema_ready && self.listed.is_some() {
             let pool = Connectors::default().pool(&migration.database)?;
             let store = pool.store(self.schema.clone()).for_source(self.listed.cloned());
             // Only a person may confirm that two sources have swapped their outboxes.
             let adopted = store.adopt_after_migration(mode != Mode::Migrate).await;
             pool.close().await;
-            adopted.map_err(explain)?;
+            adopted.map_err(failure)?;
         }
         if is_schema_ready && problems.is_empty() && !is_check {
             problems = self.try_logins(migration, mode).await?;
         }
         let ready = is_schema_ready && problems.is_empty() && (!is_check || logins.is_empty());
         Ok(MigrateReport { ready, schema, logins, problems })
+    }
+
+    /// If another role owns the schema, a master migrates as that role. A source is left out, because it needs a second session.
+    async fn migrate_with_rights(
+        self,
+        client: &mut Client,
+        mode: Mode,
+    ) -> Result<(Migrated, bool), outbox_store::Error> {
+        let may_switch = mode != Mode::Check && self.listed.is_none();
+        let error = match self.migrate_schema(client, mode).await {
+            Err(error) if error.is_forbidden() && may_switch => error,
+            migrated => return migrated,
+        };
+        let owner = become_owner(client, self.schema).await?.ok_or(error)?;
+        tracing::info!(owner, "migrating as the schema's owner");
+        let migrated = self.migrate_schema(client, mode).await?;
+        client.batch_execute("RESET ROLE").await?;
+        Ok(migrated)
+    }
+
+    /// Also returns whether this release can go on with the schema.
+    async fn migrate_schema(
+        self,
+        client: &mut Client,
+        mode: Mode,
+    ) -> Result<(Migrated, bool), outbox_store::Error> {
+        // A repair would give back rights that the later release has revoked.
+        let is_rollback = mode == Mode::Deploy && is_schema_newer(client, self.schema).await?;
+        let mut command = Migrate::default();
+        command.check = mode == Mode::Check || is_rollback;
+        let migrated = command.execute(client, self.schema).await?;
+        let is_ready = migrated.is_ready() || is_rollback;
+        Ok((migrated, is_ready))
     }
 
     /// Signs in as the functions do, and returns the problems. Only the relay's AWS role can try the relay's IAM login.
@@ -196,21 +221,4 @@ fn no_secret() -> Failure {
          the command line",
         Command::new("migrate")
     ))
-}
-
-fn connection_failure(error: outbox_runtime::Error) -> Failure {
-    let message = match &error {
-        outbox_runtime::Error::Pooled { database } => {
-            format!(
-                "the database {database} is behind a proxy or pooler; to migrate, {DIRECT_HOST}. \
-                 {SESSION_POOLER}"
-            )
-        }
-        // A proxy may refuse the owner's login before we can tell that it is one.
-        outbox_runtime::Error::SignIn { .. } => {
-            format!("{error}. If that host is a proxy, {DIRECT_HOST}")
-        }
-        _ => error.to_string(),
-    };
-    Failure { message, ..error.into() }
 }

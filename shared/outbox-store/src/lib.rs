@@ -116,6 +116,10 @@ pub use schema::repair::{EVERYBODY, Repair, Repairs};
 pub use schema::rights::{Lacking, Login, Right};
 pub use schema::role::Role;
 pub use schema::script::{Migration, install_sql, migrations, roles_sql, upgrade_sql};
+#[doc(hidden)]
+pub use schema::set_up::access::{
+    Access, AccessStep, become_owner, ensure_access, missing_access, who_may_grant,
+};
 pub use schema::set_up::{
     IfMissing, LoginStep, end_session_when_idle, ensure_login, is_schema_newer, set_up_login,
     stop_with_client,

@@ -15,6 +15,7 @@ use crate::upgrade::at_version;
 
 mod deploy;
 mod logins;
+mod master;
 
 /// An admin function on `url`, whose migration secret holds the login of `owner_url`.
 async fn admin(url: &str, owner_url: &str, more: &[(&str, &str)]) -> (Function, Secret) {

@@ -16,6 +16,8 @@ pub struct HashedLogin {
     pub name: String,
     /// Its password's salted SCRAM hash. Don't log it.
     pub password_hash: String,
+    /// The password itself, only for a server that refuses hashes. Don't log it.
+    pub password: String,
 }
 
 impl HashedLogin {
@@ -30,9 +32,11 @@ impl HashedLogin {
             .map_err(|_| of_unopened(database, &Unopened::CredentialsLate))?
             .and_then(|login| login.fill(&database.connection))
             .map_err(|error| of_unopened(database, &error.into()))?;
+        let password = config.get_password().unwrap_or_default();
         Ok(Self {
             name: role_name(&config).to_owned(),
-            password_hash: scram_sha_256(config.get_password().unwrap_or_default()),
+            password_hash: scram_sha_256(password),
+            password: String::from_utf8_lossy(password).into_owned(),
         })
     }
 }

@@ -89,6 +89,15 @@ impl Database {
         self.connection.get_dbname().filter(|name| !name.is_empty())
     }
 
+    /// Another database of the same server, with the same login.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn named(&self, name: &str) -> Self {
+        let mut other = self.clone();
+        other.connection.dbname(name);
+        other
+    }
+
     /// Whether a connection to this database can serve for the other too: same place, same login.
     #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {

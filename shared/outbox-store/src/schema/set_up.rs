@@ -1,5 +1,7 @@
 //! What a program needs to set up a database without psql: logins, and a session that ends by itself.
 
+pub(crate) mod access;
+
 use tokio_postgres::Client;
 
 use crate::error::Error;
@@ -30,6 +32,8 @@ pub enum IfMissing<'a> {
     CreateForIam,
     /// Create it with this SCRAM hash of a password.
     CreateWithHash(&'a str),
+    /// Create it with this password, for a server that refuses hashes.
+    CreateWithPassword(&'a str),
 }
 
 /// Gives the login `name` the rights of `role`, in one transaction. A `dry_run` only returns the step.
@@ -50,7 +54,7 @@ pub async fn set_up_login(
     ensure_login(client, name, role, if_missing, dry_run).await
 }
 
-/// Like [`set_up_login`], but also for logins with a password. An existing login keeps its password, and no step shows a hash.
+/// Like [`set_up_login`], but also for logins with a password. An existing login keeps its password, and no step shows a new one.
 ///
 /// # Errors
 /// See [`Error`].
@@ -72,15 +76,18 @@ pub async fn ensure_login(
     }
     let login: &str = facts.get("login");
     let grant = format!("GRANT {group} TO {login}");
+    let create = |literal: &str| format!("CREATE ROLE {login} LOGIN PASSWORD {literal}; {grant}");
     let (sql, redacted) = match if_missing {
-        _ if facts.get("login_exists") => (grant, None),
+        _ if facts.get("login_exists") => (grant.clone(), None),
         IfMissing::CreateForIam if facts.get("has_iam") => {
             (format!("CREATE ROLE {login} LOGIN; GRANT {group}, rds_iam TO {login}"), None)
         }
         IfMissing::CreateWithHash(hash) => {
-            let create =
-                |hash: &str| format!("CREATE ROLE {login} LOGIN PASSWORD '{hash}'; {grant}");
-            (create(&hash.replace('\'', "''")), Some(create("...")))
+            (create(&format!("'{}'", hash.replace('\'', "''"))), Some(create("'...'")))
+        }
+        IfMissing::CreateWithPassword(password) => {
+            let escaped = password.replace('\\', "\\\\").replace('\'', "''");
+            (create(&format!("E'{escaped}'")), Some(create("'...'")))
         }
         _ => return Ok(LoginStep::Missing),
     };

@@ -10,18 +10,20 @@ use super::{IAM, admin, assert_refused, deploy, migrate};
 use crate::connect::server::{Authority, Server};
 use crate::function::MINUTE;
 
-struct Rds {
+pub(super) struct Rds {
     _server: Server,
-    owner_url: Url,
-    client: Client,
+    pub(super) owner_url: Url,
+    pub(super) client: Client,
 }
 
 impl Rds {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let directory = fresh_directory("hba").await;
         let file = directory.join("hba.conf").display().to_string();
-        write(&file, "host shop iam_admin all trust\nhost shop,template1 all all scram-sha-256\n")
-            .await;
+        let rules = "host shop iam_admin all trust
+                     host shop,template1 all all scram-sha-256
+                     host postgres master all scram-sha-256\n";
+        write(&file, rules).await;
         let authority = Authority::new();
         let certificate = authority.certify("localhost", &rcgen::PKCS_ECDSA_P256_SHA256);
         let settings = [&*format!("hba_file={file}"), "logging_collector=on", "log_statement=all"];
@@ -40,11 +42,11 @@ impl Rds {
         Self { owner_url: url("shop"), client, _server: server }
     }
 
-    fn url_as(&self, user: &str) -> String {
+    pub(super) fn url_as(&self, user: &str) -> String {
         format!("postgres://{user}@127.0.0.1:{}/shop", self.owner_url.port().unwrap())
     }
 
-    async fn text(&self, query: &str) -> String {
+    pub(super) async fn text(&self, query: &str) -> String {
         self.client.query_one(query, &[]).await.unwrap().get(0)
     }
 }

@@ -1,0 +1,127 @@
+//! A migration by a master that is no superuser, in databases that it doesn't own or that are closed to PUBLIC.
+
+use outbox_tests::{Function, Secret};
+use serde_json::json;
+use tokio_postgres::NoTls;
+
+use super::logins::Rds;
+use super::{admin, assert_refused, deploy};
+use crate::function::{MINUTE, PASSWORD, with_password};
+
+const MEMBERS: &str =
+    r#"SELECT count(*)::text FROM pg_auth_members WHERE roleid = '"The shop"'::regrole"#;
+
+/// The master creates the application's login, as on RDS.
+async fn with_master() -> Rds {
+    let rds = Rds::start().await;
+    let logins = format!(
+        "CREATE ROLE master LOGIN CREATEROLE PASSWORD '{PASSWORD}';
+         SET ROLE master; CREATE ROLE \"The shop\" LOGIN PASSWORD '{PASSWORD}'; RESET ROLE"
+    );
+    rds.client.batch_execute(&logins).await.unwrap();
+    rds
+}
+
+/// An admin function that migrates as the master, and creates the logins `relay` and `operator`.
+async fn function(url: &str) -> (Function, [Secret; 3]) {
+    let login = |user| json!({ "username": user, "password": "cAnArY'\\ ü" }).to_string();
+    let of_relay = Secret::holding(&login("relay")).await;
+    let of_admin = Secret::holding(&login("operator")).await;
+    let settings = [
+        ("OUTBOX_DATABASE_AUTH", "secret"),
+        ("OUTBOX_DATABASE_SSLMODE", "disable"),
+        ("OUTBOX_DATABASE_SECRET_ARN", of_admin.arn()),
+        ("OUTBOX_MIGRATION_RELAY_SECRET_ARN", of_relay.arn()),
+        ("OUTBOX_MIGRATION_PRODUCERS", "The shop"),
+    ];
+    let (function, of_master) = admin(url, &with_password(url, PASSWORD), &settings).await;
+    (function, [of_master, of_relay, of_admin])
+}
+
+async fn run_in_shop(rds: &Rds, sql: &str) {
+    let (client, connection) =
+        tokio_postgres::connect(rds.owner_url.as_str(), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client.batch_execute(sql).await.unwrap();
+}
+
+/// Deploys, and runs the statement that ends the error until the deploy succeeds. Returns the errors.
+async fn follow_advice(rds: &Rds, function: &Function) -> Vec<String> {
+    let mut errors = Vec::new();
+    while let Err(error) = deploy(function).await {
+        let message = error["errorMessage"].as_str().unwrap().to_owned();
+        assert!(!errors.contains(&message), "the advice has not helped: {message}");
+        run_in_shop(rds, message.rsplit_once("run: ").expect(&message).1).await;
+        errors.push(message);
+    }
+    errors
+}
+
+#[tokio::test]
+async fn a_master_migrates_the_closed_database_of_an_application_and_stays_no_member_of_it() {
+    let rds = with_master().await;
+    let closed = r#"ALTER DATABASE shop OWNER TO "The shop"; REVOKE ALL ON DATABASE shop FROM PUBLIC;
+                    GRANT rds_iam TO "The shop""#;
+    rds.client.batch_execute(closed).await.unwrap();
+    let n_members = rds.text(MEMBERS).await;
+    let (function, _secrets) = function(&rds.url_as("master")).await;
+    assert_eq!(deploy(&function).await.unwrap()["changed"], 1);
+    assert_eq!(deploy(&function).await.unwrap()["changed"], 0);
+    assert_eq!(rds.text(MEMBERS).await, n_members);
+    let rights = "SELECT string_agg(grantee::regrole || ' ' || privilege_type, ', '
+                                    ORDER BY grantee, privilege_type)
+                  FROM pg_database, aclexplode(datacl) WHERE datname = 'shop' AND grantee <> datdba";
+    let expected = "master CONNECT, master CREATE, relay CONNECT, operator CONNECT";
+    assert_eq!(rds.text(rights).await, expected);
+}
+
+#[tokio::test]
+async fn new_logins_in_the_lived_in_database_pass_the_doctor() {
+    let rds = with_master().await;
+    run_in_shop(&rds, include_str!("../../../lived_in.sql")).await;
+    run_in_shop(&rds, &format!("ALTER ROLE shop_owner PASSWORD '{PASSWORD}'")).await;
+    let (function, _secrets) = function(&rds.url_as("shop_owner")).await;
+    deploy(&function).await.unwrap();
+    let diagnosis = function.invoke(&json!({ "command": "doctor" }), MINUTE).await.unwrap();
+    assert_eq!(diagnosis["healthy"], true, "{diagnosis}");
+}
+
+#[tokio::test]
+async fn a_master_that_may_not_grant_prints_each_statement_and_who_must_run_it() {
+    let rds = with_master().await;
+    rds.client.batch_execute("REVOKE ALL ON DATABASE shop FROM PUBLIC").await.unwrap();
+    let (function, _secrets) = function(&rds.url_as("master")).await;
+    let errors = follow_advice(&rds, &function).await;
+    let owner = format!("As the database's owner {}, run: GRANT", rds.owner_url.username());
+    assert_eq!(errors.len(), 4, "{errors:#?}");
+    assert!(errors.iter().all(|error| error.contains(&owner)), "{errors:#?}");
+
+    run_in_shop(&rds, "REVOKE outbox_relay FROM relay; ALTER ROLE master NOCREATEROLE").await;
+    run_in_shop(&rds, "REVOKE outbox_relay FROM master CASCADE").await;
+    let cure = "As a superuser, run this: GRANT outbox_relay TO relay";
+    assert_refused(deploy(&function).await, "not_ready", cure);
+}
+
+#[tokio::test]
+async fn a_master_migrates_as_the_owner_of_the_schema_and_other_logins_are_told_how() {
+    let rds = with_master().await;
+    let owned = r#"CREATE SCHEMA outbox AUTHORIZATION "The shop"; GRANT rds_iam TO "The shop""#;
+    run_in_shop(&rds, owned).await;
+    let n_members = rds.text(MEMBERS).await;
+    let (of_master, _secrets) = function(&rds.url_as("master")).await;
+    assert_eq!(deploy(&of_master).await.unwrap()["changed"], 1);
+    assert_eq!(deploy(&of_master).await.unwrap()["changed"], 0);
+    assert_eq!(rds.text(MEMBERS).await, n_members);
+    let diagnosis = of_master.invoke(&json!({ "command": "doctor" }), MINUTE).await.unwrap();
+    assert_eq!(diagnosis["healthy"], true, "{diagnosis}");
+
+    run_in_shop(&rds, &format!("CREATE ROLE clerk LOGIN PASSWORD '{PASSWORD}'")).await;
+    let (of_clerk, _secrets) = function(&rds.url_as("clerk")).await;
+    // Joining a member of rds_iam would disable its password.
+    let error = deploy(&of_clerk).await.unwrap_err()["errorMessage"].to_string();
+    assert!(error.contains("Migrate with the login of") && !error.contains("GRANT"), "{error}");
+    run_in_shop(&rds, r#"REVOKE rds_iam FROM "The shop""#).await;
+    let errors = follow_advice(&rds, &of_clerk).await;
+    let cure = r#"as master or a superuser, run: GRANT "The shop" TO clerk"#;
+    assert!(errors.len() == 1 && errors[0].ends_with(cure), "{errors:#?}");
+}
