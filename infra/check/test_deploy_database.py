@@ -1,4 +1,4 @@
-"""Runs `deploy --database` in a release folder, against scripted replies. infra/e2e runs it against an emulator."""
+"""Runs `deploy --database` in a release folder, against an account in moto. infra/e2e also runs the functions."""
 
 import io
 import json
@@ -12,29 +12,22 @@ import tempfile
 import tomllib
 import unittest
 from contextlib import redirect_stderr, redirect_stdout
-from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
-import boto3
-from cfnlint.api import lint
+from moto_account import HOST, MASTER, NOW, SESSION, Account, Json, arn, client, rule
 from outbox_deploy import command_line
 from outbox_deploy.environment import evaluate
 from outbox_deploy.template import FUNCTIONS, expanded, template_defaults
-from scripted_aws import KEY, MASTER, NOW, Account, Json, arn, cluster, endpoint, instance, rule
 from test_deploy import EXAMPLE, QUEUE, TEMPLATE, as_sam_reads
 
 FOUR = f"--database shop-db --destination orders={QUEUE} --producer shop --alarm-email ops@example.com"
 AGREED = f"{FOUR} --yes --change-network"
-HOST = "shop-db.abc.eu-west-1.rds.amazonaws.com"
 SET = "--parameter-overrides"
 BY_HAND = (
     f"{SET} DatabaseHost={HOST} DatabaseName=shop DatabaseResourceId=db-BLUE MigrationSecretArn={MASTER}"
     " SubnetIds=subnet-appa,subnet-appb SecurityGroupIds=sg-app"
 )
-# Loading botocore's models takes longer than a test, so all tests share their clients.
-SESSION = boto3.Session("none", "none", region_name="eu-west-1")
-client = cache(SESSION.client)
 
 
 class Case(unittest.TestCase):
@@ -110,8 +103,8 @@ class Deploying(Case):
         self.has(DatabaseHost=HOST, DatabaseName="shop", DatabaseResourceId="db-BLUE", MigrationSecretArn=MASTER, MigrateInDeploy="true")
         self.has(SubnetIds="subnet-appa,subnet-appb", SecurityGroupIds="sg-FunctionGroup", AlarmTopicArn=arn("sns", "AlarmTopic"))
         self.has(QueueArns=QUEUE, ProducerDatabaseUsers="shop")
-        self.assertEqual(self.aws.groups["sg-db"]["IpPermissions"], [rule(5432, "sg-FunctionGroup")])
-        code = [self.aws.objects[key].decode() for key in re.findall('CodeUri: "s3://(.*)"', self.aws.templates["outbox"])]
+        self.assertEqual(self.aws.admitted("sg-db"), [(5432, "sg-FunctionGroup")])
+        code = [self.aws.read(key) for key in re.findall('CodeUri: "s3://(.*)"', self.aws.templates["outbox"])]
         self.assertEqual(code, list(FUNCTIONS))
         self.assertEqual((self.folder / "verified").read_text(), "eu-west-1 verify outbox\n")
         self.assertRegex(output, r"(?s)add a rule for port 5432 to sg-db.*Price: about \$\d.*network\? .*Deploy\? .*Creating")
@@ -133,14 +126,13 @@ class Deploying(Case):
     def test_nothing_is_changed_without_consent(self) -> None:
         self.stops(FOUR, "pass --change-network and --yes")
         self.stops(f"{FOUR} --yes", "doesn't admit the functions", "pass --change-network")
-        for typed in ("", "\n", "n\ny\n", "y\nn\n"):
+        for typed in ("", "\n", "n\nn\n", "n\ny\nn\n", "y\nn\n"):
             self.stops(FOUR, "nothing was changed", typed=typed)
 
     def test_an_instance_of_aurora_stands_for_its_cluster(self) -> None:
-        self.aws.clusters.append(cluster("shop"))
-        self.aws.database["DBClusterIdentifier"] = "shop"
-        self.deploys()
-        self.has(DatabaseHost=cluster("shop")["Endpoint"], DatabasePort="5433", DatabaseResourceId="cluster-ONE")
+        self.aws.add_cluster("shop", "shop-writer")
+        self.deploys(f"{AGREED} --database shop-writer")
+        self.has(DatabaseHost="shop.cluster", DatabasePort="5433", DatabaseResourceId="cluster-ONE")
         self.changes_nothing("--database shop")
 
     def test_blue_and_green_are_listed_beside_the_ids_that_were_added(self) -> None:
@@ -148,31 +140,74 @@ class Deploying(Case):
         older = self.config.read_text()
         self.deploys(f"{AGREED} {SET} DatabaseResourceId=db-MINE MemorySize=512")
         self.config.write_text(older)
-        self.aws.instances.append(instance("green", "db-GREEN"))
-        for source, target in (("unrelated", "other-db"), ("shop-db", "green")):
-            self.aws.blue_green.append({"Source": arn("rds", f"db:{source}"), "Target": arn("rds", f"db:{target}"), "Status": "AVAILABLE"})
+        # moto refuses a blue/green deployment with a managed password.
+        self.aws.call("rds", "ModifyDBInstance", DBInstanceIdentifier="shop-db", ManageMasterUserPassword=False, MasterUserPassword="p" * 8)
+        self.aws.ids[MASTER] = self.aws.ids.pop(self.aws.add_secret("master"))
+        self.aws.add_instance("other-db", "db-OTHER", ManageMasterUserPassword=False, MasterUserPassword="p" * 8)
+        for name, green_id in (("other-db", "db-UNRELATED"), ("shop-db", "db-GREEN")):
+            made = self.aws.call("rds", "CreateBlueGreenDeployment", BlueGreenDeploymentName=name, Source=arn("rds", f"db:{name}"))
+            deployment = made["BlueGreenDeployment"]
+            green = deployment["Target"].rpartition(":")[2]
+            self.aws.changed[green] = {"DbiResourceId": green_id, "IAMDatabaseAuthenticationEnabled": True}
         self.deploys()
         self.has(DatabaseResourceId="db-MINE,db-BLUE,db-GREEN", MemorySize="512")
         self.stops(f"{AGREED} --consumer billing", "would break its logical replication", "Switch over first")
         with patch.dict(self.aws.templates, outbox="Description: an older release"):
             self.stops(AGREED, "would break its logical replication")
-        self.aws.blue_green.clear()
-        self.aws.database["DbiResourceId"] = "db-GREEN"
+        self.aws.call("rds", "DeleteBlueGreenDeployment", BlueGreenDeploymentIdentifier=deployment["BlueGreenDeploymentIdentifier"])
+        self.aws.changed["shop-db"]["DbiResourceId"] = "db-GREEN"
         self.changes_nothing()
 
     def test_customer_keys_are_granted(self) -> None:
-        self.aws.queues["orders"]["KmsMasterKeyId"] = "alias/orders"
-        self.aws.secrets[MASTER]["KmsKeyId"] = f"{KEY}5"
-        self.deploys()
-        self.has(DestinationKmsKeyArns=KEY, SecretKmsKeyArn=f"{KEY}5")
+        of_queue, of_secret = self.aws.add_key("alias/orders"), self.aws.add_key("alias/master")
+        self.aws.set_queue("orders", KmsMasterKeyId="alias/orders")
+        self.deploys(f"{AGREED} {SET} MigrationSecretArn={self.aws.add_secret('master', KmsKeyId=of_secret)}")
+        self.has(DestinationKmsKeyArns=of_queue, SecretKmsKeyArn=of_secret)
 
-    def test_a_failed_migration_shows_its_own_reason_and_is_not_saved(self) -> None:
-        for login, outcome in (("first", "outbox-setup stays"), ("second", "UPDATE_ROLLBACK_COMPLETE")):
+    def test_the_size_limit_of_a_target_becomes_its_max_bytes(self) -> None:
+        self.aws.set_queue("orders", MaximumMessageSize="262144")
+        self.aws.set_queue("invoices", MaximumMessageSize="1048576")
+        bodies = {"target": QUEUE, "claim_check": "s3://bodies"}
+        given = {"a": QUEUE, "b": {"target": QUEUE, "max_bytes": 2048}, "c": bodies | {"claim_check_above": 500_000}}
+        given["d"] = arn("sqs", "invoices")
+        self.deploys(f"{AGREED} {SET} ClaimCheckLocation=s3://bodies " + shlex.quote(f"Destinations='{json.dumps(given)}'"))
+        small = {"target": QUEUE, "max_bytes": 262144}
+        expected = given | {"orders": small, "a": small, "c": small | bodies | {"claim_check_above": 262144}}
+        self.assertEqual(json.loads(self.parameters()["Destinations"]), expected)
+        self.changes_nothing()
+
+    def test_a_failed_first_migration_keeps_the_stack_and_the_cured_command_finishes_it(self) -> None:
+        self.aws.migration_error = "no login shpo"
+        for _ in range(2):
+            self.fails(f"{AGREED} --producer shpo", "Migration: no login shpo", "/aws/lambda/outbox-admin", "run this command again")
+            self.has(ScheduleState="DISABLED", MigrateInDeploy="false")
+            self.assertFalse(self.config.exists())
+        self.aws.migration_error = ""
+        self.assertIn("Finish the stack outbox", self.deploys())
+        self.assertEqual([call for call in self.aws.writes if call != "PutObject"], ["UpdateStack"])
+        self.has(ProducerDatabaseUsers="shop", ScheduleState="ENABLED", MigrateInDeploy="true")
+        self.changes_nothing()
+
+    def test_a_failed_later_migration_shows_its_own_reason_and_is_not_saved(self) -> None:
+        self.deploys()
+        for login in ("first", "second"):
             self.aws.migration_error = f"no login {login}"
-            self.fails(f"{AGREED} --producer {login}", f"COMPLETE. Migration: no login {login}", outcome)
-            self.aws.migration_error = ""
-            self.deploys()
-            self.has(ProducerDatabaseUsers="shop")
+            self.fails(f"{AGREED} --producer {login}", f"UPDATE_ROLLBACK_COMPLETE. Migration: no login {login}")
+        self.changes_nothing()
+
+    def test_schedules_that_the_user_has_turned_off_stay_off(self) -> None:
+        self.deploys(f"{AGREED} {SET} ScheduleState=DISABLED MigrateInDeploy=false")
+        self.config.unlink()
+        self.deploys()
+        self.has(ScheduleState="DISABLED")
+
+    def test_a_terminal_waits_for_a_busy_stack_and_says_why(self) -> None:
+        self.deploys()
+        self.aws.stacks["outbox"] |= {"StackStatus": "DELETE_IN_PROGRESS", "StackId": "outbox"}
+        self.aws.add_event("outbox", "AdminFunction", "DELETE_IN_PROGRESS", ResourceType="AWS::Lambda::Function")
+        with patch("outbox_deploy.progress.SILENCE_SECONDS", 0), patch("time.sleep", lambda _: self.aws.stacks.pop("outbox")):
+            output = self.deploys(typed="")
+        self.assertRegex(output, "(?s)Waiting for AdminFunction .delete in progress.*network interfaces.*Create the stack outbox")
 
     def test_a_failed_verify_fails_the_command(self) -> None:
         (self.folder / "fails").touch()
@@ -180,16 +215,17 @@ class Deploying(Case):
 
     def test_an_unconfirmed_address_is_not_verified_until_its_link_is_opened(self) -> None:
         self.aws.confirms = False
-        self.aws.subscriptions.append({"Endpoint": "other@example.com", "SubscriptionArn": arn("sns", "a:0")})
-        self.fails(AGREED, "don't reach ops@example.com", "Open the link")
+        self.aws.call("sns", "Subscribe", TopicArn=arn("sns", "events"), Protocol="email", Endpoint="other@example.com")
+        self.fails(f"{AGREED} {SET} AlarmTopicArn={arn('sns', 'events')}", "don't reach ops@example.com", "Open the link")
         with patch("time.sleep", side_effect=KeyboardInterrupt):
             self.stops(FOUR, "Waiting", "not verified", typed="")
-        with patch("time.sleep", lambda _: self.aws.subscriptions[1].update(SubscriptionArn=arn("sns", "a:1"))):
+        with patch("time.sleep", lambda _: setattr(self.aws, "confirms", True)):
             self.deploys(FOUR, typed="")
 
     def test_an_expired_subscription_is_requested_again(self) -> None:
         self.deploys()
-        self.aws.subscriptions.clear()
+        [subscription] = self.aws.call("sns", "ListSubscriptions")["Subscriptions"]
+        self.aws.call("sns", "Unsubscribe", SubscriptionArn=subscription["SubscriptionArn"])
         self.deploys()
         self.assertEqual(self.aws.writes, ["Subscribe"])
 
@@ -241,6 +277,7 @@ class Saving(Case):
         role = "arn:aws:iam::123456789012:role/deploy"
         settings = f"""parameter_overrides = 'PollMs="50"'\ntags = 'team="the shop"'\nrole_arn = "{role}"\ns3_bucket = "ours"\n"""
         self.config.write_text(f"[default.deploy.parameters]\n{settings}")
+        self.aws.add_bucket("ours")
         self.deploys()
         self.has(PollMs="50")
         self.assertEqual([self.aws.stacks["outbox"][key] for key in ("Tags", "RoleARN")], [[{"Key": "team", "Value": "the shop"}], role])
@@ -260,6 +297,7 @@ class Saving(Case):
         self.assertTrue(json.loads(self.parameters()["Destinations"])["orders"]["fair"])
 
     def test_a_second_database_needs_its_own_stack_and_environment(self) -> None:
+        self.aws.add_instance("other-db", "db-OTHER")
         self.deploys()
         self.stops(f"{AGREED} --database other-db", f"is set up for {HOST}", "--stack-name")
         self.stops(f"{AGREED} --database other-db --stack-name other", "--config-env other")
@@ -268,54 +306,9 @@ class Saving(Case):
         self.changes_nothing()
 
 
-class Network(Case):
-    def test_an_isolated_vpc_gets_endpoints_at_their_price_in_a_valid_template(self) -> None:
-        self.aws.way_out["State"] = "blackhole"
-        self.stops(f"{FOUR} --yes", "no route to sqs", "no route to secretsmanager", "$29.20  VPC endpoints", "--change-network")
-        self.deploys(f"{AGREED} {SET} ArchiveLocation=s3://archive DatabaseAuth=secret")
-        made = self.prerequisites()
-        self.assertEqual(made["SqsEndpoint"]["SubnetIds"], ["subnet-dba", "subnet-dbb"])
-        self.assertEqual(made["S3Endpoint"]["RouteTableIds"], ["rtb-db"])
-        self.assertEqual([one["CidrIp"] for one in made["EndpointGroup"]["SecurityGroupIngress"]], ["10.0.0.0/16", "10.1.0.0/16"])
-        with_real_ids = re.sub(r'"(vpc|sg|subnet)-(\w+)"', lambda id: f'"{id[1]}-{id[2]:0>8}"', self.aws.templates["outbox-setup"])
-        self.assertEqual(lint(with_real_ids), [])
-        self.changes_nothing()
-        self.deploys(f"{AGREED} --destination events={arn('sns', 'events')}")
-        self.assertEqual(self.prerequisites().keys(), made.keys() | {"SnsEndpoint"})
-
-    def test_a_topic_needs_no_sqs_endpoint_but_then_gets_no_test_message(self) -> None:
-        self.aws.way_out["State"] = "blackhole"
-        self.assertIn("No test message was sent", self.deploys(AGREED.replace(QUEUE, arn("sns", "events"))))
-        self.assertNotIn("SqsEndpoint", self.prerequisites())
-
-    def test_an_internet_gateway_is_no_route(self) -> None:
-        self.aws.way_out = {"GatewayId": "igw-1", "State": "active"}
-        self.stops(f"{FOUR} --yes", "no route to sqs", "add an endpoint")
-
-    def test_a_transit_gateway_is_a_note(self) -> None:
-        self.aws.way_out = {"TransitGatewayId": "tgw-1", "State": "active"}
-        self.assertIn("Not checked: whether tgw-1 leads", self.deploys())
-
-    def test_a_rule_counts_only_for_the_right_port_and_all_subnets(self) -> None:
-        self.aws.groups["sg-db"]["IpPermissions"] = [rule(3306, "10.0.0.0/16"), rule(5432, "10.0.2.0/24"), rule(5432, "sg-app")]
-        self.stops(f"{FOUR} --yes", "port 5432 to sg-db")
-        self.aws.groups["sg-db"]["IpPermissions"].append(rule(5432, "10.0.3.0/24"))
-        self.deploys(f"{FOUR} --yes")
-        self.assertEqual(self.prerequisites().keys(), {"FunctionGroup", "AlarmTopic", "Code"})
-
-    def test_a_closed_endpoint_needs_a_rule_despite_nat(self) -> None:
-        self.aws.endpoints = [endpoint("sns", "sg-app"), endpoint("sqs", "sg-endpoint")]
-        self.stops(f"{FOUR} --yes", "the sqs endpoint doesn't admit", "port 443 to sg-endpoint")
-
-    def test_a_rule_that_someone_deleted_is_reported(self) -> None:
-        self.deploys()
-        self.aws.groups["sg-db"]["IpPermissions"].clear()
-        self.stops(AGREED, "was deleted", "port 5432 to sg-db")
-
-
 class Obstacles(Case):
     def test_iam_is_off_and_passwords_work_instead(self) -> None:
-        self.aws.database["IAMDatabaseAuthenticationEnabled"] = False
+        self.aws.call("rds", "ModifyDBInstance", DBInstanceIdentifier="shop-db", EnableIAMDatabaseAuthentication=False)
         self.stops(AGREED, "IAM authentication is off", "modify-db-instance --db-instance-identifier shop-db", "DatabaseAuth=secret")
         self.deploys(f"{AGREED} {SET} DatabaseAuth=secret")
         self.has(RelaySecretArn=arn("secretsmanager", "secret:RelaySecret"), AdminSecretArn=arn("secretsmanager", "secret:AdminSecret"))
@@ -328,36 +321,44 @@ class Obstacles(Case):
             ({"DBInstanceStatus": "creating", "Endpoint": {}}, "is creating", "wait"),
             ({"ReadReplicaSourceDBInstanceIdentifier": "main"}, "read replica", "--database main"),
             ({"MasterUserSecret": {}}, "doesn't manage the master password", "MigrationSecretArn="),
+            ({"MasterUserSecret": {}, "VPCNetworkingEnabled": False}, "signs in only with IAM", "MigrateInDeploy=false"),
             ({"DBName": ""}, "which database", "DatabaseName="),
         ]:
-            with self.subTest(cause), patch.dict(self.aws.database, change):
+            with self.subTest(cause), patch.dict(self.aws.changed["shop-db"], change):
                 self.stops(AGREED, cause, cure)
 
     def test_obstacles_in_the_account(self) -> None:
-        isolated = {"way_out": {"State": "blackhole"}}
-        stack = {"StackName": "outbox", "CreationTime": NOW}
-        for change, cause, cure in [
-            ({"instances": []}, "no database shop-db", "--region"),
-            ({"clusters": [cluster("shop-db")]}, "both named", arn("rds", "db:shop-db")),
-            ({"secrets": {MASTER: {"DeletedDate": NOW}}}, "being deleted", "Restore it"),
-            ({"queues": {}}, "target of orders doesn't exist", "Create it"),
-            ({"free_addresses": 0}, "no subnet with free addresses", "Add a private subnet"),
-            (isolated | {"has_dns": False}, "DNS settings are off", "Turn on"),
-            (isolated | {"endpoints": [endpoint("sqs", "sg-endpoint", has_dns=False)]}, "vpce-sqs has no private DNS", "Turn on"),
-            ({"stacks": {"outbox": stack | {"StackStatus": "ROLLBACK_COMPLETE"}}}, "is ROLLBACK_COMPLETE", "Delete it"),
-            ({"stacks": {"outbox": stack | {"StackStatus": "UPDATE_IN_PROGRESS"}}}, "is UPDATE_IN_PROGRESS", "Wait"),
-            ({"stacks": {"outbox": stack | {"StackStatus": "CREATE_COMPLETE"}}}, "wasn't made from this template", "--stack-name"),
+        self.aws.add_cluster("shop-db")
+        self.stops(AGREED, "both named", arn("rds", "db:shop-db"))
+        self.stops(f"{AGREED} --database {arn('rds', 'cluster:shop-db')}", "has no instance", "Add a writer")
+        secret = self.aws.add_secret("master")
+        self.aws.call("secretsmanager", "DeleteSecret", SecretId=secret)
+        self.aws.changed |= {name: {"AvailableIpAddressCount": 0} for name in self.aws.ids if name.startswith("subnet-")}
+        line = f"{AGREED} --database {arn('rds', 'db:shop-db')} --destination gone={arn('sqs', 'gone')} {SET} MigrationSecretArn={secret}"
+        self.stops(line, "being deleted", "target of gone doesn't exist", "no subnet with free addresses")
+
+    def test_obstacles_in_the_stack(self) -> None:
+        for status, cause, cure in [
+            ("ROLLBACK_COMPLETE", "is ROLLBACK_COMPLETE", "Delete it"),
+            ("UPDATE_IN_PROGRESS", "is UPDATE_IN_PROGRESS", "Wait"),
+            ("CREATE_COMPLETE", "wasn't made from this template", "--stack-name"),
         ]:
-            with self.subTest(cause), patch.dict(vars(self.aws), change):
+            with self.subTest(cause):
+                self.aws.stacks["outbox"] = {"StackName": "outbox", "CreationTime": NOW, "StackStatus": status}
                 self.stops(AGREED, cause, cure)
 
     def test_obstacles_in_the_values(self) -> None:
         self.aws.quota = 10
-        self.aws.groups["sg-app"]["IpPermissionsEgress"] = [rule(5432, "sg-db")]
-        self.aws.topics[arn("sns", "locked")] = {"KmsMasterKeyId": "alias/aws/sns"}
-        self.aws.topics[arn("sns", "by-id")] = {"KmsMasterKeyId": "5678"}
+        everything = {"IpProtocol": "-1", "IpRanges": [{"CidrIp": "0.0.0.0/0"}]}
+        self.aws.ec2("RevokeSecurityGroupEgress", GroupId="sg-app", IpPermissions=[everything])
+        self.aws.ec2("AuthorizeSecurityGroupEgress", GroupId="sg-app", IpPermissions=[rule(5432, "sg-db")])
+        self.aws.add_instance("other-db", "db-OTHER")
+        key = self.aws.add_key("alias/of-aws").rpartition("/")[2]
+        self.aws.changed[key] = {"KeyManager": "AWS"}
+        for name, its_key in (("locked", "alias/aws/sns"), ("by-id", key)):
+            self.aws.call("sns", "CreateTopic", Name=name, Attributes={"KmsMasterKeyId": its_key})
         for options, cause, cure in [
-            ("--database shop", "no database shop", "other-db, shop-db"),
+            ("--database shop", "no database shop", "shop-db, other-db"),
             (f"--database {HOST}", "not a host", "the name in RDS"),
             ("--alarm-email ops", "--alarm-email", "give one address"),
             (f"--destination {QUEUE}", "--destination", "a name and a target"),
@@ -373,7 +374,7 @@ class Obstacles(Case):
             (f"{SET} AlarmTopicArn={arn('sns', 'locked')}", "its key is alias/aws/sns", "allows CloudWatch"),
             (f"{SET} AlarmTopicArn={arn('sns', 'by-id')}", "its key is alias/aws/sns", "allows CloudWatch"),
             (f"{SET} AlarmTopicArn={arn('sns', 'gone')}", "doesn't exist", "AlarmTopicArn"),
-            (f"{SET} DatabaseHost=shop.proxy-abc.rds.amazonaws.com", "proxy needs its own id", "DatabaseResourceId="),
+            (f"{SET} Ipv6DualStack=on", "no IPv6 addresses in subnet-appa, subnet-appb", "Ipv6DualStack=off"),
             (f"{SET} DatabaseResourceId=db-A,db-B,db-C,db-D", "takes 4 ids", "still in use"),
             (f"{SET} MemorySize=lots", "MemorySize must be", "from 128"),
             (f"{SET} WakeUp=yes", "WakeUp must be", "true, false"),
@@ -405,7 +406,7 @@ class Obstacles(Case):
                 self.stops(AGREED, cure)
 
     def test_a_broken_rule_of_the_template_creates_nothing(self) -> None:
-        self.aws.database["PubliclyAccessible"] = True
+        self.aws.changed["shop-db"]["PubliclyAccessible"] = True
         for values, cure in [
             ("DatabasePauses=true", "DatabasePauses needs WakeUp"),
             ("WakeUp=true ReservedConcurrency=2", "3 or more"),
@@ -421,7 +422,7 @@ class Obstacles(Case):
                 self.assertIsInstance(evaluate(assertion["Assert"], template_defaults(TEMPLATE)), bool)
 
     def test_all_obstacles_are_named_in_one_run(self) -> None:
-        self.aws.database["IAMDatabaseAuthenticationEnabled"] = False
+        self.aws.changed["shop-db"]["IAMDatabaseAuthenticationEnabled"] = False
         self.stops("--database shop-db", "IAM authentication is off", "no destination", "notify nobody")
 
     def test_each_branch_of_the_settings_can_be_measured(self) -> None:

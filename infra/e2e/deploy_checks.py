@@ -1,12 +1,13 @@
 """The checks of `deploy --database` in `make e2e`: from a release folder and an empty database to a verified stack."""
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from typing import Any
 
 from deployment import FUNCTIONS, Stack
 from emulator import REGION, Emulator
+from postgres import NAME
 from release_folder import Command, ReleaseFolder, current_release
 from shop import INSTANCE, PRODUCER, Shop, new_shop
 from steps import eventually, expect, step
@@ -14,15 +15,23 @@ from traffic import ENQUEUE
 from wake_stack import Build
 
 ADDRESS = "ops@example.com"
+# With wake-ups and an hourly timer, verify doesn't wait.
+HOURLY = ["WakeUp=true", "Schedule='rate(1 hour)'"]
+CLOSED = f"""
+ALTER DATABASE {NAME} OWNER TO {PRODUCER};
+REVOKE ALL ON DATABASE {NAME} FROM PUBLIC;
+GRANT CONNECT ON DATABASE {NAME} TO master;
+"""
 
 
 @contextmanager
-def deploying_with_four_values(emulator: Emulator, build: Build) -> Generator[None, None, None]:
-    """Each of the two runs waits for the relay's timer, so the caller's checks run meanwhile."""
-    with ThreadPoolExecutor(1) as beside:
-        deployed = beside.submit(check_four_values, emulator, build)
+def deploying(emulator: Emulator, build: Build, *checks: Callable[[Emulator, Build], None]) -> Generator[None, None, None]:
+    """A deploy mostly waits, for CloudFormation or the relay's timer. So these run beside the caller's checks, two at a time."""
+    with ThreadPoolExecutor(2) as beside:
+        running = [beside.submit(check, emulator, build) for check in checks]
         yield
-        deployed.result()
+        for check in running:
+            check.result()
 
 
 def check_four_values(emulator: Emulator, build: Build) -> None:
@@ -54,12 +63,13 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
 
 
 def check_passwords(emulator: Emulator, build: Build) -> None:
-    """RDS has IAM authentication off by default. With wake-ups and an hourly timer, verify doesn't wait."""
+    """RDS has IAM authentication off by default. The application owns the database, and has closed it to PUBLIC."""
     name, cure = "passwords", "DatabaseAuth=secret"
     with new_shop(emulator, name) as shop:
         shop.rds.lists["DBInstances"][0]["IAMDatabaseAuthenticationEnabled"] = False
+        shop.execute(CLOSED)
         release = current_release(shop, build)
-        args = [*command_line(shop), "WakeUp=true", "Schedule='rate(1 hour)'"]
+        args = [*command_line(shop), *HOURLY]
         args += ["--stack-name", name, "--consumer", PRODUCER, "--yes", "--change-network"]
         before = state(release, name)
         with release.python(*args) as command:
@@ -67,9 +77,13 @@ def check_passwords(emulator: Emulator, build: Build) -> None:
         expect("IAM authentication is off" in output and cure in output, f"deploy doesn't name the cause and the cure:\n{output}")
         check_unchanged(before, state(release, name), "despite an obstacle")
 
-        with release.python(*args, "--parameter-overrides", cure) as command:
+        args += ["--parameter-overrides", cure]
+        stack_id = check_failed_migration(release, name, args)
+        with release.python(*args) as command:
             confirm_address(shop, command, name)
             check_verified(command)
+        expect(describe(shop, name)["StackId"] == stack_id, "the cured deploy has made a new stack.")
+        step("A failed first migration keeps the stack and its logs. After the cure, the same command finishes that stack")
         trusted = shop.database.query("SELECT rolname FROM pg_roles WHERE pg_has_role(oid, 'rds_iam', 'USAGE') AND rolcanlogin")
         expect(list(trusted) == [["postgres"]], f"besides the superuser, these logins have rds_iam: {trusted}")
         expect(shop.value(f"SELECT pg_has_role('{PRODUCER}', 'outbox_consumer', 'USAGE')"), "the consumer lacks its role.")
@@ -78,15 +92,30 @@ def check_passwords(emulator: Emulator, build: Build) -> None:
         Stack(emulator.client, name).delete()
 
 
+def check_failed_migration(release: ReleaseFolder, name: str, args: list[str]) -> str:
+    """Returns the id of the stack that stays."""
+    cause = "the login misspelt does not exist"
+    with release.python(*args, "--producer", "misspelt") as command:
+        output = command.finish(1)
+    expect(cause in output and "run this command again" in output, f"deploy doesn't name the cause and the cure:\n{output}")
+    logs = release.shop.emulator.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{name}-admin")
+    expect(cause in str(logs), f"the admin function's log lacks the cause: {logs}")
+    return str(describe(release.shop, name)["StackId"])
+
+
 def command_line(shop: Shop) -> list[str]:
     values = f"--database {INSTANCE} --destination orders={shop.queue_arn} --producer {PRODUCER} --alarm-email {ADDRESS}"
     # Only the test needs this fifth value, because Amazon hasn't signed its database's certificate.
     return ["deploy", *values.split(), "--parameter-overrides", f"DatabaseCaFile={shop.database.ca_file}"]
 
 
-def parameters(shop: Shop, name: str) -> dict[str, str]:
+def describe(shop: Shop, name: str) -> Any:
     [stack] = shop.emulator.client("cloudformation").describe_stacks(StackName=name)["Stacks"]
-    return {parameter["ParameterKey"]: parameter["ParameterValue"] for parameter in stack["Parameters"]}
+    return stack
+
+
+def parameters(shop: Shop, name: str) -> dict[str, str]:
+    return {parameter["ParameterKey"]: parameter["ParameterValue"] for parameter in describe(shop, name)["Parameters"]}
 
 
 def confirm_address(shop: Shop, command: Command, name: str) -> None:

@@ -14,7 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 import localstack
 from bus_checks import check_classic_bus
-from deploy_checks import check_passwords, deploying_with_four_values
+from deploy_checks import check_four_values, check_passwords, deploying
 from deployment import FUNCTIONS, Stack, packaged
 from emulator import Emulator
 from messages import Destinations, all_dispatched, enqueue
@@ -22,6 +22,7 @@ from postgres import HOST, NAME, Postgres, secret_string
 from source_checks import check_sources
 from stack_checks import check_stacks
 from steps import Failure, eventually, expect, step
+from url_checks import check_direct, check_pooled
 from verify_checks import check_planted_faults, verifying_a_new_stack
 from via_checks import check_via
 from wake_checks import check_wake_ups
@@ -68,7 +69,8 @@ def deployed(emulator, database, zips, architecture, outbox, run):
     step(f"{len(messages)} messages are enqueued, and one in a transaction that is rolled back")
     # The timer takes a minute to fire, which is enough for these.
     build = Build(zips, architecture, outbox)
-    with deploying_with_four_values(emulator, build), verifying_a_new_stack(emulator, build):
+    deploys = (check_four_values, check_direct, check_pooled)
+    with deploying(emulator, build, *deploys), verifying_a_new_stack(emulator, build):
         check_stacks(emulator)
         check_classic_bus(emulator, outbox)
         check_wake_ups(emulator, build)

@@ -1,12 +1,14 @@
 """More mends of MiniStack, for the deploy command and the migration. Each says what AWS does instead."""
 
+import io
 import threading
 import time
 import uuid
+import zipfile
 from typing import Any
 
 from ministack.core import lambda_runtime  # type: ignore[import-untyped]
-from ministack.services import cloudwatch, ec2, sns  # type: ignore[import-untyped]
+from ministack.services import cloudwatch, ec2, lambda_svc, sns  # type: ignore[import-untyped]
 from ministack.services.cloudformation import engine, provisioners, stacks  # type: ignore[import-untyped]
 
 Record = dict[str, Any]
@@ -27,6 +29,20 @@ def install() -> None:
     cloudwatch.handle_request = with_mute_rules
     sns._subscribe = subscribe_unconfirmed
     sns._list_subscriptions_by_topic = list_with_pending
+    lambda_svc._provided_worker_env = with_layers(lambda_svc._provided_worker_env)
+
+
+def with_layers(environment_of: Any) -> Any:
+    """Lambda unpacks a function's layers into /opt. Here all functions share one machine, so each gets a folder of its own."""
+
+    def environment(config: Record, code_dir: str, port: int) -> dict[str, str]:
+        for layer in config.get("Layers", []):
+            zipfile.ZipFile(io.BytesIO(lambda_svc._resolve_layer_zip(layer))).extractall(f"{code_dir}/opt")
+        variables = environment_of(config, code_dir, port)
+        is_in_layer = {name for name, value in variables.items() if name.startswith("OUTBOX_") and value.startswith("/opt/")}
+        return {name: f"{code_dir}{value}" if name in is_in_layer else value for name, value in variables.items()}
+
+    return environment
 
 
 def custom_resources_last(resources: dict[str, Record], conditions: dict[str, bool]) -> list[str]:

@@ -77,11 +77,11 @@ class ReleaseFolder:
         }
 
     @contextmanager
-    def python(self, *args: str) -> Generator[Command, None, None]:
+    def python(self, *args: str, **variables: str) -> Generator[Command, None, None]:
         log = self.home / "output.log"
         log.write_text("")
         keyboard, terminal = pty.openpty()
-        process = start([sys.executable, *args], log, stdin=terminal, cwd=self.path, env=self.environment())
+        process = start([sys.executable, *args], log, stdin=terminal, cwd=self.path, env=self.environment() | variables)
         try:
             yield Command(process, keyboard, log)
         finally:

@@ -24,6 +24,7 @@ ALTER DATABASE {database} OWNER TO master;
 CREATE ROLE rds_iam;
 CREATE ROLE rds_superuser NOINHERIT ROLE master;
 GRANT rds_iam TO rds_superuser WITH ADMIN OPTION;
+SET ROLE master;
 CREATE ROLE {producer} LOGIN PASSWORD '{password}';
 """
 # Postgres can't check an IAM token, so it trusts the members of rds_iam. Shop.check_sign_in tests the IAM policies instead.
@@ -40,7 +41,9 @@ class Shop:
         self.sqs, self.ec2, self.functions = (emulator.client(service) for service in ("sqs", "ec2", "lambda"))
         self.account = emulator.client("sts").get_caller_identity()["Account"]
         self.password = secrets.token_hex(16)
-        self.queue = self.sqs.create_queue(QueueName=f"{folder.name}.fifo", Attributes={"FifoQueue": "true"})["QueueUrl"]
+        # Terraform gives a queue this size limit.
+        attributes = {"FifoQueue": "true", "MaximumMessageSize": "262144"}
+        self.queue = self.sqs.create_queue(QueueName=f"{folder.name}.fifo", Attributes=attributes)["QueueUrl"]
         self.queue_arn = f"arn:aws:sqs:{REGION}:{self.account}:{folder.name}.fifo"
         self.create_logins()
         self.create_network()

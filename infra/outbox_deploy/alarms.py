@@ -7,13 +7,18 @@ from .aws import Missing
 from .common import Json
 from .plan import Plan
 from .stack import POLL_SECONDS
-from .targets import key_of
+from .targets import attributes_of
 
 WAIT_MINUTES = 10
 
 
-def look_up(plan: Plan, address: str | None) -> bool:
-    """Returns whether the address must be subscribed."""
+def look_up(plan: Plan, address: str | None) -> None:
+    if check_topic(plan, address) and address:
+        plan.tasks.append((f"Subscribe {address} to the alarms", lambda: subscribe(plan, address)))
+
+
+def check_topic(plan: Plan, address: str | None) -> bool:
+    """Returns whether it lacks a subscriber."""
     if not plan["AlarmTopicArn"]:
         if not address and "AlarmTopic" not in plan.setup.resources:
             plan.stop("The alarms would notify nobody", "Pass --alarm-email ADDRESS, or --parameter-overrides AlarmTopicArn=...")
@@ -43,7 +48,7 @@ def look_up(plan: Plan, address: str | None) -> bool:
 
 
 def has_key_of_aws(plan: Plan, topic: str) -> bool:
-    key = key_of(plan.aws, topic)
+    key = attributes_of(plan.aws, topic).get("KmsMasterKeyId", "")
     if not key or "alias/" in key:
         return "alias/aws/" in key
     return plan.aws.call("kms", "describe_key", KeyId=key)["KeyMetadata"].get("KeyManager") == "AWS"

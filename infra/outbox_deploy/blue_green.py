@@ -32,4 +32,6 @@ def add_green(plan: Plan, copies: list[Database]) -> None:
     for green in copies:
         plan.parameters["DatabaseResourceId"] = merge(plan["DatabaseResourceId"], [green.resource_id])
         plan.facts.append(("Blue/green", f"the functions may also sign in to {green.name} ({green.resource_id})"))
-        check_iam(plan, green)
+        # A proxy may sign in to the database with passwords.
+        if "prx-" not in plan["DatabaseResourceId"]:
+            check_iam(plan, green)

@@ -6,16 +6,21 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-from . import with_sam
+from . import url, with_sam
 from .common import Error
+from .url import Url
 
 DESCRIPTION = """Deploys the outbox relay.
 
   deploy --database shop-db --destination orders=ARN --producer shop --alarm-email ops@example.com
+  deploy --database postgres://OWNER@HOST/DATABASE ...
 
 This looks up the database and its network, checks them, and shows a plan with
 its price. If you agree, it deploys, migrates and verifies, and saves the
 parameters in samconfig.toml. Later runs need only --database.
+
+A URL is for Postgres with a public address, such as Neon's or Supabase's. Leave
+its password out: the command asks for it, or reads OUTBOX_DATABASE_PASSWORD.
 
 Without --database, it deploys samconfig.toml with the SAM CLI, and passes other
 options to sam deploy. The first run creates that file for you to fill in."""
@@ -47,16 +52,21 @@ def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
     for option in ("--stack-name", "--region", "--profile"):
         parser.add_argument(option, help="replaces the file's")
 
-    add = parser.add_argument_group("from a database's name").add_argument
-    add("--database", type=identifier, metavar="NAME", help="an RDS instance or an Aurora cluster")
+    add = parser.add_argument_group("from a database's name or URL").add_argument
+    add("--database", type=identifier, metavar="NAME|URL", help="an RDS instance, an Aurora cluster, or a URL")
     dependent = [
         add("--destination", type=destination, action="append", default=[], metavar="NAME=ARN", help="a queue, topic or bus; repeatable"),
         add("--producer", action="append", default=[], metavar="LOGIN", help="an existing login that may enqueue; repeatable"),
         add("--consumer", action="append", default=[], metavar="LOGIN", help="an existing login that may use the inbox; repeatable"),
         add("--alarm-email", type=address, metavar="ADDRESS", help="who gets the alarms"),
+        add("--ca-file", type=Path, metavar="FILE", help="the database's own certificate authority"),
         add("--yes", action="store_true", help="don't ask before deploying"),
         add("--change-network", action="store_true", help="don't ask before adding the plan's security group rules and VPC endpoints"),
+        add("--decline", choices=["endpoints", "rules"], action="append", default=[], help="go on without adding these; repeatable"),
     ]
+    # argparse would quote a misplaced URL in its error.
+    if any(map(url.has_password, words)):
+        parser.error(url.HAS_PASSWORD)
     arguments, for_sam = parser.parse_known_args(words)
     if {"--guided", "-g", "--save-params"} & set(for_sam):
         parser.error("--guided and --save-params are not supported; edit samconfig.toml instead")
@@ -74,10 +84,12 @@ def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
     return arguments, for_sam
 
 
-def identifier(text: str) -> str:
+def identifier(text: str) -> str | Url:
     """The error doesn't quote the text, which may be a URL with a password."""
+    if "://" in text:
+        return url.parse(text)
     if not re.fullmatch(r"(arn:[\w-]+:rds:[\w-]+:\d+:(db|cluster):)?[A-Za-z][A-Za-z0-9-]*", text):
-        raise argparse.ArgumentTypeError("give the name in RDS, such as shop-db, not a host or a URL")
+        raise argparse.ArgumentTypeError("give the name in RDS, such as shop-db, or a URL, not a host")
     return text
 
 

@@ -9,6 +9,7 @@ from .plan import Plan, overrides
 
 OLDEST_POSTGRES = 14
 DOWN = ("creating", "deleting", "failed", "inaccessible", "incompatible-network", "starting", "stopped", "stopping", "storage-full")
+BY_HAND = "migrate from your machine (docs/deploy-by-hand.md), and pass --parameter-overrides MigrateInDeploy=false"
 
 
 @dataclass
@@ -101,14 +102,11 @@ def look_up(plan: Plan, name: str) -> Database | None:
         check_state(plan, database)
         check_host(plan, database)
         take_values(plan, database)
-        if plan["DatabaseAuth"] == "iam":
-            check_iam(plan, database)
     else:
         plan.fill("DatabasePort", plan["DatabasePort"])
         for_iam = ["DatabaseResourceId"] if plan["DatabaseAuth"] == "iam" else []
         for_migration = ["MigrationSecretArn"] if plan["MigrateInDeploy"] == "true" else []
         plan.require("DatabaseHost", "DatabaseName", *for_iam, *for_migration)
-    plan.facts.append(("Outbox", f"schema {plan['Schema']} in {plan['DatabaseHost']}:{plan['DatabasePort']}/{plan['DatabaseName']}"))
     return database
 
 
@@ -120,6 +118,9 @@ def check_state(plan: Plan, database: Database) -> None:
         plan.stop(f"{database.name} runs Postgres {database.major_version}", f"Upgrade it to {OLDEST_POSTGRES} or newer")
     if database.status.startswith(DOWN):
         plan.stop(f"{database.name} is {database.status}", "Start it or wait for it, until RDS shows it as available")
+    # Aurora Serverless v1 has no instances.
+    if database.kind == "cluster" and not details.get("DBClusterMembers") and details.get("EngineMode") != "serverless":
+        plan.stop(f"The cluster {database.name} has no instance, so it takes no connections", "Add a writer instance to it")
     if source := details.get("ReadReplicaSourceDBInstanceIdentifier") or details.get("ReplicationSourceIdentifier"):
         plan.stop(f"{database.name} is a read replica, and the relay must write", f"Pass --database {source}")
     if details.get("ServerlessV2ScalingConfiguration", {}).get("MinCapacity") == 0 and plan["DatabasePauses"] != "true":
@@ -128,7 +129,7 @@ def check_state(plan: Plan, database: Database) -> None:
 
 def check_host(plan: Plan, database: Database) -> None:
     """A stack that moved to another database by mistake would leave the first one's messages unsent."""
-    deployed = plan.stack.parameters.get("DatabaseHost")
+    deployed = plan.stack.live_parameters.get("DatabaseHost")
     host = plan["DatabaseHost"] or database.host
     # An earlier run has confirmed a proxy's or a pooler's host if it has saved this database's id.
     fits = host == database.host or database.resource_id in split(plan["DatabaseResourceId"])
@@ -138,12 +139,6 @@ def check_host(plan: Plan, database: Database) -> None:
             f"the stack {plan.stack.name} is set up for {other}, but {database.name} is at {database.host}. For a second stack, pass "
             f"--stack-name and --config-env. Otherwise confirm the host that you want with {overrides('DatabaseHost')}"
         )
-    if host != database.host:
-        plan.notes.append(f"Not checked: whether {host} admits the functions, because it isn't the database's own host")
-    if ".proxy-" in host:
-        plan.fill("MigrationDatabaseHost", database.host)
-        if plan["DatabaseAuth"] == "iam" and "prx-" not in plan["DatabaseResourceId"]:
-            plan.stop("Signing in to a proxy needs its own id, which starts with prx-", f"Pass {overrides('DatabaseResourceId')}")
 
 
 def take_values(plan: Plan, database: Database) -> None:
@@ -155,15 +150,24 @@ def take_values(plan: Plan, database: Database) -> None:
         plan.stop(f"RDS doesn't know which database in {database.name} your application uses", f"Pass {overrides('DatabaseName')}")
     if plan["DatabaseHost"] == database.host and database.port not in ("", plan["DatabasePort"]) and "DatabasePort" not in plan.by_hand:
         plan.stop(f"{database.name} listens on port {database.port}, not {plan['DatabasePort']}", f"Pass {overrides('DatabasePort')}")
-    if plan["MigrateInDeploy"] != "true":
-        return
+    # Aurora's express configuration has no VPC, and a certificate of a public authority.
+    if database.details.get("VPCNetworkingEnabled") is False:
+        plan.parameters.setdefault("SubnetIds", "")
+        plan.fill("DatabaseTrust", "public")
+    if plan["MigrateInDeploy"] == "true":
+        take_master(plan, database)
+
+
+def take_master(plan: Plan, database: Database) -> None:
     master = database.details.get("MasterUserSecret", {})
     plan.fill("MigrationSecretArn", master.get("SecretArn", ""))
-    if not plan["MigrationSecretArn"]:
+    if not plan["MigrationSecretArn"] and database.details.get("VPCNetworkingEnabled") is False:
+        plan.stop(f"The master of {database.name} signs in only with IAM, and the migration needs a password", f"Instead, {BY_HAND}")
+    elif not plan["MigrationSecretArn"]:
         plan.stop(
             f"RDS doesn't manage the master password of {database.name}, so the migration has no login",
             f'Store {{"username": "{database.details.get("MasterUsername", "...")}", "password": "..."}} in Secrets Manager, '
-            f"or find the secret that has it.\nThen pass {overrides('MigrationSecretArn')}",
+            f"or find the secret that has it.\nThen pass {overrides('MigrationSecretArn')}\nIf the master has no password, {BY_HAND}",
         )
     elif ":secret:rds!" in plan["MigrationSecretArn"] and master.get("SecretArn") not in (None, plan["MigrationSecretArn"]):
         cure = f"Pass --parameter-overrides 'MigrationSecretArn={master['SecretArn']}'"
@@ -171,8 +175,7 @@ def take_values(plan: Plan, database: Database) -> None:
 
 
 def check_iam(plan: Plan, database: Database) -> None:
-    # A proxy may sign in to the database with passwords.
-    if database.details.get("IAMDatabaseAuthenticationEnabled") or ".proxy-" in plan["DatabaseHost"]:
+    if plan["DatabaseAuth"] != "iam" or database.details.get("IAMDatabaseAuthenticationEnabled"):
         return
     is_pending = database.details.get("PendingModifiedValues", {}).get("IAMDatabaseAuthenticationEnabled")
     profile = f" --profile {plan.aws.profile}" if plan.aws.profile else ""

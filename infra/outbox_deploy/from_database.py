@@ -1,4 +1,4 @@
-"""From a database's name to a verified stack: look up, check, show, ask, deploy, verify."""
+"""From a database's name or URL to a verified stack: look up, check, show, ask, deploy, verify."""
 
 import argparse
 import os
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, NoCredentialsError
 
-from . import alarms, blue_green, database, logins, network, programs, quota, setup, summary, targets
+from . import alarms, authority, blue_green, database, logins, network, programs, proxy, public_database, quota, setup, summary, targets
 from .aws import Aws, Denied
 from .common import HERE, Error, merge, read_text, split
 from .config import read_overrides
@@ -18,8 +18,9 @@ from .environment import broken_rules, size_problem
 from .parameters import check_parameters
 from .plan import Plan
 from .saved import Saved, add_options, kept
-from .stack import Stack
+from .stack import BEFORE_MIGRATION, UNFINISHED, Stack
 from .template import template_defaults, value_problem
+from .url import Url
 
 
 def deploy(arguments: argparse.Namespace) -> None:
@@ -40,7 +41,7 @@ def run(arguments: argparse.Namespace, outbox: str | None) -> None:
     template = read_text(HERE / "template.yaml")
     plan = start(arguments, saved, template)
     permissions = grants(plan.parameters, plan.aws.region)
-    look_up(plan, arguments)
+    look_up(plan, arguments, outbox)
 
     code = programs.Code(template, plan["Architecture"], saved.settings.get("s3_prefix") or plan.stack.name)
     bucket = saved.settings.get("s3_bucket") or plan.setup.stack.outputs.get("Code", "")
@@ -48,30 +49,45 @@ def run(arguments: argparse.Namespace, outbox: str | None) -> None:
         plan.setup.add("Code", setup.bucket())
         plan.additions.append("a private bucket for the functions' code")
     is_current = bool(bucket) and plan.stack.has(code.template(bucket), plan.values | permissions)
-    steps = [f"Subscribe {arguments.alarm_email} to the alarms"] if plan.must_subscribe else []
+    steps = [line for line, _ in plan.tasks]
     steps += [] if is_current else summary.stack_steps(plan, plan.values | permissions)
     summary.show_findings(plan)
     if steps or plan.setup.added:
         summary.show_changes(plan, steps)
-        get_consent(plan, arguments)
+        if declined := get_consent(plan, arguments):
+            arguments.decline.append(declined)
+            return run(arguments, outbox)
     else:
         print("\nNothing to change.")
 
     plan.setup.deploy()
     plan.parameters |= {parameter: plan.setup.stack.outputs[name] for parameter, name in plan.pending.items()}
-    if plan.must_subscribe:
-        alarms.subscribe(plan, arguments.alarm_email)
+    for _, task in plan.tasks:
+        task()
     if not is_current:
-        try:
-            plan.stack.deploy(plan.values | permissions, TemplateURL=code.upload(plan.aws, bucket or plan.setup.stack.outputs["Code"]))
-        except Error:
-            if plan.setup.stack.found and not plan.stack.found:
-                print(f"The stack {plan.setup.stack.name} stays for your next attempt. If you give up, delete it to end its charges.")
-            raise
+        deploy_stack(plan, plan.values | permissions, code, bucket or plan.setup.stack.outputs["Code"])
     # Only now, or a misspelt login that failed the deploy would fail the next one too.
     settings = {"stack_name": plan.stack.name, "region": plan.aws.region, "profile": plan.aws.profile}
     saved.save({name: value for name, value in settings.items() if value}, plan.parameters)
     verify(plan, outbox, arguments.alarm_email)
+
+
+def deploy_stack(plan: Plan, values: dict[str, str], code: programs.Code, bucket: str) -> None:
+    """A new stack migrates in an update. A failed creation would delete its logs, and wait half an hour for Lambda to leave the VPC."""
+    stack, aws, is_new = plan.stack, plan.aws, not plan.stack.is_live
+    code.upload(aws, bucket)
+    try:
+        if not stack.found and plan["MigrateInDeploy"] == "true":
+            stack.deploy(values | BEFORE_MIGRATION, TemplateURL=code.upload_template(aws, bucket, UNFINISHED))
+            print("The functions are in place. An update now migrates, and starts their schedules.")
+        stack.deploy(values, TemplateURL=code.upload_template(aws, bucket))
+    except Error:
+        if is_new and stack.found:
+            print(f"The stack {stack.name} stays with its schedules off, and so do its logs: /aws/lambda/{plan.prefix}-admin")
+        if is_new and plan.setup.stack.found:
+            print(f"The stack {plan.setup.stack.name} stays for your next attempt. If you give up, delete what stays to end its charges.")
+        print("Remove the cause, then run this command again. It goes on from here.")
+        raise
 
 
 def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
@@ -84,12 +100,14 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
     aws = Aws(arguments.region or settings.get("region") or os.environ.get("AWS_REGION"), arguments.profile or settings.get("profile"))
     print(f"Checking {arguments.database} in {aws.region}, account {aws.account}.", flush=True)
     stack, prerequisites = (Stack(aws, one, saved.tags(), settings.get("role_arn")) for one in (name, f"{name}-setup"))
-    stack.require_usable()
-    prerequisites.require_usable()
+    for one in (prerequisites, stack):
+        if sys.stdin.isatty():
+            one.wait_until_idle()
+        one.require_usable()
     if stack.found and not {"DatabaseHost", "RelayEnabled"} <= stack.parameters.keys():
         raise Error(f"the stack {name} exists, and wasn't made from this template. Choose another --stack-name")
 
-    deployed = kept(stack.parameters, saved.parameters | by_hand, defaults, aws.region)
+    deployed = kept(stack.live_parameters, saved.parameters | by_hand, defaults, aws.region)
     parameters = {"Architecture": defaults["Architecture"], "MigrateInDeploy": "true"} | deployed | saved.parameters | by_hand
     # Someone may have added an id for a switch-over, and an older file must not take it away.
     if "DatabaseResourceId" in deployed.keys() - by_hand.keys():
@@ -99,17 +117,26 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
     for parameter, value in parameters.items():
         if expected := value_problem(parameter, value):
             raise Error(f"{parameter} must be {expected}")
-    return Plan(aws, stack, setup.Setup(prerequisites), template, defaults, by_hand, parameters)
+    return Plan(aws, stack, setup.Setup(prerequisites), template, defaults, by_hand, parameters, declined=set(arguments.decline))
 
 
-def look_up(plan: Plan, arguments: argparse.Namespace) -> None:
-    found = database.look_up(plan, arguments.database)
+def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
+    url = arguments.database if isinstance(arguments.database, Url) else None
+    ca_file = arguments.ca_file or (url and url.ca_file)
+    certificates = authority.look_up(plan, Path(ca_file).expanduser()) if ca_file else ""
+    found = through = None
+    if url:
+        public_database.look_up(plan, url, certificates, outbox)
+    else:
+        found = database.look_up(plan, arguments.database)
+    plan.facts.append(("Outbox", f"schema {plan['Schema']} in {plan['DatabaseHost']}:{plan['DatabasePort']}/{plan['DatabaseName']}"))
     logins.look_up(plan)
     if found:
+        through = proxy.look_up(plan, found)
         blue_green.look_up(plan, found)
     targets.look_up(plan)
-    network.look_up(plan, found)
-    plan.must_subscribe = alarms.look_up(plan, arguments.alarm_email)
+    network.look_up(plan, found, through)
+    alarms.look_up(plan, arguments.alarm_email)
     quota.check(plan)
     if problem := size_problem(plan.values, plan.stack.name, plan.aws.region):
         plan.stop(*problem)
@@ -124,7 +151,8 @@ def look_up(plan: Plan, arguments: argparse.Namespace) -> None:
         raise Error("nothing was changed. Remove the obstacles above, then run this command again")
 
 
-def get_consent(plan: Plan, arguments: argparse.Namespace) -> None:
+def get_consent(plan: Plan, arguments: argparse.Namespace) -> str | None:
+    """Returns the kind of change to the network that the user wants to go on without, if any."""
     questions = {}
     if plan.network_changes and not arguments.change_network:
         questions["--change-network"] = "Make these changes to your network?"
@@ -132,11 +160,20 @@ def get_consent(plan: Plan, arguments: argparse.Namespace) -> None:
         questions["--yes"] = "Deploy?"
     if questions and not sys.stdin.isatty():
         raise Error(f"nothing was changed. This is not a terminal, so pass {' and '.join(questions)} to confirm the plan")
-    for option, question in questions.items():
-        print(f"{question} [y/N] ", end="", flush=True)
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            other_way = ". You can make those changes yourself, or give other SubnetIds and SecurityGroupIds"
-            raise Error(f"nothing was changed{other_way if option == '--change-network' else ''}")
+    if "--change-network" in questions and not agrees(questions["--change-network"]):
+        has_endpoints = any(plan.setup.resources[name]["Type"] == "AWS::EC2::VPCEndpoint" for name in plan.setup.added)
+        kind = "endpoints" if has_endpoints else "rules"
+        if agrees(f"Plan again without the {kind}, as --decline {kind} does?"):
+            return kind
+        raise Error("nothing was changed. You can make those changes yourself, or give other SubnetIds and SecurityGroupIds")
+    if "--yes" in questions and not agrees(questions["--yes"]):
+        raise Error("nothing was changed")
+    return None
+
+
+def agrees(question: str) -> bool:
+    print(f"{question} [y/N] ", end="", flush=True)
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
 def verify(plan: Plan, outbox: str, address: str | None) -> None:
@@ -150,7 +187,7 @@ def verify(plan: Plan, outbox: str, address: str | None) -> None:
     except Denied as denied:
         if address:
             problems.append(f"It is unknown whether {address} has confirmed the alarms, because {denied}. Get that permission")
-    if not programs.verify(outbox, plan.aws, plan["NamePrefix"] or plan.stack.name):
+    if not programs.verify(outbox, plan.aws, plan.prefix):
         problems.append("Fix the problems that outbox verify has reported")
     if problems:
         raise Error(f"the stack {plan.stack.name} is deployed, but not verified. {'. '.join(problems)}. Then run this command again")

@@ -16,15 +16,16 @@ def look_up(plan: Plan) -> None:
             check_secret(plan, f"{role}SecretArn")
         else:
             generate_secret(plan, role)
-    if plan["MigrationSecretArn"]:
+    if plan["MigrationSecretArn"] and "MigrationSecretArn" not in plan.pending:
         check_secret(plan, "MigrationSecretArn")
 
 
 def generate_secret(plan: Plan, role: str) -> None:
     """The login gets a new name, because the migration never changes the password of one that exists."""
     login = f"outbox_{role.lower()}_{token_hex(3)}"
+    secret = setup.secret(login + plan.login_suffix)
     sample = plan.aws.arn("secretsmanager", f"secret:{role}Secret-123456789012-123456")
-    plan.provide(f"{role}SecretArn", f"{role}Secret", setup.secret(login), f"a secret with a password for the new login {login}", sample)
+    plan.provide(f"{role}SecretArn", f"{role}Secret", secret, f"a secret with a password for the new login {login}", sample)
 
 
 def check_secret(plan: Plan, parameter: str) -> None:

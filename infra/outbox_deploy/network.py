@@ -1,33 +1,33 @@
 """Chooses the functions' subnets, and plans their way to the database and to each service."""
 
+from contextlib import suppress
+
 from . import setup
+from .aws import Denied
 from .common import Json, split
 from .database import Database
 from .destinations import GRANTS, target_arns
 from .paths import Paths
 from .plan import Plan, overrides
-from .vpc import ZONES, Vpc, describe, one_per_zone
-
-# For Lambda's network interface and a few endpoints.
-MIN_FREE_ADDRESSES = 4
+from .vpc import HTTPS, MIN_FREE_ADDRESSES, ZONES, Peer, Vpc, describe, has_ipv6, ids, one_per_zone
 
 
-def look_up(plan: Plan, database: Database | None) -> None:
+def look_up(plan: Plan, database: Database | None, proxy: Peer | None) -> None:
     if plan.parameters.get("SubnetIds") == "":
         plan.facts.append(("Network", "no VPC"))
-        if database and database.details.get("PubliclyAccessible") is False:
-            plan.stop(f"{database.name} is private, but SubnetIds is empty", f"Pass {overrides('SubnetIds')}")
-        plan.notes.append("Not checked: whether the database admits connections from the internet")
+        if proxy or (database and database.details.get("PubliclyAccessible") is False):
+            plan.stop(f"{plan['DatabaseHost']} is private, but SubnetIds is empty", f"Pass {overrides('SubnetIds')}")
+        plan.notes.append("The functions have no fixed address, so the database must admit connections from anywhere")
         return
-    home, subnets = {}, []
+    home, subnets = Peer("the database", "", [], [], int(plan["DatabasePort"])), []
     with plan.checking("the database's VPC and its security group"):
-        home = subnet_group(plan, database) if database else {}
+        home = as_peer(plan, database) if database else home
     with plan.checking("the subnets, their routes and the security groups"):
         if plan["SubnetIds"]:
             subnets = given_subnets(plan)
-        elif home:
-            subnets = choose_subnets(plan, home)
-    vpc_id = subnets[0]["VpcId"] if subnets else plan["VpcId"] or home.get("VpcId")
+        elif home.vpc:
+            subnets = choose_subnets(plan, proxy if proxy and proxy.vpc == home.vpc else home)
+    vpc_id = subnets[0]["VpcId"] if subnets else plan["VpcId"] or home.vpc
     groups = function_groups(plan, vpc_id)
     plan.require("SubnetIds", *([] if groups else ["SecurityGroupIds"]))
     plan.facts.append(("Subnets", ", ".join(split(plan["SubnetIds"]))))
@@ -35,19 +35,27 @@ def look_up(plan: Plan, database: Database | None) -> None:
         if "SecurityGroupIds" in plan.pending:
             plan.stop("The database may not admit a new security group", f"Name one that it admits: {overrides('SecurityGroupIds')}")
         return
-    if len({subnet["AvailabilityZone"] for subnet in subnets}) < ZONES:
-        plan.notes.append("The subnets are in one zone, so the relay stops if that zone fails")
+    check_subnets(plan, subnets)
     paths = Paths(plan, Vpc(plan.aws, vpc_id), subnets, groups)
-    if database and home.get("VpcId") == vpc_id:
-        paths.admit(database.name, [group["VpcSecurityGroupId"] for group in database.details.get("VpcSecurityGroups", [])], paths.port)
-    else:
-        paths.unchecked("the database", f"it isn't known to be in {vpc_id}")
+    if proxy:
+        paths.admit(proxy)
+    if plan.is_database_public:
+        paths.reach_public_database(home.port)
+    elif not proxy or plan["MigrationSecretArn"]:
+        paths.admit(home)
     for service, region in services(plan):
         with plan.checking(f"the route to {service}"):
             paths.reach(service, region)
     if ("sqs", plan.aws.region) not in services(plan):
         with plan.checking("the route to sqs, for the test message"):
             paths.check_probe()
+
+
+def as_peer(plan: Plan, database: Database) -> Peer:
+    home = subnet_group(plan, database)
+    groups = [group["VpcSecurityGroupId"] for group in database.details.get("VpcSecurityGroups", [])]
+    subnets = [subnet["SubnetIdentifier"] for subnet in home.get("Subnets", [])]
+    return Peer(database.name, home.get("VpcId", ""), groups, subnets, int(plan["DatabasePort"]))
 
 
 def subnet_group(plan: Plan, database: Database) -> Json:
@@ -59,33 +67,55 @@ def subnet_group(plan: Plan, database: Database) -> Json:
 
 
 def given_subnets(plan: Plan) -> list[Json]:
-    ids = split(plan["SubnetIds"])
-    subnets = describe(plan.aws, "describe_subnets", "Subnets", "subnet-id", ids)
-    if unknown := set(ids) - {subnet["SubnetId"] for subnet in subnets}:
+    wanted = split(plan["SubnetIds"])
+    subnets = describe(plan.aws, "describe_subnets", "Subnets", "subnet-id", wanted)
+    if unknown := set(wanted) - {subnet["SubnetId"] for subnet in subnets}:
         plan.stop(f"{plan.aws.region} has no subnet {', '.join(sorted(unknown))}", "Correct SubnetIds")
     if len({subnet["VpcId"] for subnet in subnets}) > 1:
         plan.stop("The subnets are in different VPCs", "Correct SubnetIds")
-    return subnets
+    if only_ipv6 := [subnet for subnet in subnets if not subnet.get("CidrBlock")]:
+        plan.stop(f"Lambda can't use {ids(only_ipv6)}, which has only IPv6", "Correct SubnetIds")
+    return [subnet for subnet in subnets if subnet not in only_ipv6]
 
 
-def choose_subnets(plan: Plan, home: Json) -> list[Json]:
-    """Prefers subnets with a way out, which need no endpoints, and then the database's own."""
-    vpc = Vpc(plan.aws, home["VpcId"])
-    own = {subnet["SubnetIdentifier"] for subnet in home.get("Subnets", [])}
-    subnets = vpc.read("describe_subnets", "Subnets")
+def choose_subnets(plan: Plan, peer: Peer) -> list[Json]:
+    """Prefers subnets that can work, then those with a way out, which need no endpoints, and then the database's own."""
+    vpc, uses_ipv6 = Vpc(plan.aws, peer.vpc), plan["Ipv6DualStack"] == "on"
+    own = [subnet for subnet in vpc.subnets if subnet["SubnetId"] in peer.subnets]
     # Other zones may be Local Zones, where Lambda doesn't run.
-    zones = {subnet["AvailabilityZone"] for subnet in subnets if subnet["SubnetId"] in own}
-    usable = [one for one in subnets if one["AvailabilityZone"] in zones and one["AvailableIpAddressCount"] >= MIN_FREE_ADDRESSES]
+    zones = {subnet["AvailabilityZone"] for subnet in own}
+    usable = [one for one in vpc.subnets if one["AvailabilityZone"] in zones and one.get("CidrBlock")]
+    usable = [one for one in usable if one["AvailableIpAddressCount"] >= MIN_FREE_ADDRESSES]
     if not usable:
         plan.stop(f"{vpc.id} has no subnet with free addresses in the database's zones", "Add a private subnet in two of those zones")
+        return []
 
-    def rank(subnet: Json) -> tuple[bool, bool, bool, str]:
-        way = vpc.way_out(subnet, plan["Ipv6DualStack"] == "on")
-        return not way.startswith("nat-"), not way, subnet["SubnetId"] not in own, subnet["SubnetId"]
+    def is_blocked(subnet: Json) -> bool:
+        # The checks of the chosen subnets report a denial.
+        with suppress(Denied):
+            passages = [vpc.acls.leaving(subnet, HTTPS), *(vpc.acls.between(subnet, place, peer.port) for place in own)]
+            return any(passage.closed_by() for passage in passages)
+        return False
 
-    chosen = one_per_zone(sorted(usable, key=rank))
+    def flaws(subnet: Json) -> tuple[bool, bool, bool]:
+        return uses_ipv6 and not has_ipv6(subnet), is_blocked(subnet), not vpc.way_out(subnet, uses_ipv6)
+
+    def rank(subnet: Json) -> tuple[bool, bool, str]:
+        return not vpc.way_out(subnet, uses_ipv6).startswith("nat-"), subnet not in own, subnet["SubnetId"]
+
+    # A second zone isn't worth a subnet that is worse than the first.
+    fewest = min(map(flaws, usable))
+    chosen = one_per_zone(sorted((subnet for subnet in usable if flaws(subnet) == fewest), key=rank))
     plan.fill("SubnetIds", ",".join(subnet["SubnetId"] for subnet in chosen))
     return chosen
+
+
+def check_subnets(plan: Plan, subnets: list[Json]) -> None:
+    if len({subnet["AvailabilityZone"] for subnet in subnets}) < ZONES:
+        plan.notes.append("The subnets are in one zone, so the relay stops if that zone fails")
+    if plan["Ipv6DualStack"] == "on" and (only_ipv4 := [subnet for subnet in subnets if not has_ipv6(subnet)]):
+        cure = "Give them an IPv6 range, or pass --parameter-overrides Ipv6DualStack=off"
+        plan.stop(f"Ipv6DualStack is on, but there are no IPv6 addresses in {ids(only_ipv4)}", cure)
 
 
 def function_groups(plan: Plan, vpc_id: str | None) -> list[str]:

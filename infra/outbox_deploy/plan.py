@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -26,8 +26,14 @@ class Plan:
     parameters: dict[str, str]
     # Parameters whose value will be a new resource of the setup stack, with that resource's name.
     pending: dict[str, str] = field(default_factory=dict)
+    # The kinds of changes to the network that the user doesn't want.
+    declined: set[str] = field(default_factory=set)
     can_probe: bool = True
-    must_subscribe: bool = False
+    is_database_public: bool = False
+    # What a pooler needs after the name of each login.
+    login_suffix: str = ""
+    # Calls to make between the two stacks, each with its line for the plan.
+    tasks: list[tuple[str, Callable[[], None]]] = field(default_factory=list)
     facts: list[tuple[str, str]] = field(default_factory=list)
     additions: list[str] = field(default_factory=list)
     network_changes: list[str] = field(default_factory=list)
@@ -37,6 +43,10 @@ class Plan:
     @property
     def values(self) -> dict[str, str]:
         return self.defaults | self.parameters
+
+    @property
+    def prefix(self) -> str:
+        return self["NamePrefix"] or self.stack.name
 
     def __getitem__(self, name: str) -> str:
         return self.values[name]
@@ -53,6 +63,13 @@ class Plan:
             self.setup.add(name, resource)
             self.pending[parameter] = name
             self.additions.append(description)
+
+    def change_network(self, name: str, resource: Json, cause: str, action: str) -> None:
+        if name not in self.setup.resources:
+            self.setup.add(name, resource)
+            self.network_changes.append(f"{cause}:\n{action}")
+        elif name not in self.setup.added:
+            self.stop(cause, f"{name} of the stack {self.setup.stack.name} was deleted or no longer fits. By hand, {action}")
 
     def would_migrate(self) -> bool:
         """The resource Migration runs for a new template, and when a parameter that it names changes."""

@@ -27,12 +27,14 @@ class Code:
     def template(self, bucket: str) -> str:
         return with_code(self.source, {name: f"s3://{bucket}/{self.key(content, 'zip')}" for name, content in self.zips.items()})
 
-    def upload(self, aws: Aws, bucket: str) -> str:
-        """Returns the template's URL."""
+    def upload(self, aws: Aws, bucket: str) -> None:
         print(f"Uploading the functions to s3://{bucket}.", flush=True)
         for content in self.zips.values():
             aws.call("s3", "put_object", Bucket=bucket, Key=self.key(content, "zip"), Body=content)
-        template = self.template(bucket).encode()
+
+    def upload_template(self, aws: Aws, bucket: str, first_line: str = "") -> str:
+        """Returns its URL."""
+        template = (first_line + self.template(bucket)).encode()
         aws.call("s3", "put_object", Bucket=bucket, Key=self.key(template, "yaml"), Body=template)
         return f"{aws.client('s3').meta.endpoint_url}/{bucket}/{self.key(template, 'yaml')}"
 

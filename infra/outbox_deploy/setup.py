@@ -48,6 +48,13 @@ def secret(login: str) -> Json:
     return resource("SecretsManager::Secret", Description=f"The outbox's login {login}.", GenerateSecretString=recipe)
 
 
+def owner_secret() -> Json:
+    """The command replaces the generated value. A password in the template could be read from CloudFormation."""
+    generated = secret("not stored yet")
+    generated["Properties"]["Description"] = "The login that migrates the outbox."
+    return generated
+
+
 def function_group(vpc: str, database_port: int) -> Json:
     rules = [tcp(port, **peer) for port in (443, database_port) for peer in ({"CidrIp": "0.0.0.0/0"}, {"CidrIpv6": "::/0"})]
     return resource("EC2::SecurityGroup", GroupDescription="Functions of the outbox relay.", VpcId=vpc, SecurityGroupEgress=rules)

@@ -6,18 +6,21 @@ from functools import cached_property
 
 from .aws import Aws, Denied, Missing
 from .common import Error, Json
+from .progress import Progress
 
 POLL_SECONDS = 3
 DEPLOYED = {"CREATE_COMPLETE", "UPDATE_COMPLETE"}
 USABLE = DEPLOYED | {"UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE", "IMPORT_ROLLBACK_COMPLETE"}
+# A new stack is created with these, and this line in its template. An update then migrates, and removes both.
+BEFORE_MIGRATION = {"MigrateInDeploy": "false", "ScheduleState": "DISABLED"}
+UNFINISHED = "# The deploy command has not finished this stack. Run it again.\n"
 
 
 class Stack:
     def __init__(self, aws: Aws, name: str, tags: dict[str, str], role: str | None) -> None:
         self.aws, self.name, self.role = aws, name, role
         self.found = self.describe(name)
-        self.old_tags = {tag["Key"]: tag["Value"] for tag in self.found.get("Tags", [])}
-        self.tags = self.old_tags | tags
+        self.given_tags = tags
 
     def describe(self, name: str) -> Json:
         """Returns nothing for a stack that doesn't exist."""
@@ -28,8 +31,28 @@ class Stack:
         return next((stack for stack in stacks if stack["StackStatus"] != "DELETE_COMPLETE"), {})
 
     @property
+    def old_tags(self) -> dict[str, str]:
+        return {tag["Key"]: tag["Value"] for tag in self.found.get("Tags", [])}
+
+    @property
+    def tags(self) -> dict[str, str]:
+        return self.old_tags | self.given_tags
+
+    @property
     def parameters(self) -> dict[str, str]:
         return {item["ParameterKey"]: item.get("ParameterValue", "") for item in self.found.get("Parameters", [])}
+
+    @property
+    def is_live(self) -> bool:
+        """Whether a deploy has ever finished it."""
+        if not self.found:
+            return False
+        return not (BEFORE_MIGRATION.items() <= self.parameters.items() and UNFINISHED in self.template)
+
+    @property
+    def live_parameters(self) -> dict[str, str]:
+        """Those of an unfinished stack don't count, because one of them may be why it failed."""
+        return self.parameters if self.is_live else {}
 
     @property
     def outputs(self) -> dict[str, str]:
@@ -40,6 +63,13 @@ class Stack:
         body = self.aws.call("cloudformation", "get_template", StackName=self.name, TemplateStage="Original")["TemplateBody"]
         # boto3 parses a template in JSON.
         return body if isinstance(body, str) else json.dumps(body)
+
+    def wait_until_idle(self) -> None:
+        status = self.found.get("StackStatus", "")
+        if status.endswith("_IN_PROGRESS") and status != "REVIEW_IN_PROGRESS":
+            print(f"The stack {self.name} is {status}. Waiting until that has ended.", flush=True)
+            stack_id = self.found["StackId"]
+            self.wait(stack_id, Progress(self.name, self.events(stack_id)))
 
     def require_usable(self) -> None:
         if not self.found or (status := self.found["StackStatus"]) in USABLE:
@@ -69,16 +99,16 @@ class Stack:
         print(f"{'Updating' if self.found else 'Creating'} the stack {self.name}. CloudFormation continues if you stop this.", flush=True)
         if not self.found:
             # A first attempt that was only rolled back would block the next one.
-            self.wait(self.aws.call("cloudformation", "create_stack", OnFailure="DELETE", **request)["StackId"], set())
+            self.finish(self.aws.call("cloudformation", "create_stack", OnFailure="DELETE", **request)["StackId"], [])
             return
-        seen = {event["EventId"] for event in self.events(self.name)}
+        earlier = self.events(self.name)
         try:
             started = self.aws.call("cloudformation", "update_stack", **request)
         except Error as error:
             if "No updates are to be performed" in str(error):
                 return
             raise
-        self.wait(started["StackId"], seen)
+        self.finish(started["StackId"], earlier)
 
     def events(self, stack: str) -> list[Json]:
         """The latest events, oldest first. They only show progress, so the deploy works without them."""
@@ -88,25 +118,22 @@ class Stack:
             return []
         return reply.get("StackEvents", [])[::-1]
 
-    def wait(self, stack_id: str, seen: set[str]) -> None:
-        failures = []
+    def finish(self, stack_id: str, earlier: list[Json]) -> None:
+        progress = Progress(self.name, earlier)
+        status = self.wait(stack_id, progress)
+        # Forgets the cached template.
+        vars(self).pop("template", None)
+        if status not in DEPLOYED:
+            cause = progress.failures[0] if progress.failures else "Its events in CloudFormation say why"
+            raise Error(f"the stack {self.name} failed to deploy, and is now {status}. {cause}")
+
+    def wait(self, stack_id: str, progress: Progress) -> str:
+        """Returns the stack's last status."""
         while True:
             self.found = self.describe(stack_id)
             status = self.found.get("StackStatus", "DELETE_COMPLETE")
-            for event in self.events(stack_id):
-                if event["EventId"] in seen:
-                    continue
-                seen.add(event["EventId"])
-                name, state, reason = event["LogicalResourceId"], event["ResourceStatus"], event.get("ResourceStatusReason", "")
-                is_undoing = name == self.name and ("ROLLBACK" in state or "DELETE" in state)
-                if reason and (state.endswith("_FAILED") or is_undoing) and not reason.endswith(" cancelled"):
-                    failures.append(f"{name}: {reason}")
-                    print(f"  {name} failed: {reason}", flush=True)
-                elif state.endswith("_COMPLETE"):
-                    print(f"  {name}: {state.lower().replace('_', ' ')}", flush=True)
-            if status in DEPLOYED:
-                return
+            progress.show(self.events(stack_id))
             if not status.endswith("_IN_PROGRESS"):
-                cause = failures[0] if failures else "Its events in CloudFormation say why"
-                raise Error(f"the stack {self.name} failed to deploy, and is now {status}. {cause}")
+                return status
+            progress.explain_wait(status)
             time.sleep(POLL_SECONDS)

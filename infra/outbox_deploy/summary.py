@@ -27,13 +27,15 @@ def show_findings(plan: Plan) -> None:
 
 
 def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
-    if plan.stack.found:
+    if plan.stack.is_live:
         lines = [f"Update the stack {plan.stack.name}, with the code and the template of this release"]
         for name, value in values.items():
             if value != (old := plan.stack.parameters.get(name, plan.defaults[name])):
                 lines.append(f"{name}: {old or '(empty)'} -> {'(new)' if name in plan.pending else value or '(empty)'}")
         before, after = (target_arns(one.get("Destinations", ""), plan.aws.region) for one in (plan.stack.parameters, values))
         lines += [f"REMOVE the destination {name}, whose messages will then wait" for name in before if after and name not in after]
+    elif plan.stack.found:
+        lines = [f"Finish the stack {plan.stack.name}, which an earlier run has created"]
     else:
         lines = [f"Create the stack {plan.stack.name}: the functions with their roles, schedules, queues and alarms"]
     if plan["MigrateInDeploy"] != "true":
@@ -42,7 +44,9 @@ def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
         return ["\n".join(lines)]
     schema = "each source's schema" if plan["Sources"] else f"the schema {plan['Schema']}"
     migration = [f"In the database, create or upgrade {schema}, its roles and the functions' logins"]
-    migration.append(f"sign in with {plan['MigrationSecretArn']}")
+    migration.append(f"sign in with {'the new secret' if 'MigrationSecretArn' in plan.pending else plan['MigrationSecretArn']}")
+    migration.append("where needed, grant it CONNECT and CREATE on the database, and the functions' logins CONNECT")
+    migration.append("if another role owns the database or the schema, act as that role where needed")
     migration.append("let the admin function read that secret from now on, for upgrades")
     migration += [f"let {login} enqueue" for login in split(plan["ProducerDatabaseUsers"])]
     migration += [f"let {login} use the inbox" for login in split(plan["ConsumerDatabaseUsers"])]

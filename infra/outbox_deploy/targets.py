@@ -1,9 +1,14 @@
-"""Checks that the destinations exist, and finds their keys."""
+"""Checks that the destinations exist, and finds their keys and size limits."""
+
+import json
 
 from .aws import Aws, Missing
-from .common import merge
+from .common import Json, merge
 from .destinations import GRANTS, target_arns
 from .plan import Plan
+
+# What the relay assumes without max_bytes. Terraform's queues take less, and a topic can be set to take more.
+DEFAULT_MAX_BYTES = {"sqs": 1_048_576, "sns": 262_144}
 
 
 def look_up(plan: Plan) -> None:
@@ -16,9 +21,9 @@ def look_up(plan: Plan) -> None:
     for name, arn in target_arns(plan["Destinations"], plan.aws.region).items():
         plan.facts.append(("Destination", f"{name}: {arn}"))
         _, _, service, region, account, _ = arn.split(":", 5)
-        if service != "sqs" and not plan.stack.found:
+        if service != "sqs" and not plan.stack.is_live:
             plan.fill("CheckReceivers", "true")
-        subject = f"whether the target of {name} exists, and needs DestinationKmsKeyArns"
+        subject = f"whether the target of {name} exists, limits a message's size, or needs DestinationKmsKeyArns"
         if "*" in arn and ":event-busv2/" in arn:
             plan.stop(f"{{source}} can't name the bus of {name}, as each Custom Event Bus has its own id", "Use one bus for all sources")
         elif account != plan.aws.account:
@@ -28,24 +33,43 @@ def look_up(plan: Plan) -> None:
         else:
             try:
                 with plan.checking(subject):
-                    if key := customer_key(plan.aws, key_of(plan.aws, arn), region):
+                    attributes = attributes_of(plan.aws, arn)
+                    if service in DEFAULT_MAX_BYTES:
+                        default = DEFAULT_MAX_BYTES[service]
+                        fit_size(plan, name, default, int(attributes.get("MaximumMessageSize", default)))
+                    if key := customer_key(plan.aws, attributes.get("KmsMasterKeyId", ""), region):
                         plan.parameters["DestinationKmsKeyArns"] = merge(plan["DestinationKmsKeyArns"], [key])
             except Missing:
                 plan.stop(f"The target of {name} doesn't exist: {arn}", "Create it, or correct --destination")
 
 
-def key_of(aws: Aws, arn: str) -> str:
-    """The key that a sender must be allowed to use, if any."""
+def fit_size(plan: Plan, name: str, default: int, limit: int) -> None:
+    """Sets max_bytes to the target's limit. A lower value of the user's stays."""
+    entries = json.loads(plan["Destinations"])
+    entry = entries[name] if isinstance(entries[name], dict) else {"target": entries[name]}
+    limit = min(limit, max(DEFAULT_MAX_BYTES.values()))
+    current = entry.get("max_bytes") or default
+    # With claim_check, a higher limit would change which bodies go to S3.
+    may_rise = not (entry.get("max_bytes") or entry.get("claim_check"))
+    if limit < current or (limit > current and may_rise):
+        entry["max_bytes"] = limit
+        if (entry.get("claim_check_above") or 0) > limit:
+            entry["claim_check_above"] = limit
+        plan.parameters["Destinations"] = json.dumps(entries | {name: entry}, ensure_ascii=False)
+        plan.notes.append(f"The target of {name} takes messages of up to {limit:,} bytes, so that becomes its max_bytes")
+
+
+def attributes_of(aws: Aws, arn: str) -> Json:
     _, _, service, region, _, name = arn.split(":", 5)
     if service == "events":
         aws.call("events", "describe_event_bus", region, Name=arn)
-        return ""
+        return {}
     if service == "sqs":
         url = aws.call("sqs", "get_queue_url", region, QueueName=name)["QueueUrl"]
         reply = aws.call("sqs", "get_queue_attributes", region, QueueUrl=url, AttributeNames=["All"])
     else:
         reply = aws.call("sns", "get_topic_attributes", region, TopicArn=arn)
-    return reply.get("Attributes", {}).get("KmsMasterKeyId", "")
+    return reply.get("Attributes", {})
 
 
 def customer_key(aws: Aws, key: str, region: str) -> str:

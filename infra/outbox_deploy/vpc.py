@@ -1,12 +1,28 @@
-"""Reads a VPC's routes, endpoints and security groups."""
+"""Reads a VPC's subnets, routes, endpoints, security groups and network ACLs."""
 
+from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import IPv4Network
 
-from .aws import Aws
+from .acl import Acls
+from .aws import Aws, Denied
 from .common import Json
 
 ZONES = 2
+HTTPS = 443
+# For Lambda's network interface and a few endpoints.
+MIN_FREE_ADDRESSES = 4
+
+
+@dataclass
+class Peer:
+    """Something in a VPC that the functions connect to."""
+
+    name: str
+    vpc: str
+    groups: list[str]
+    subnets: list[str]
+    port: int
 
 
 def describe(aws: Aws, operation: str, key: str, name: str, values: list[str]) -> list[Json]:
@@ -22,6 +38,28 @@ class Vpc:
 
     def read(self, operation: str, key: str) -> list[Json]:
         return describe(self.aws, operation, key, "vpc-id", [self.id])
+
+    @cached_property
+    def subnets(self) -> list[Json]:
+        return self.read("describe_subnets", "Subnets")
+
+    @cached_property
+    def acls(self) -> Acls:
+        acls = Acls(self.read("describe_network_acls", "NetworkAcls"))
+        if not all(acls.of(subnet) for subnet in self.subnets):
+            raise Denied("this account can't see the network ACL of each subnet")
+        return acls
+
+    @cached_property
+    def dns_zones(self) -> list[str]:
+        """The private zones that the VPC uses, whoever owns them. boto3 has no paginator for this call."""
+        names, page = [], {}
+        while True:
+            reply = self.aws.call("route53", "list_hosted_zones_by_vpc", VPCId=self.id, VPCRegion=self.aws.region, **page)
+            names += [zone["Name"] for zone in reply.get("HostedZoneSummaries", [])]
+            if not reply.get("NextToken"):
+                return names
+            page = {"NextToken": reply["NextToken"]}
 
     @cached_property
     def tables(self) -> list[Json]:
@@ -69,6 +107,10 @@ class Vpc:
                 return target
         return ""
 
+    def has_route_out(self, subnet: Json) -> bool:
+        """Whether an application in this subnet might reach AWS's services today."""
+        return not self.table(subnet) or any(leads_out(route) for route in self.routes(subnet))
+
     def has_neighbours(self, subnet: Json) -> bool:
         return any(route.keys() & {"TransitGatewayId", "VpcPeeringConnectionId", "CoreNetworkArn"} for route in self.routes(subnet))
 
@@ -78,6 +120,20 @@ class Vpc:
     def rules(self, groups: list[str], direction: str, port: int) -> list[Json]:
         rules = [rule for group in groups for rule in self.groups.get(group, {}).get(direction, [])]
         return [rule for rule in rules if covers(rule, port)]
+
+
+def leads_out(route: Json) -> bool:
+    """A route to a prefix list is that of a gateway endpoint."""
+    is_gateway_endpoint = route.get("GatewayId", "").startswith("vpce-") and "DestinationPrefixListId" in route
+    return route.get("GatewayId") != "local" and not is_gateway_endpoint
+
+
+def ids(subnets: list[Json]) -> str:
+    return ", ".join(subnet["SubnetId"] for subnet in subnets)
+
+
+def has_ipv6(subnet: Json) -> bool:
+    return any(block.get("Ipv6CidrBlockState", {}).get("State") == "associated" for block in subnet.get("Ipv6CidrBlockAssociationSet", []))
 
 
 def one_per_zone(subnets: list[Json]) -> list[Json]:

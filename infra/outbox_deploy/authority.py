@@ -1,0 +1,80 @@
+"""Gets a certificate authority to the functions, in a Lambda layer."""
+
+import hashlib
+import io
+import re
+import ssl
+import zipfile
+from contextlib import suppress
+from pathlib import Path
+
+from .aws import Denied, Missing
+from .common import Error, read_text, split
+from .plan import Plan
+
+MAX_LAYERS = 5
+MAX_BYTES = 1_000_000
+CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
+# A certificate that is not in PEM starts like this, as Windows exports it.
+DER_START = b"\x30\x82"
+
+
+def read(path: Path) -> str:
+    """Returns only the certificates, so a private key in the same file never leaves this machine."""
+    if not path.is_file() or path.stat().st_size > MAX_BYTES:
+        raise Error(f"{path} must be a file with the database's certificate authority, of at most {MAX_BYTES:,} bytes")
+    content = path.read_bytes()
+    try:
+        if content.startswith(DER_START):
+            certificates = [content]
+        else:
+            certificates = [ssl.PEM_cert_to_DER_cert(found) for found in CERTIFICATE.findall(read_text(path))]
+        pem = "".join(map(ssl.DER_cert_to_PEM_cert, certificates))
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
+    except (ValueError, ssl.SSLError):
+        raise Error(f"{path} has no valid certificate. Give the PEM file of the database's certificate authority") from None
+    return pem
+
+
+def look_up(plan: Plan, path: Path) -> str:
+    """Returns the certificates. The file in the layer is named by its content, so the same authority is published only once."""
+    pem = read(path)
+    file = f"database-ca-{hashlib.sha256(pem.encode()).hexdigest()[:16]}.pem"
+    layer = f"{plan.stack.name}-database-ca"
+    plan.facts.append(("Trust", f"only the authorities in {path}"))
+    others = [arn for arn in split(plan["Layers"]) if f":layer:{layer}:" not in arn]
+    if plan["DatabaseCaFile"] == f"/opt/{file}" and others != split(plan["Layers"]):
+        return pem
+    if "DatabaseCaFile" in plan.by_hand:
+        plan.stop("Both --ca-file and DatabaseCaFile are given", "Leave out DatabaseCaFile, which --ca-file sets")
+    if len(others) >= MAX_LAYERS:
+        plan.stop(f"--ca-file needs a layer, and Layers already has {MAX_LAYERS}", "Put the file into one of them, and set DatabaseCaFile")
+
+    def use(arn: str) -> None:
+        plan.parameters |= {"DatabaseCaFile": f"/opt/{file}", "Layers": ",".join([*others, arn])}
+
+    if published := find(plan, layer, file):
+        use(published)
+    else:
+        use(plan.aws.arn("lambda", f"layer:{layer}:new"))
+        plan.tasks.append((f"Publish {path} in the Lambda layer {layer}", lambda: use(publish(plan, layer, file, pem))))
+    return pem
+
+
+def find(plan: Plan, layer: str, file: str) -> str:
+    with suppress(Denied, Missing):
+        for version in plan.aws.call("lambda", "list_layer_versions", LayerName=layer).get("LayerVersions", []):
+            if version.get("Description") == file:
+                return version["LayerVersionArn"]
+    return ""
+
+
+def publish(plan: Plan, layer: str, file: str, pem: str) -> str:
+    content = io.BytesIO()
+    entry = zipfile.ZipInfo(file)
+    # The functions run as another user than the file's owner.
+    entry.external_attr = 0o100644 << 16
+    with zipfile.ZipFile(content, "w") as archive:
+        archive.writestr(entry, pem)
+    reply = plan.aws.call("lambda", "publish_layer_version", LayerName=layer, Description=file, Content={"ZipFile": content.getvalue()})
+    return reply["LayerVersionArn"]

@@ -1,0 +1,71 @@
+"""What the host of a URL says about its provider.
+
+Neon: https://neon.com/docs/connect/connection-pooling, /docs/connect/connect-securely and /docs/introduction/scale-to-zero
+Supabase: https://supabase.com/docs/guides/database/connecting-to-postgres and /docs/guides/platform/ssl-enforcement
+"""
+
+import re
+from dataclasses import replace
+
+from .plan import Plan
+from .url import Url
+
+SUPABASE_POOLER = ".pooler.supabase.com"
+SESSION_PORT, TRANSACTION_PORT = 5432, 6543
+REGION = re.compile(r"[.-]([a-z]{2}-[a-z]+-\d)\.(?:aws\.neon\.tech|pooler\.supabase\.com)$")
+
+
+def is_neon(host: str) -> bool:
+    return host.endswith(".neon.tech")
+
+
+def is_supabase(host: str) -> bool:
+    return host.endswith((SUPABASE_POOLER, ".supabase.co"))
+
+
+def with_sessions(url: Url) -> Url:
+    """Both dashboards offer a pooler in transaction mode, and a migration needs a session of its own."""
+    if is_neon(url.host):
+        endpoint, _, domain = url.host.partition(".")
+        return replace(url, host=f"{endpoint.removesuffix('-pooler')}.{domain}")
+    if is_supabase(url.host) and url.port == TRANSACTION_PORT:
+        return replace(url, port=SESSION_PORT)
+    return url
+
+
+def login_suffix(url: Url) -> str:
+    """Supabase's pooler serves many projects, and takes LOGIN.PROJECT as the user."""
+    _, dot, project = url.user.rpartition(".")
+    return f".{project}" if dot and url.host.endswith(SUPABASE_POOLER) else ""
+
+
+def check(plan: Plan, url: Url) -> None:
+    if (region := REGION.search(url.host)) and region[1] != plan.aws.region:
+        plan.notes.append(f"The database is in {region[1]}, so the relay would be faster there than in {plan.aws.region}")
+    if is_neon(url.host) and plan["DatabasePauses"] != "true":
+        plan.notes.append(
+            "The relay will keep Neon from scaling to zero, which can use up a free plan's compute hours. If your application sends "
+            "wakes, add:\n--parameter-overrides WakeUp=true DatabasePauses=true \"Schedule='rate(1 hour)'\""
+        )
+    if not is_supabase(url.host):
+        return
+    if plan["DatabasePauses"] == "true":
+        plan.notes.append("DatabasePauses saves nothing on Supabase. It pauses only unused free projects, and no connection resumes them")
+    if not plan["DatabaseCaFile"]:
+        cure = "Download the certificate in the dashboard, under Database Settings and SSL Configuration. Then pass --ca-file FILE"
+        plan.stop("Supabase has its own certificate authority", cure)
+    if url.host.endswith(SUPABASE_POOLER):
+        plan.fill("MigrationSessionPooler", "true")
+        if not login_suffix(url):
+            plan.stop("Supabase's pooler needs the project in the user's name", f"Write the user as {url.user}.PROJECT_REF")
+
+
+def without_ipv4(host: str) -> str:
+    """The cure for a host that has no IPv4 address."""
+    if is_supabase(host):
+        return "Use the URL of the Session pooler, under Connect in the dashboard. If the project is paused, restore it first"
+    return "Check the host. If it has only IPv6, use a pooler in session mode that has IPv4"
+
+
+def after_failure(host: str) -> str:
+    return ". Also check in the dashboard that the project isn't paused" if is_supabase(host) else ""

@@ -1,0 +1,68 @@
+"""Takes the parameters from a database's URL, and tries them."""
+
+import socket
+from ipaddress import ip_address
+
+from . import owner, providers, trial
+from .common import Error
+from .plan import Plan, overrides
+from .url import Url
+
+
+def look_up(plan: Plan, given: Url, authority: str, outbox: str) -> None:
+    url = providers.with_sessions(given)
+    take_place(plan, given, url)
+    plan.parameters.setdefault("SubnetIds", "")
+    plan.parameters.setdefault("DatabaseAuth", plan.stack.live_parameters.get("DatabaseAuth", "secret"))
+    if not plan["DatabaseCaFile"]:
+        plan.fill("DatabaseTrust", "public")
+    plan.login_suffix = providers.login_suffix(url)
+    providers.check(plan, url)
+    check_address(plan)
+    # After an obstacle, the trial would only report it a second time.
+    if plan.obstacles:
+        return
+    if plan["DatabaseCaFile"] and not authority:
+        skip_trial(plan, url)
+    elif login := owner.look_up(plan, url.user):
+        trial.run(plan, outbox, login, authority)
+
+
+def take_place(plan: Plan, given: Url, url: Url) -> None:
+    """A stack that moved to another database by mistake would leave the first one's messages unsent."""
+    for name, part in (("DatabaseHost", "host"), ("DatabaseName", "name"), ("DatabasePort", "port")):
+        wanted, as_given = str(getattr(url, part)), str(getattr(given, part))
+        for known in (plan.stack.live_parameters.get(name), plan.parameters.get(name)):
+            if known and known not in (wanted, as_given) and name not in plan.by_hand:
+                raise Error(
+                    f"the stack {plan.stack.name} is set up for the {name} {known}, but the URL has {as_given}. For a second stack, pass "
+                    f"--stack-name and --config-env. Otherwise confirm the value that you want with {overrides(name)}"
+                )
+        plan.fill(name, wanted)
+        if plan[name] == wanted != as_given:
+            plan.facts.append(("Pooler", f"{wanted} replaces {as_given}, whose transaction mode can't migrate"))
+
+
+def check_address(plan: Plan) -> None:
+    """Outside a VPC, a function reaches only public IPv4 addresses. This machine may reach more."""
+    host, has_vpc = plan["DatabaseHost"], bool(plan["SubnetIds"])
+    try:
+        addresses = [ip_address(found[4][0]) for found in socket.getaddrinfo(host, None, socket.AF_INET)]
+    except (OSError, UnicodeError):
+        if not (has_vpc and plan["Ipv6DualStack"] == "on"):
+            plan.stop(f"{host} has no IPv4 address, which the functions need", providers.without_ipv4(host))
+        addresses = []
+    plan.is_database_public = all(address.is_global for address in addresses)
+    if not (plan.is_database_public or has_vpc):
+        plan.notes.append(
+            f"On this machine, {host} has the private address {addresses[0]}. Unless it has a public one elsewhere, the functions "
+            f"can't reach it. Then give its name in RDS, or {overrides('SubnetIds', 'SecurityGroupIds')}"
+        )
+
+
+def skip_trial(plan: Plan, url: Url) -> None:
+    """The authority is only in a layer. That is fine for a later run, which has no new password to try."""
+    if plan.stack.is_live and not owner.given_password():
+        plan.notes.append("Not checked: the connection from this machine, because that needs --ca-file")
+    else:
+        plan.stop(f"Trying the password of {url.user} needs the certificate authority on this machine", "Pass --ca-file FILE")
