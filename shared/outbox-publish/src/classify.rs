@@ -139,7 +139,7 @@ mod tests {
                 "InvalidParameterValue",
             ),
         ] {
-            let class = class_of(code, Some(text)).unwrap();
+            let class = class_of(code, Some(text)).expect("a listed code");
             assert_eq!(failure(class, Scope::Entry, code, text).code, recorded, "{text}");
         }
     }
