@@ -2,6 +2,8 @@
 
 use outbox_tests::{Function, Secret};
 use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_postgres::NoTls;
 
 use super::logins::Rds;
@@ -124,4 +126,44 @@ async fn a_master_migrates_as_the_owner_of_the_schema_and_other_logins_are_told_
     let errors = follow_advice(&rds, &of_clerk).await;
     let cure = r#"as master or a superuser, run: GRANT "The shop" TO clerk"#;
     assert!(errors.len() == 1 && errors[0].ends_with(cure), "{errors:#?}");
+}
+
+#[tokio::test]
+async fn a_server_that_refuses_hashes_gets_the_passwords_and_no_log_shows_them() {
+    let rds = with_master().await;
+    rds.client.batch_execute("ALTER DATABASE shop OWNER TO master").await.unwrap();
+    let port = refusing_hashes(rds.owner_url.port().unwrap()).await;
+    let (function, _secrets) = function(&format!("postgres://master@127.0.0.1:{port}/shop")).await;
+    assert_eq!(deploy(&function).await.unwrap()["ready"], true);
+    let output = function.process.output();
+    assert!(output.contains("PASSWORD '...'") && !output.contains("cAnArY"), "{output}");
+    let log = rds.text("SELECT pg_read_file(pg_current_logfile())").await;
+    assert!(!log.contains("SCRAM-SHA-256$"), "a hash has passed the proxy");
+}
+
+/// A proxy that replaces each statement with a hash by one that fails as it does on Neon.
+async fn refusing_hashes(server: u16) -> u16 {
+    const REFUSAL: &str = "DO $$ BEGIN RAISE internal_error USING MESSAGE = 'Received HTTP code 400 from \
+        control plane: {\"error\":\"Neon only supports being given plaintext passwords\"}'; END $$\0";
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let length = u32::try_from(REFUSAL.len() + 4).unwrap().to_be_bytes();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let server = TcpStream::connect(("127.0.0.1", server)).await.unwrap();
+            let (mut requests, mut to_client) = client.into_split();
+            let (mut replies, mut to_server) = server.into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut replies, &mut to_client).await });
+            tokio::spawn(async move {
+                let mut request = Vec::with_capacity(1 << 16);
+                while let Ok(1..) = requests.read_buf(&mut request).await {
+                    let has_hash = String::from_utf8_lossy(&request).contains("PASSWORD 'SCRAM");
+                    let refusal = [b"Q", &length[..], REFUSAL.as_bytes()].concat();
+                    _ = to_server.write_all(if has_hash { &refusal } else { &request }).await;
+                    request.clear();
+                }
+            });
+        }
+    });
+    port
 }
