@@ -36,7 +36,11 @@ impl Backend {
     ) -> Result<Erased, Failure> {
         let mut erase = typed.clone();
         if let Self::Database { context, .. } = self {
-            erase.archives.extend(context.settings.purge.archive.iter().map(ToString::to_string));
+            let settings = &context.settings;
+            erase.archives.extend(settings.purge.archive.iter().map(ToString::to_string));
+            let destinations = settings.relay.destinations.iter();
+            let claim_checks = destinations.filter_map(|it| it.claim_check.as_ref());
+            erase.bodies.extend(claim_checks.map(|it| it.location.to_string()));
         }
         for address in erase.archives.iter_mut().chain(&mut erase.bodies) {
             *address = own_location(address, self.source())?.to_string();
@@ -168,11 +172,6 @@ fn confirmed_places(job: &Job<'_>) -> Result<PlacesInS3, Failure> {
     confirmed.extend(PlacesInS3 { archives: erase.archives.clone(), bodies: erase.bodies.clone() });
     confirmed.archives.extend(as_typed(&typed.archives)?);
     confirmed.bodies.extend(as_typed(&typed.bodies)?);
-    if let Backend::Database { context, .. } = job.backend {
-        let destinations = context.settings.relay.destinations.iter();
-        let claim_checks = destinations.filter_map(|it| it.claim_check.as_ref());
-        confirmed.bodies.extend(claim_checks.map(|it| it.location.to_string()));
-    }
     let above = above_default_folders(&confirmed.bodies, job.backend.source());
     confirmed.bodies.extend(above);
     Ok(confirmed)

@@ -88,6 +88,10 @@ impl<'a> Run<'a> {
         self.limits.in_time(self.purge.store.check_takes_writes()).await?;
         if let Some(deployed) = deployed {
             self.limits.in_time(deployed.record(self.purge.store)).await?;
+        } else if let Some(archive) = self.purge.archive {
+            // This confirms the archive even if there is nothing to purge.
+            let address = archive.location().to_string();
+            self.limits.in_time(self.purge.store.record_archive(&address)).await?;
         }
         let mut retries = Retries::until(self.limits.start_until);
         loop {

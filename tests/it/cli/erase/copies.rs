@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::denying::reply_denying;
 use super::{SECRET, n_with, send, send_large};
+use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply, run};
 use crate::pages::page;
 use crate::upgrade::{dump, run_psql};
@@ -88,9 +89,19 @@ async fn a_restores_own_relay_and_purge_confirm_its_places_with_nothing_to_store
 }
 
 #[tokio::test]
-async fn the_operators_settings_name_places_too() {
+async fn a_purge_by_hand_confirms_the_archive_that_it_is_given() {
+    let (db, bucket) = production().await;
+    let restore = restored(&db).await;
+    purge(&restore, &bucket).await;
+    reply(&restore, &format!("{ERASE} --bodies {}", bucket.archive_url()), 0).await;
+    assert_eq!(n_with(&bucket, SECRET).await, 0);
+}
+
+#[tokio::test]
+async fn the_operators_settings_name_places_that_are_newer_than_the_backup() {
     let (db, bucket) = production().await;
     let (restore, queue) = tokio::join!(restored(&db), Queue::standard());
+    restore.run("DELETE FROM outbox.place").await;
     let orders = json!({"target": queue.url(), "claim_check": bucket.archive_url()});
     let mut erase = operator(&restore, ERASE).await;
     erase.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
