@@ -822,7 +822,7 @@ BEGIN
                      format('%s bytes with all attributes, as outbox.destination.max_bytes has it. ', max_bytes)
                          || 'A queue or topic can get a larger body through S3: give the destination a claim_check, then raise that limit '
                          || '(docs/deploy.md#large-messages)',
-                     'a smaller payload, such as the key of an object in S3'];
+                     $$'{"s3_key": "exports/2031.json"}'$$];
     END IF;
     -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.
     IF n_bytes > 1048576 AND n_bytes - octet_length(payload) > 1046528 THEN

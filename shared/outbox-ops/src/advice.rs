@@ -8,6 +8,11 @@ use crate::meaning::{can_be_redriven, class_of};
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";
 
+/// The first step towards sending messages again that a target has lost. It only counts, and shows how to choose the time.
+pub(crate) fn count_replay() -> Command {
+    Command::new("replay").option("since", "1d").flag("dry-run")
+}
+
 /// What helps a dead message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cure {

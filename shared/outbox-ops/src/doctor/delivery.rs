@@ -35,7 +35,8 @@ fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
         _ => return None,
     };
     let Problem { title, text, next, .. } = problem;
-    let advice = format!("{}: {text}. What to do: {}", title.as_deref()?, next.as_deref()?);
+    let next = next.as_deref()?.trim_start_matches("run outbox doctor. ");
+    let advice = format!("{}: {text}. What to do: {next}", title.as_deref()?);
     Some(if is_problem {
         Finding::problem(SUBJECT, advice)
     } else {

@@ -1,8 +1,9 @@
 //! Advice for attributes that make SNS drop a message, shared by `doctor` and `show`.
 
 use outbox::Shape;
-use outbox_advice::Command;
 use outbox_receivers::{Miss, Verdict};
+
+use crate::advice::count_replay;
 
 /// The attributes that a receiver's filter can't read.
 pub(super) fn names(verdict: &Verdict) -> Option<&[String]> {
@@ -32,8 +33,8 @@ pub(super) fn cure(names: &[String], shape: &Shape) -> String {
         ));
     }
     sentences.push(format!(
-        "After the fix, send the dropped messages again with `{}`",
-        Command::new("replay")
+        "After the fix, send the dropped messages again, starting with `{}`",
+        count_replay()
     ));
     sentences.join(". ")
 }

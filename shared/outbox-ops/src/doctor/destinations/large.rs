@@ -1,9 +1,9 @@
 //! What is found of large messages: how large producers may make them, and the bucket for their bodies.
 
 use outbox::{ClaimCheck, Destination, Failure};
-use outbox_advice::Command;
 
 use crate::Finding;
+use crate::advice::count_replay;
 
 /// Most bytes that `outbox.enqueue` takes where nobody has said anything else, and the most that a queue takes.
 const USUAL_BYTES: usize = 1_048_576;
@@ -113,8 +113,8 @@ pub(super) fn judge_bucket(
             subject,
             format!(
                 "the bucket {bucket} for large messages does not exist: create it, or correct \
-                 claim_check in OUTBOX_DESTINATIONS. If it was deleted, send the unread large messages again with `{}`",
-                Command::new("replay")
+                 claim_check in OUTBOX_DESTINATIONS. If it was deleted, send the unread large messages again, starting with `{}`",
+                count_replay()
             ),
         ),
         "PermanentRedirect" | "http_301" => Finding::problem(

@@ -67,7 +67,8 @@ pub(super) fn failing(
     let problem = match code.filter(|code| is_lasting(code)) {
         Some(code) => {
             Problem::new(Critical, CODE, title, text + &its_target(name, facts)).advise(format!(
-                "{}. The waiting messages then go out by themselves. To see the error: {}",
+                "{}. Once the cause is fixed, the waiting messages go out at their next attempt, and this \
+                 problem ends. To see the error: {}",
                 meaning(code).1,
                 show(id)
             ))
@@ -81,7 +82,7 @@ pub(super) fn failing(
 /// A sentence to append, which shows a misspelt target. It is empty if no relay has recorded one.
 pub(super) fn its_target(name: &str, facts: &Facts) -> String {
     let known = facts.targets.iter().find(|known| known.name == name);
-    known.map(|known| format!(". Its target is {}", known.target)).unwrap_or_default()
+    known.map(|known| format!(". Its target is now {}", known.target)).unwrap_or_default()
 }
 
 /// The failures that may pass by themselves.

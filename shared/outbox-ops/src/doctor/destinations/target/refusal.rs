@@ -5,6 +5,7 @@ use outbox_advice::Command;
 
 use super::{address, kind};
 use crate::Severity;
+use crate::advice::count_replay;
 
 pub(super) fn is_denied(failure: &Failure) -> bool {
     ["AccessDenied", "AuthorizationError", "AccessFailure", "NotAuthorized"]
@@ -83,8 +84,8 @@ pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
             };
             format!(
                 "the {kind} {address} does not exist{hidden}: create it, or correct its target in \
-                 OUTBOX_DESTINATIONS. If it was deleted, send its unread messages again with `{}`",
-                Command::new("replay")
+                 OUTBOX_DESTINATIONS. If it was deleted, send its unread messages again, starting with `{}`",
+                count_replay()
             )
         }
         FailureClass::Throttled => {
