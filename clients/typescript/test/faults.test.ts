@@ -4,8 +4,12 @@ import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
+import { createOutbox as forPg } from "outbox-relay-client/pg";
+import { createOutbox as forTypeorm } from "outbox-relay-client/typeorm";
+import pg from "pg";
+import { DataSource } from "typeorm";
 import { createDatabase } from "./support/database.js";
-import { type Request, randomRequest, runRequests, setQueryTimeout } from "./support/faults.js";
+import { clientNamed, type Request, randomRequest, runRequests, setQueryTimeout } from "./support/faults.js";
 import { libraries, olderLibraries } from "./support/libraries.js";
 
 const { SEED, ROUNDS = 8 } = process.env;
@@ -16,6 +20,24 @@ const database = await createDatabase();
 after(() => database.drop());
 
 const column = async (sql: string, ...values: string[]) => (await database.owner.query(sql, values)).rows.map((row) => row.text).sort();
+
+/** Waits for a while, because a rollback may follow the caller's answer. */
+async function stillOpen(applicationName: string) {
+  const open = () =>
+    column("SELECT query AS text FROM pg_stat_activity WHERE state <> 'idle' AND application_name LIKE $1", applicationName);
+  for (const end = Date.now() + 20_000; (await open()).length > 0 && Date.now() < end; ) await sleep(5);
+  return open();
+}
+
+/** Holds back the server's answers to this connection, until the transaction has run into `query_timeout`. */
+async function timeOut(applicationName: string, transaction: () => Promise<unknown>) {
+  const { stream } = (await clientNamed(database, applicationName))?.connection ?? assert.fail();
+  const reset = await setQueryTimeout(database, applicationName, 20);
+  stream.pause();
+  await assert.rejects(transaction(), (error) => /Query read timeout/.test(inspect(error)));
+  reset();
+  stream.resume();
+}
 
 describe("requests that meet locks, timeouts and killed connections, on a pool of two", { concurrency: 3 }, () => {
   for (const [name, connect] of Object.entries({ ...libraries, ...olderLibraries })) {
@@ -29,11 +51,7 @@ describe("requests that meet locks, timeouts and killed connections, on a pool o
         const hint = `SEED=${seed}: ${JSON.stringify(requests)}`;
         const { reported, failures } = await runRequests(database, library, round, [...requests, HARMLESS]);
 
-        // A rollback may follow the caller's answer.
-        const open = () =>
-          column("SELECT query AS text FROM pg_stat_activity WHERE state <> 'idle' AND application_name LIKE $1", `${round}/%`);
-        for (const end = Date.now() + 20_000; (await open()).length > 0 && Date.now() < end; ) await sleep(5);
-        assert.deepEqual(await open(), [], hint);
+        assert.deepEqual(await stillOpen(`${round}/%`), [], hint);
 
         const { rows } = await database.owner.query(
           `SELECT array(SELECT text FROM line WHERE text LIKE $1 ORDER BY 1) AS lines,
@@ -76,3 +94,47 @@ for (const name of ["pg", "Prisma", "Drizzle on pg", "Kysely", "knex", "TypeORM"
     await assert.rejects(waiting, (error) => /Query read timeout/.test(inspect(error)));
   });
 }
+
+for (const name of ["pg", "Prisma", "TypeORM"]) {
+  test(`${name}: a BEGIN that times out leaves no transaction open`, async (t) => {
+    const library = await (libraries[name] ?? assert.fail())(`${database.applicationUrl}?application_name=begin-${name}`, false, 1);
+    t.after(() => library.close());
+    const outbox = library.createOutbox();
+    await library.ownTransaction(async () => {});
+    await timeOut(`begin-${name}`, () => outbox.transaction(async () => {}));
+    assert.deepEqual(await stillOpen(`begin-${name}`), []);
+    assert.equal(await outbox.transaction(async () => "next"), "next");
+  });
+}
+
+test("pg: a single Client commits again after a BEGIN that timed out", async (t) => {
+  const client = new pg.Client({ connectionString: database.applicationUrl, application_name: "single" });
+  await client.connect();
+  t.after(() => client.end());
+  const outbox = forPg(client);
+  await timeOut("single", () => outbox.transaction(async () => {}));
+  await client.query("SELECT");
+  await outbox.transaction((tx) => tx.query("INSERT INTO cart (id) VALUES ('single')"));
+  assert.deepEqual(await column("SELECT id AS text FROM cart WHERE id = 'single'"), ["single"]);
+});
+
+test("TypeORM: a first BEGIN that times out is undone, even if the outbox was created before initialize", async (t) => {
+  const source = new DataSource({ type: "postgres", url: database.applicationUrl, applicationName: "early", poolSize: 1 });
+  const outbox = forTypeorm(source);
+  await source.initialize();
+  t.after(() => source.destroy());
+  await timeOut("early", () => outbox.transaction(async () => {}));
+  assert.deepEqual(await stillOpen("early"), []);
+});
+
+test("TypeORM: the next request doesn't commit the application's own transaction after query_timeout", async (t) => {
+  const source = new DataSource({ type: "postgres", url: database.applicationUrl, applicationName: "own", poolSize: 1 });
+  forTypeorm(await source.initialize());
+  t.after(() => source.destroy());
+  const runner = source.createQueryRunner();
+  await runner.startTransaction();
+  await timeOut("own", () => runner.query("INSERT INTO note VALUES ('timed out')").finally(() => runner.rollbackTransaction()));
+  await runner.release();
+  await source.transaction((manager) => manager.query("INSERT INTO note VALUES ('next')"));
+  assert.deepEqual(await column("SELECT text FROM note"), ["next"]);
+});

@@ -1,6 +1,7 @@
-import type { ClientBase, Pool } from "pg";
+import type { ClientBase, Pool, QueryConfig } from "pg";
 import { OutboxError } from "../errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
+import { LONGEST_MS } from "../timer.js";
 import type { Library } from "../transaction/traits.js";
 import { statusOf } from "./shared.js";
 
@@ -51,6 +52,8 @@ async function transaction<T>(db: Pool | ClientBase, work: (client: ClientBase) 
     return result;
   } catch (error) {
     failedRollback = await client.query("ROLLBACK").then(ignore, (failure) => failure);
+    // pg drops a statement that times out in its queue. A single client's later transactions would then be savepoints that never commit.
+    if (failedRollback && !pooled) client.query({ text: "ROLLBACK", query_timeout: LONGEST_MS } as QueryConfig).catch(ignore);
     throw error;
   } finally {
     ours.delete(client);

@@ -1,4 +1,5 @@
 import type { DataSource, EntityManager, EntitySubscriberInterface, QueryRunner } from "typeorm";
+import { isClientTimeout } from "../database-errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import { innermost } from "../transaction/lookup.js";
 import type { Scope } from "../transaction/scope.js";
@@ -14,6 +15,7 @@ const WRITES = "query sql save insert upsert update increment decrement delete r
 /** The outbox for TypeORM. A transaction is its `EntityManager`, so with a query runner pass `queryRunner.manager`. */
 export function createOutbox(db: DataSource | EntityManager, options?: OutboxOptions): Outbox<EntityManager, TransactionOptions> {
   const runner = (db as EntityManager | undefined)?.queryRunner;
+  if (db) subscribeTo(db); // The application's own transactions can fail before their first call.
   const adapter: Library<EntityManager, TransactionOptions> = {
     db,
     transaction: (work, { isolationLevel } = {}) => (isolationLevel ? db.transaction(isolationLevel, work) : db.transaction(work)),
@@ -38,7 +40,8 @@ export function createOutbox(db: DataSource | EntityManager, options?: OutboxOpt
       onlyConnection: runner,
       watch: (manager, scope) => Object.assign(listen(manager), { scope }),
       afterCommit: (manager, callback) => listen(manager).onCommit.add(callback),
-      framework: () => (runner ? undefined : typeormTransactional("connection" in db ? db.connection : db)),
+      // This runs before each BEGIN, which the subscriber must see too.
+      framework: () => (runner ? undefined : typeormTransactional(subscribeTo(db))),
     },
   };
   return new Outbox(adapter, options);
@@ -49,7 +52,9 @@ const listeners = new WeakMap<QueryRunner, { onCommit: Set<() => void>; scope?: 
 // TypeORM reports the end of a savepoint with the same events. The transaction is then still active.
 const subscriber: EntitySubscriberInterface = {
   beforeQuery: ({ queryRunner, query }) => listeners.get(queryRunner)?.scope?.transaction.observe(query),
-  afterQuery({ queryRunner, query, error }) {
+  async afterQuery({ queryRunner, query, error }) {
+    // pg may have dropped this ROLLBACK. TypeORM would return the connection to its pool with the transaction open.
+    if (query === "ROLLBACK" && isClientTimeout(error)) (await queryRunner.connect()).end();
     const scope = listeners.get(queryRunner)?.scope;
     if (!scope || !error) return;
     innermost(scope).noteError(error);
@@ -68,11 +73,16 @@ const subscriber: EntitySubscriberInterface = {
   },
 };
 
+/** It is called before each use, because `initialize` replaces the list of subscribers. */
+function subscribeTo(db: DataSource | EntityManager): DataSource {
+  const source = (db as EntityManager).connection ?? db;
+  if (source.subscribers?.includes(subscriber) === false) source.subscribers.push(subscriber);
+  return source;
+}
+
 function listen(manager: EntityManager): { onCommit: Set<() => void> } {
   const runner = manager.queryRunner as QueryRunner;
-  // Not in createOutbox, because `initialize` replaces the list.
-  const { subscribers } = runner.connection;
-  if (!subscribers.includes(subscriber)) subscribers.push(subscriber);
+  subscribeTo(runner.connection);
   const ofRunner = listeners.get(runner) ?? { onCommit: new Set() };
   listeners.set(runner, ofRunner);
   return ofRunner;

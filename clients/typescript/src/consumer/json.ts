@@ -19,26 +19,21 @@ export function parse(json: string): unknown {
 
 /** The text of each member of a valid JSON object, with the space around it. Parsing and printing it would round its long numbers. */
 export function rawMembers(json: string): Map<string, string> {
-  return new Map([...spans(json)].map(([name, { start, end }]) => [name, json.slice(start, end)]));
+  return new Map([...spans(json)].map(([name, span]) => [name, json.slice(...span)]));
 }
 
 /** Removes a member from a valid JSON object. The name must not contain a quote. */
 export function withoutMember(json: string, name: string): string {
-  const span = spans(json).get(name);
-  if (!span) return json;
-  const closingQuote = json.lastIndexOf('"', span.start - 1);
+  const [start, end] = spans(json).get(name) ?? [];
+  if (start === undefined) return json;
+  const closingQuote = json.lastIndexOf('"', start - 1);
   const before = json.slice(0, json.lastIndexOf('"', closingQuote - 1));
-  const after = json.slice(span.end);
+  const after = json.slice(end);
   return before.trimEnd().endsWith(",") ? before.trimEnd().slice(0, -1) + after : before + after.replace(/^,/, "");
 }
 
-interface Span {
-  start: number;
-  end: number;
-}
-
-function spans(json: string): Map<string, Span> {
-  const members = new Map<string, Span>();
+function spans(json: string) {
+  const members = new Map<string, [start: number, end: number]>();
   let name: string | undefined;
   let start = 0;
   let depth = 0;
@@ -51,7 +46,7 @@ function spans(json: string): Map<string, Span> {
     } else if (depth === 1 && character === ":") {
       start = at + 1;
     } else if (depth === 1 && (character === "," || character === "}")) {
-      if (name !== undefined) members.set(name, { start, end: at });
+      if (name !== undefined) members.set(name, [start, at]);
       name = undefined;
     } else if (character === "{" || character === "[") {
       depth++;

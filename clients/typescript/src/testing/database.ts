@@ -60,15 +60,13 @@ export async function withRollback<Tx, Options, Events = unknown>(
 ): Promise<void> {
   requireOutbox(outbox);
   const rollback = new Error("rolled back at the end of the test");
-  try {
-    await transact(outbox.adapter, "test", async (tx) => {
-      await test(tx);
-      await scopeOf(tx)?.finish(); // A failed call that lacks an await fails the test.
-      throw rollback;
-    });
-  } catch (error) {
+  await transact(outbox.adapter, "test", async (tx) => {
+    await test(tx);
+    await scopeOf(tx)?.finish(); // A failed call that lacks an await fails the test.
+    throw rollback;
+  }).catch((error) => {
     if (error !== rollback) throw error;
-  }
+  });
 }
 
 /** Runs a statement in the given transaction or else in a new one. */
@@ -76,11 +74,9 @@ async function run<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Options, Ev
   // After the end of its transaction, a producer's login would see no messages at all.
   if (tx && scopeOf(tx) && !scopeOf(tx)?.live) throw new NotInTransactionError();
   const query = (open: Tx) => queryText(outbox.adapter, open, render(sql, outbox.schema));
-  try {
-    return await (tx ? query(tx) : outbox.transaction(query));
-  } catch (error) {
+  return (tx ? query(tx) : outbox.transaction(query)).catch((error) => {
     throw translate(error, outbox.schema);
-  }
+  });
 }
 
 // `instanceof` would miss an outbox from the package's other module format.

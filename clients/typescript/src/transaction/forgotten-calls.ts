@@ -15,9 +15,7 @@ export class Call<T> extends Promise<T> {
     this.running = super.then(() => calls.delete(this)).then(end, end);
   }
 
-  static override get [Symbol.species]() {
-    return Promise;
-  }
+  static override readonly [Symbol.species] = Promise;
 
   // biome-ignore lint/suspicious/noThenProperty: This is a Promise.
   override then<A = T, B = never>(

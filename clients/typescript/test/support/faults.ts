@@ -28,7 +28,7 @@ export function randomRequest(seed: number) {
 }
 
 /** All clients of pg, whichever library made them. A timeout is set only for a step, so that a slow machine doesn't fail the others. */
-const clients: { processID?: number; connectionParameters: object }[] = [];
+const clients: (pg.Client & { processID?: number; connectionParameters: object })[] = [];
 const connect = pg.Client.prototype.connect;
 pg.Client.prototype.connect = function (this: pg.Client, ...args: []) {
   // Drizzle and Kysely leave this listener to the application.
@@ -38,10 +38,15 @@ pg.Client.prototype.connect = function (this: pg.Client, ...args: []) {
 
 const BY_NAME = "FROM pg_stat_activity WHERE application_name = $1";
 
-/** Sets it for the connection with this `application_name`, if that is one of pg. Returns a function that removes it. */
-export async function setQueryTimeout({ owner }: Database, name: string, timeout: number | false): Promise<() => void> {
+/** The client with this `application_name`, if that is one of pg. */
+export async function clientNamed({ owner }: Database, name: string) {
   const pid = (await owner.query(`SELECT pid ${BY_NAME}`, [name])).rows[0]?.pid;
-  const settings = clients.findLast((client) => client.processID === pid)?.connectionParameters ?? {};
+  return clients.findLast((client) => client.processID === pid);
+}
+
+/** Sets it for the connection with this `application_name`. Returns a function that removes it. */
+export async function setQueryTimeout(database: Database, name: string, timeout: number | false): Promise<() => void> {
+  const settings = (await clientNamed(database, name))?.connectionParameters ?? {};
   Object.assign(settings, { query_timeout: timeout });
   return () => Object.assign(settings, { query_timeout: false });
 }
