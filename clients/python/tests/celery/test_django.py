@@ -1,10 +1,11 @@
 """Which Django transaction a task joins."""
 
 from contextlib import closing, suppress
+from functools import partial
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
-from celery import Celery
+from celery import Celery, current_app
 from django.db import transaction
 
 from outbox_client import NotInTransaction, install_sql
@@ -48,6 +49,39 @@ def test_another_databases_transaction_must_be_chosen(database: DjangoClient, pr
         with tasks_in(other.connection):
             note.delay()
     assert counts() == {"outbox": 1, "direct": 0}
+
+
+@pytest.mark.parametrize("is_other_outside", [False, True])
+@pytest.mark.parametrize("undone", ["neither", "both", "other"])
+def test_a_task_that_outlives_another_databases_rollback_is_reported(
+    database: DjangoClient, producer_url: str, caplog: pytest.LogCaptureFixture, is_other_outside: bool, undone: str
+) -> None:
+    with closing(DjangoClient(producer_url, False)) as other:
+        outer, inner = (other, database) if is_other_outside else (database, other)
+        with outer.transaction(), inner.transaction():
+            note.delay()
+            transaction.set_rollback(undone != "neither", using=other.alias)
+            transaction.set_rollback(undone == "both", using=database.alias)
+        assert ("another database's transaction" in caplog.text) == (undone == "other")
+
+
+def test_a_wrong_database_is_named(app: Celery, database: DjangoClient, counts: Counts, caplog: pytest.LogCaptureFixture) -> None:
+    with tasks_in(database.alias), pytest.raises(TypeError, match="but got a str"):  # type: ignore[arg-type]
+        note.delay()
+    use_django(app, using="misspelt")
+    note.delay()
+    assert counts() == {"outbox": 0, "direct": 1}
+    assert "'misspelt', which is not in DATABASES" in caplog.text
+
+
+def test_the_current_app_keeps_a_wrapper_of_its_own(app: Celery, producer_url: str, counts: Counts) -> None:
+    app.send_task = partial(app.send_task, task_id="wrapped")
+    with closing(DjangoClient(producer_url, False)) as database:
+        use_django(current_app, using=database.alias)
+        with database.transaction():
+            assert app.send_task("note").id == "wrapped"
+        assert app.send_task("note").id == "wrapped"
+    assert counts() == {"outbox": 1, "direct": 1}
 
 
 def test_a_commit_hook_sends_while_another_databases_block_is_open(database: DjangoClient, producer_url: str, counts: Counts) -> None:

@@ -12,6 +12,7 @@ from anyio import to_thread
 from celery import Celery, Task, chain, group
 from celery.app.trace import build_tracer
 from sqlalchemy import Engine, create_engine, event, select, text
+from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from outbox_client import NotInTransaction, Outbox
@@ -151,6 +152,37 @@ def test_an_engine_without_postgres_still_sends(app: Celery, counts: Counts, cap
         note.delay()
     assert counts() == {"outbox": 0, "direct": 1}
     assert "needs PostgreSQL" in caplog.text
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback", "close"])
+def test_a_task_that_outlives_another_databases_rollback_is_reported(
+    sessions: sessionmaker[Session], counts: Counts, caplog: pytest.LogCaptureFixture, end: str
+) -> None:
+    with Session(create_engine("sqlite://")) as other, sessions.begin():
+        other.execute(text("CREATE TABLE change (id int)"))
+        note.delay()
+        getattr(other, end)()
+    assert counts() == {"outbox": 1, "direct": 0}
+    assert ("another database's transaction" in caplog.text) == (end != "commit")
+
+
+@pytest.mark.usefixtures("orders", "sessions")
+def test_a_sharded_session_still_works(engine: Engine, counts: Counts) -> None:
+    def every_shard(*_: object, **__: object) -> list[str]:
+        return ["only"]
+
+    with ShardedSession(lambda *_, **__: "only", every_shard, every_shard, shards={"only": engine}) as session:
+        for end in (session.rollback, session.commit):
+            session.add(Order())
+            session.flush()
+            note.delay()
+            end()
+    assert counts() == {"outbox": 1, "direct": 0}
+
+
+def test_a_factory_of_sessions_is_no_transaction(sessions: Any) -> None:
+    with tasks_in(sessions), pytest.raises(TypeError, match="but got a sessionmaker"):
+        note.delay()
 
 
 def test_a_task_from_a_commit_hook_goes_to_sqs(sessions: sessionmaker[Session], counts: Counts) -> None:

@@ -12,7 +12,6 @@ from typing import Literal, cast
 from weakref import WeakKeyDictionary, ref
 
 from sqlalchemy import Connection, Engine
-from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Session
 
 from .._scopes import Scope, current_caller, stack_of
@@ -109,5 +108,5 @@ def connection_of(owner: Owner) -> Connection | None:
 def bind_of(owner: Owner) -> Engine | Connection | None:
     try:
         return owner if isinstance(owner, Connection) else owner.get_bind()
-    except UnboundExecutionError:  # It has a bind for each table.
+    except Exception:  # It has a bind for each table or shard, so its `get_bind` needs a model, and may fail in any way.
         return None

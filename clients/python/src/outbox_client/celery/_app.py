@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from weakref import WeakKeyDictionary
 
 from celery import Celery, signals
+from celery.local import Proxy
 
 from .._wake import log
 from ._task import CannotJoin, Join, Origin, Warnings
@@ -57,17 +58,19 @@ def choose(connection: Any) -> Generator[None]:
 
 def install(app: Celery, database: Database, *, is_strict: bool) -> None:
     """Reads no configuration, because Django's settings may not be loaded yet."""
+    if isinstance(app, Proxy):  # celery.current_app
+        app = app._get_current_object()
     if app not in _setups:
-        app.send_task = partial(_send_task, app)
+        app.send_task = partial(_send_task, app, vars(app).get("send_task"))
         # A spawned worker process gets a pickled copy of the app. Celery calls the copy's fixups.
         app.fixups = {*app.fixups, partial(_note_copy, _module_being_imported())}
     _setups[app] = _Setup(database, Warnings(is_strict))
     signals.task_prerun.connect(_before_task)
 
 
-def _send_task(app: Celery, /, *args: Any, **options: Any) -> Any:
+def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any) -> Any:
     method = type(app).send_task  # Looked up now, because tracing libraries and tests patch the class.
-    send = method.__get__(app, type(app)) if hasattr(method, "__get__") else method
+    send = earlier_wrapper or (method.__get__(app, type(app)) if hasattr(method, "__get__") else method)
     setup, choice, is_mock = _setups[app], _choice.get(), hasattr(method, "assert_called")
     if is_mock or is_sent_by_worker():
         return send(*args, **options)

@@ -2,22 +2,23 @@
 
 import sys
 import traceback
+import weakref
 from contextvars import ContextVar
 from functools import partial
 from typing import Any
-from weakref import ref
 
 from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
+from .._adapters import sync_adapter_for
 from .._adapters.base import has_failed
 from .._adapters.django import is_from_test
 from ..django._settings import configured_outbox
 from ._task import FAILED, CannotJoin, Join, Origin, Task
 
 # Django hides a thread's connections from the async code that the thread calls. That code does inherit this variable.
-_inherited: ContextVar[dict[str, ref[BaseDatabaseWrapper]]] = ContextVar("outbox_client.celery.connections")
+_inherited: ContextVar[dict[str, weakref.ref[BaseDatabaseWrapper]]] = ContextVar("outbox_client.celery.connections")
 
 
 class DjangoDatabase:
@@ -26,8 +27,13 @@ class DjangoDatabase:
         connection_created.connect(_remember)
 
     def find(self, origin: Origin) -> Join | None:
-        if connections[self._alias].in_atomic_block:
-            return self.given(connections[self._alias])
+        if self._alias not in connections:
+            raise CannotJoin(f"use_django names the database {self._alias!r}, which is not in DATABASES")
+        if (own := connections[self._alias]).in_atomic_block:
+            for other in connections.all(initialized_only=True):
+                if other is not own and _is_in_own_atomic(other):
+                    _watch_both(own, other, origin)
+            return self.given(own)
         for connection in connections.all(initialized_only=True):
             if _is_in_own_atomic(connection) and not _is_in_commit_hook():
                 raise CannotJoin(f"the open transaction is on the database {connection.alias!r}, but use_django names {self._alias!r}")
@@ -38,7 +44,7 @@ class DjangoDatabase:
         return None
 
     def given(self, connection: Any) -> Join:
-        if not connection.in_atomic_block:
+        if not sync_adapter_for(connection).has_begun():
             raise CannotJoin(f"the database {connection.alias!r} has no atomic block open")
         if connection.needs_rollback or has_failed(connection.connection):
             raise CannotJoin(FAILED)
@@ -53,8 +59,19 @@ def _write(connection: BaseDatabaseWrapper, task: Task) -> None:
     task.write(outbox, connection)
 
 
+def _watch_both(own: BaseDatabaseWrapper, other: BaseDatabaseWrapper, origin: Origin) -> None:
+    """Django has no rollback hook. But a rollback frees the commit hooks without calling them."""
+
+    def after_others_commit() -> None:
+        when_freed.detach()
+
+    when_freed = weakref.finalize(after_others_commit, origin.note_end, "other rollback")
+    other.on_commit(after_others_commit)
+    own.on_commit(lambda: origin.note_end("own commit"))
+
+
 def _remember(connection: BaseDatabaseWrapper, **_: object) -> None:
-    _inherited.set(_inherited.get({}) | {connection.alias: ref(connection)})
+    _inherited.set(_inherited.get({}) | {connection.alias: weakref.ref(connection)})
 
 
 def _is_in_own_atomic(connection: Any) -> bool:

@@ -33,6 +33,9 @@ class SqlAlchemyDatabase:
 
     def find(self, origin: Origin) -> Join | None:
         owners = [owner for it in used_by_caller() if (owner := it.owner_if_open()) is not None and not _has_autocommit(owner)]
+        for other in owners:
+            if not self._has_outbox(other) and _session_of(other) is None and latest[other].may_have_changes():
+                level_of(other).at_end[origin] = lambda outcome: None if outcome == "committed" else origin.note_end("other rollback")
         candidates = self._candidates(owners)
         if len(candidates) == 1:
             (owner,) = candidates
@@ -50,7 +53,7 @@ class SqlAlchemyDatabase:
         return None
 
     def given(self, connection: Any) -> Join:
-        owner = connection() if callable(connection) else connection  # A scoped session returns its session.
+        owner = connection() if hasattr(connection, "registry") else connection  # A scoped session returns its session.
         owner = getattr(owner, "sync_session", None) or getattr(owner, "sync_connection", owner)
         if not isinstance(owner, Owner):
             return lambda task: task.write(self._outbox, owner)
@@ -126,6 +129,8 @@ def _watch(owner: Owner, task: Task) -> None:
 
     def at_end(outcome: Outcome) -> None:
         abandoned.detach()
+        if outcome == "committed":
+            task.origin.note_end("own commit")
         if outcome != "closed" or task.is_published:
             return
         if transaction.may_have_changes():

@@ -6,7 +6,7 @@ import sys
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Literal
 
 from .. import _calls
 from .._adapters import sync_adapter_for
@@ -65,6 +65,7 @@ class Origin:
     def __init__(self, task_name: str, warnings: Warnings) -> None:
         self._task_name = task_name
         self._warnings = warnings
+        self._ends: set[str] = set()
         self.line = f"a call of {task_name!r} by a library"
         for frame, number in traceback.walk_stack(sys._getframe()):
             if frame.f_globals.get("__name__", "").partition(".")[0] not in _LIBRARIES + _WRAPPERS:
@@ -85,6 +86,12 @@ class Origin:
     def report_lost(self, reason: str) -> None:
         """Logs every time, because this is the task's only trace. It is no error: the task has shared its data's fate."""
         log.warning("%s: the task %r was not sent: %s", self.line, self._task_name, reason)
+
+    def note_end(self, end: Literal["own commit", "other rollback"]) -> None:
+        """A task joins one transaction, but its data may be in another database's. Either may end first."""
+        if self._ends and end not in self._ends:
+            log.warning("%s: the task %r was committed, but another database's transaction around it was not", self.line, self._task_name)
+        self._ends.add(end)
 
 
 @dataclass(eq=False)
