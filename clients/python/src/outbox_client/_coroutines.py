@@ -22,6 +22,11 @@ def run_now(steps: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a sync adapter suspended")
 
 
+async def resolved(result: Any) -> Any:
+    """Awaits the result of an async library's method. A sync library's is ready."""
+    return await result if inspect.isawaitable(result) else result
+
+
 async def uninterrupted(steps: Coroutine[Any, Any, T]) -> T:
     """Delays a cancellation until the steps are done, for a few seconds at most. An interrupted BEGIN would leave a transaction open."""
     task = asyncio.create_task(steps)

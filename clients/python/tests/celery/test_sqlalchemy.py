@@ -11,7 +11,7 @@ import pytest
 from anyio import to_thread
 from celery import Celery, Task, chain, group
 from celery.app.trace import build_tracer
-from sqlalchemy import Engine, create_engine, event, select, text
+from sqlalchemy import Engine, NullPool, create_engine, event, select, text
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
@@ -178,6 +178,22 @@ def test_a_sharded_session_still_works(engine: Engine, counts: Counts) -> None:
             note.delay()
             end()
     assert counts() == {"outbox": 1, "direct": 0}
+
+
+@pytest.mark.usefixtures("orders")
+def test_a_session_that_defaults_to_a_replica_is_unclear(app: Celery, engine: Engine) -> None:
+    replica = create_engine(engine.url, poolclass=NullPool, connect_args={"options": "-c default_transaction_read_only=on"})
+
+    class RoutingSession(Session):
+        def get_bind(self, *_: object, **__: object) -> Engine:
+            return engine if self._flushing else replica
+
+    use_sqlalchemy(app, engine, replica, strict=True)
+    with RoutingSession() as session:
+        session.add(Order())
+        session.flush()
+        with pytest.raises(NotInTransaction, match="read-only"):
+            note.delay()
 
 
 def test_a_factory_of_sessions_is_no_transaction(sessions: Any) -> None:

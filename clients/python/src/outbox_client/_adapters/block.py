@@ -4,85 +4,51 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Callable, Generator
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from collections.abc import Generator
+from contextlib import AsyncExitStack, contextmanager, suppress
 from functools import cache
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
-from .._calls import checked_text
 from .._errors import NotCommitted, NotInTransaction, is_aborted
-from .._scopes import SHARED, Scope, Stack, current_caller, stack_of
-from .._statements import statement
+from .._scopes import SHARED, Scope, Stack, current_caller
 from .._wake import Waker, log
-from .base import Adapter
+
+if TYPE_CHECKING:
+    from .driver import Driver
 
 ABORTED = "Postgres rolled this block back, because a statement in it failed; to go on after an error, put that statement in a nested block"
 _ENDED_INSIDE = "code in this block ended its transaction; leave the commit and the rollback to the block"
 _OUT_OF_ORDER = "a block ended while another task or thread had a nested block open, so both were rolled back"
 
 
-@dataclass
-class Transaction:
-    """What nested blocks share. The first call reads the id, because a query right after BEGIN would rule out SET TRANSACTION."""
-
-    seems_open: Callable[[], bool]
-    id: str | None = None
-
-    def has_ended_before_first_call(self) -> bool:
-        return self.id is None and not self.seems_open()
-
-
-class BlockDriver(Adapter):
-    """What a block needs from a driver."""
-
-    def __init__(self, connection: Any) -> None:
-        self.connection = connection
-        self.stack = stack_of(connection)
-
-    async def fetch(self, sql: str, values: list[Any]) -> object:
-        """Runs the statement, and returns its only value."""
-        raise NotImplementedError
-
-    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
-        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
-        raise NotImplementedError
-
-    def locked(self) -> AbstractAsyncContextManager[Any]:
-        """Keeps a block from beginning or ending between a call's check and its statement."""
-        raise NotImplementedError
-
-    async def disconnect(self) -> None:
-        self.connection.close()
-
-    async def settle(self) -> None:
-        """Waits for statements that the application has sent ahead, and raises their errors."""
-
-    async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
-        return checked_text(await self.fetch(*statement(name, arguments, "", self.style)), pattern)
-
-
 class Block(Scope):
-    def __init__(self, driver: BlockDriver) -> None:
+    def __init__(self, driver: Driver) -> None:
         super().__init__(is_exclusive=not _is_opened_by_framework())
         self.commits = False  # A savepoint doesn't.
         self.is_dry_run = False
-        self.transaction = Transaction(driver.has_begun)
+        self.seems_open = driver.has_begun
+        # The first call reads it, because a query right after BEGIN would rule out SET TRANSACTION.
+        self.transaction_id: str | None = None
         self.wakers: set[Waker] = set()
         self._driver = driver
         self._stack = driver.stack
         self._own_block = AsyncExitStack()  # It takes a sync or an async block.
         self._has_begun = False
 
+    def outermost(self) -> Block:
+        """It follows the transaction for all nested blocks."""
+        return cast(Block, self.root())
+
+    def has_ended_before_first_call(self) -> bool:
+        return self.outermost().transaction_id is None and not self.outermost().seems_open()
+
     async def begin(self, options: dict[str, Any]) -> None:
         caller = self.opener()
         assert caller
         async with self._driver.locked():
             self._stack.check(caller, has_transaction=True)
-            if outer := innermost_block(self._stack):
-                if outer.is_held_against(caller) and self._stack.inherited(caller) is not outer:
-                    raise NotInTransaction(SHARED)
-                self.transaction = outer.transaction
+            if (outer := self._stack.top) and outer.is_held_against(caller) and self._stack.inherited(caller) is not outer:
+                raise NotInTransaction(SHARED)
             await self._driver.settle()
             own_block, was_idle = self._driver.own_block(self, options), not self._driver.has_begun()
             try:
@@ -146,8 +112,8 @@ class Block(Scope):
     async def _confirm(self) -> None:
         """Postgres answers the COMMIT of an aborted transaction with a rollback, and no driver reports that."""
         await self._driver.settle()
-        arguments = {"transaction_id": self.transaction.id}
-        if self.transaction.has_ended_before_first_call() or await self._driver.query("is_intact", arguments, "true|false") != "true":
+        arguments = {"transaction_id": self.outermost().transaction_id}
+        if self.has_ended_before_first_call() or await self._driver.query("is_intact", arguments, "true|false") != "true":
             raise NotCommitted(_ENDED_INSIDE)
         self.check_complete()
 

@@ -5,17 +5,42 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, context
 from typing import Any
 
 from .._calls import Call, checked_text
-from .._coroutines import run_now, uninterrupted
+from .._coroutines import resolved, run_now, uninterrupted
 from .._errors import NotInTransaction
-from .._scopes import ENDED, current_caller
+from .._scopes import ENDED, current_caller, stack_of
 from .._statements import statement
 from .._wake import Waker
-from .base import AsyncAdapter, SyncAdapter, T
-from .block import Block, BlockDriver, innermost_block, wake_after
+from .base import Adapter, AsyncAdapter, SyncAdapter, T
+from .block import Block, innermost_block, wake_after
 
 
-class Driver(BlockDriver):
+class Driver(Adapter):
     how_to_begin = "put both the change and this call in one outbox.transaction(connection)"
+
+    def __init__(self, connection: Any) -> None:
+        self.connection = connection
+        self.stack = stack_of(connection)
+
+    async def fetch(self, sql: str, values: list[Any]) -> object:
+        """Runs the statement, and returns its only value."""
+        raise NotImplementedError
+
+    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
+        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
+        raise NotImplementedError
+
+    def locked(self) -> AbstractAsyncContextManager[Any]:
+        """Keeps a block from beginning or ending between a call's check and its statement."""
+        raise NotImplementedError
+
+    async def disconnect(self) -> None:
+        await resolved(self.connection.close())
+
+    async def settle(self) -> None:
+        """Waits for statements that the application has sent ahead, and raises their errors."""
+
+    async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
+        return checked_text(await self.fetch(*statement(name, arguments, "", self.style)), pattern)
 
     def may_commit_alone(self) -> bool:
         """Whether a statement can queue behind another caller's ROLLBACK, and then commit by itself."""
@@ -40,9 +65,9 @@ class Driver(BlockDriver):
         """Lets Postgres confirm the transaction in the call's own statement."""
         expected = None
         if block:
-            if block.transaction.has_ended_before_first_call():
+            if block.has_ended_before_first_call():
                 raise NotInTransaction(ENDED)
-            expected = block.transaction.id
+            expected = block.outermost().transaction_id
         elif self.may_commit_alone():
             expected = await self.query("transaction_id", {}, r"\d+")
         arguments = arguments | {"transaction_id": expected}
@@ -52,7 +77,7 @@ class Driver(BlockDriver):
             raise NotInTransaction(ENDED)
         transaction_id, _, text = checked_text(value, r"\d+:.*").partition(":")
         if block:
-            block.transaction.id = transaction_id
+            block.outermost().transaction_id = transaction_id
         return call.result(text)
 
 

@@ -9,6 +9,7 @@ from psycopg import AsyncConnection, AsyncRawCursor, Connection, RawCursor
 from psycopg.pq import TransactionStatus
 from psycopg.rows import scalar_row
 
+from .._coroutines import resolved
 from .._errors import NotCommitted
 from .block import ABORTED, Block
 from .driver import AsyncDriver, Driver, SyncDriver
@@ -28,15 +29,16 @@ class _Shared(Driver):
     def is_in_transaction(self) -> bool:
         return self.has_begun() or not self.connection.autocommit
 
+    async def fetch(self, sql: str, values: list[Any]) -> object:
+        cursor = self.connection.cursor(row_factory=scalar_row)
+        await resolved(cursor.execute(sql, values))
+        return await resolved(cursor.fetchone())
+
     def _is_in_pipeline(self) -> bool:
         return not self.connection.closed and bool(self.connection.pgconn.pipeline_status)
 
 
 class Psycopg(_Shared, SyncDriver):
-    async def fetch(self, sql: str, values: list[Any]) -> object:
-        with self.connection.cursor(row_factory=scalar_row) as cursor:
-            return cursor.execute(sql, values).fetchone()
-
     async def settle(self) -> None:
         if self._is_in_pipeline():
             with self.connection.pipeline():  # A nested pipeline syncs.
@@ -51,11 +53,6 @@ class Psycopg(_Shared, SyncDriver):
 
 
 class AsyncPsycopg(_Shared, AsyncDriver):
-    async def fetch(self, sql: str, values: list[Any]) -> object:
-        async with self.connection.cursor(row_factory=scalar_row) as cursor:
-            await cursor.execute(sql, values)
-            return await cursor.fetchone()
-
     async def settle(self) -> None:
         if self._is_in_pipeline():
             async with self.connection.pipeline():  # A nested pipeline syncs.
@@ -86,9 +83,6 @@ class AsyncPsycopg(_Shared, AsyncDriver):
         await self.settle()
         if cursor.statusmessage != "COMMIT":
             raise NotCommitted(ABORTED)
-
-    async def disconnect(self) -> None:
-        await self.connection.close()
 
 
 ADAPTERS = {Connection: Psycopg, AsyncConnection: AsyncPsycopg}

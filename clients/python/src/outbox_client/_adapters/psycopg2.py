@@ -32,7 +32,7 @@ class Psycopg2(SyncDriver):
         block.commits = self.stack.top is None
         if not block.commits:
             return self._savepoint()
-        block.transaction.seems_open = self._watch_transaction()
+        block.seems_open = self._watch_transaction()
         return self.connection
 
     def _watch_transaction(self) -> Callable[[], bool]:

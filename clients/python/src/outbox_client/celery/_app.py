@@ -5,7 +5,7 @@ import traceback
 from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from importlib import import_module
 from typing import Any, Protocol
@@ -15,7 +15,7 @@ from celery import Celery, signals
 from celery.local import Proxy
 
 from .._wake import log
-from ._task import CannotJoin, Join, Origin, Warnings
+from ._task import CannotJoin, Join, Origin
 from ._worker import is_sent_by_worker
 
 
@@ -30,7 +30,8 @@ class Database(Protocol):
 @dataclass
 class _Setup:
     database: Database
-    warnings: Warnings
+    is_strict: bool
+    warned_lines: set[str] = field(default_factory=set)
     has_warned_of_eager_mode: bool = False
 
 
@@ -64,7 +65,7 @@ def install(app: Celery, database: Database, *, is_strict: bool) -> None:
         app.send_task = partial(_send_task, app, vars(app).get("send_task"))
         # A spawned worker process gets a pickled copy of the app. Celery calls the copy's fixups.
         app.fixups = {*app.fixups, partial(_note_copy, _module_being_imported())}
-    _setups[app] = _Setup(database, Warnings(is_strict))
+    _setups[app] = _Setup(database, is_strict)
     signals.task_prerun.connect(_before_task)
 
 
@@ -74,7 +75,7 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
     setup, choice, is_mock = _setups[app], _choice.get(), hasattr(method, "assert_called")
     if is_mock or is_sent_by_worker():
         return send(*args, **options)
-    origin = Origin(args[0] if args else options.get("name", ""), setup.warnings)
+    origin = Origin(args[0] if args else options.get("name", ""), setup.warned_lines, is_strict=setup.is_strict)
     try:
         if choice and choice.is_open:
             join = None if choice.connection is None else setup.database.given(choice.connection)
@@ -137,6 +138,6 @@ def _set_up_copy(copy: Celery, module: str) -> None:
     if copy in _setups:  # The module has set up the current app, which is this copy.
         return
     if len(originals) == 1:
-        install(copy, originals[0].database, is_strict=originals[0].warnings.is_strict)
+        install(copy, originals[0].database, is_strict=originals[0].is_strict)
     else:
         log.warning("tasks skip the outbox in this spawned process: importing %s must set it up, for one app of this name", module)

@@ -31,25 +31,20 @@ def outbox_producer(app: Celery, given: Producer | None, origin: Origin, join: J
     given = None  # It may be back in its pool when a waiting task needs one.
 
 
-class _RecordingClient:
-    def __init__(self) -> None:
-        self.requests: list[dict[str, Any]] = []
-
-    def send_message(self, **request: Any) -> None:
-        self.requests.append(request)
-
-
 class _Channel(SQS.Channel):
-    """Never calls AWS. In its requests, the queue's name stands in for the URL."""
+    """Stands in for its own SQS client, and never calls AWS. In its requests, the queue's name stands in for the URL."""
 
     supports_fanout = False
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        self.recorded = _RecordingClient()
+        self.requests: list[dict[str, Any]] = []
         super().__init__(*args, **kwargs)
 
-    def sqs(self, queue: str | None = None) -> _RecordingClient:
-        return self.recorded
+    def sqs(self, queue: str | None = None) -> "_Channel":
+        return self
+
+    def send_message(self, **request: Any) -> None:
+        self.requests.append(request)
 
     def _new_queue(self, queue: str, **_: object) -> str:
         name: str = self.canonical_queue_name(queue)
@@ -86,7 +81,7 @@ class _Producer(Producer):
         task = Task(self._origin, [], partial(self._publish_to_broker, body, options))
         try:
             super().publish(body, **options | {"retry": False})
-            task.messages = [_message(fields, request, options) for request in self.channel.recorded.requests]
+            task.messages = [_message(fields, request, options) for request in self.channel.requests]
             if not task.messages:
                 raise CannotJoin("its route leads to no queue, as for a broadcast")
             self._join(task)

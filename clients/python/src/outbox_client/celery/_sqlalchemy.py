@@ -112,6 +112,9 @@ class SqlAlchemyDatabase:
             if isinstance(owner, Session) and task.messages[0].message_group is not None:
                 flush(owner)
             connection = owner.connection() if isinstance(owner, Session) else owner
+            outlook = outlook or ask_postgres(self._outbox, connection)
+            if not outlook.is_writable and not _has_autocommit(owner) and owner in latest and latest[owner].has_changes():
+                raise CannotJoin("the session has changes, but its default connection is read-only")
             task.write(self._outbox, connection, outlook)
         except InvalidRequestError:  # SQLAlchemy refuses any statement now.
             raise CannotJoin(FAILED) from None

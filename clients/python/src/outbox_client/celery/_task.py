@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import traceback
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from .. import _calls
@@ -53,18 +53,13 @@ def ask_postgres(outbox: Outbox, connection: Any) -> Outlook:
     return Outlook(has_written == "true", state != "read_only", _OBSTACLES.get(state))
 
 
-@dataclass(frozen=True)
-class Warnings:
-    is_strict: bool
-    given: set[str] = field(default_factory=set)
-
-
 class Origin:
     """The application's line that sends a task."""
 
-    def __init__(self, task_name: str, warnings: Warnings) -> None:
+    def __init__(self, task_name: str, warned_lines: set[str], *, is_strict: bool) -> None:
         self._task_name = task_name
-        self._warnings = warnings
+        self._warned_lines = warned_lines
+        self._is_strict = is_strict
         self._ends: set[str] = set()
         self.line = f"a call of {task_name!r} by a library"
         for frame, number in traceback.walk_stack(sys._getframe()):
@@ -77,10 +72,10 @@ class Origin:
             f"{self.line}: the task {self._task_name!r} skips the outbox, so it does not commit or roll back with its data: {reason}. "
             "To choose yourself, use tasks_in(...) or send_directly() of outbox_client.celery"
         )
-        if self._warnings.is_strict:
+        if self._is_strict:
             raise NotInTransaction(text) from None
-        if self.line not in self._warnings.given:
-            self._warnings.given.add(self.line)
+        if self.line not in self._warned_lines:
+            self._warned_lines.add(self.line)
             log.warning("%s", text)
 
     def report_lost(self, reason: str) -> None:
@@ -90,7 +85,7 @@ class Origin:
     def note_end(self, end: Literal["own commit", "other rollback"]) -> None:
         """A task joins one transaction, but its data may be in another database's. Either may end first."""
         if self._ends and end not in self._ends:
-            log.warning("%s: the task %r was committed, but another database's transaction around it was not", self.line, self._task_name)
+            log.warning("%s: the task %r was sent, but another database's transaction was rolled back", self.line, self._task_name)
         self._ends.add(end)
 
 

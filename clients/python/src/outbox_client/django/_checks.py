@@ -26,10 +26,7 @@ def check_settings(**_: Any) -> list[CheckMessage]:
     found: list[CheckMessage] = []
     if not any(connection.vendor == "postgresql" for connection in connections.all()):
         found.append(Warning("DATABASES has no PostgreSQL database, so the outbox can't be used.", id=f"{_APP}.W005"))
-    try:
-        _require_valid_schema()
-    except ValueError as error:
-        found.append(Error(f"OUTBOX_SCHEMA is invalid: {error}.", id=f"{_APP}.E002"))
+    found += _invalid_schema()
     source = _settings.source_setting()
     if source and not callable(source) and source_name(source) is None:
         found.append(Warning(f"OUTBOX_SOURCE is invalid, so no wakes are sent: {NAME_RULE}.", id=f"{_APP}.W004"))
@@ -41,10 +38,14 @@ def check_settings(**_: Any) -> list[CheckMessage]:
     return found + _misspelt_settings()
 
 
-def _require_valid_schema() -> None:
+def _invalid_schema() -> list[Error]:
     """A function is not called here, because it may need a current tenant."""
-    if not callable(schema := _settings.schema_setting()):
-        schema_name(schema)
+    try:
+        if not callable(schema := _settings.schema_setting()):
+            schema_name(schema)
+    except ValueError as error:
+        return [Error(f"OUTBOX_SCHEMA is invalid: {error}.", id=f"{_APP}.E002")]
+    return []
 
 
 def _misspelt_settings() -> list[Warning]:
@@ -59,9 +60,7 @@ def _misspelt_settings() -> list[Warning]:
 
 def check_database(*, databases: Sequence[str] | None = None, **_: Any) -> list[CheckMessage]:
     """These are only warnings, because `migrate` runs them first and would stop at an error."""
-    try:
-        _require_valid_schema()
-    except ValueError:
+    if _invalid_schema():
         return []  # check_settings reports it.
     chosen = [connections[alias] for alias in databases or () if router.allow_migrate(alias, _APP)]
     found: list[CheckMessage] = []

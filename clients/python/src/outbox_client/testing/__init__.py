@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 from .._adapters import sync_adapter_for, watch_for_stray_messages
 from .._connections import SyncConnection
+from .._coroutines import run_now
 from .._schema import schema_name
-from ._matching import Contents, EnqueuedMessage, Fields, Search, delete_all, may_read_all, read_all
+from ._matching import EnqueuedMessage, Fields, Search, delete_all
 from ._record import sqs_record
 
 if TYPE_CHECKING:
@@ -31,7 +32,7 @@ def enqueued(
     **fields: Unpack[Fields],
 ) -> list[EnqueuedMessage]:
     """Returns the matching messages in order, sent or not. A dict as `payload` or `headers` needs only the keys that matter."""
-    return Search(_contents(connection, schema), destination, message_type, fields).matches
+    return run_now(Search(destination, message_type, fields).run(sync_adapter_for(connection), schema)).matches
 
 
 def assert_enqueued(
@@ -43,7 +44,7 @@ def assert_enqueued(
     **fields: Unpack[Fields],
 ) -> EnqueuedMessage:
     """Fails unless exactly one message matches, and returns it."""
-    return Search(_contents(connection, schema), destination, message_type, fields).assert_one()
+    return run_now(Search(destination, message_type, fields).run(sync_adapter_for(connection), schema)).assert_one()
 
 
 def assert_not_enqueued(
@@ -55,16 +56,9 @@ def assert_not_enqueued(
     **fields: Unpack[Fields],
 ) -> None:
     """Fails if a message matches."""
-    Search(_contents(connection, schema), destination, message_type, fields).assert_none()
+    run_now(Search(destination, message_type, fields).run(sync_adapter_for(connection), schema)).assert_none()
 
 
 def clear(connection: SyncConnection, *, schema: str | None = None) -> None:
     """Deletes all messages and inbox rows, such as those that earlier tests committed. Only the outbox's owner may."""
     sync_adapter_for(connection).run(delete_all(), schema_name(schema))
-
-
-def _contents(connection: SyncConnection, schema: str | None) -> Contents:
-    adapter, name = sync_adapter_for(connection), schema_name(schema)
-    had_begun = adapter.has_begun()
-    is_allowed = adapter.run(may_read_all(), name)
-    return Contents(adapter.run(read_all(is_allowed=is_allowed, had_begun=had_begun), name), *adapter.stray_messages(name))

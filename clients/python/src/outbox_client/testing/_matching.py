@@ -2,7 +2,6 @@
 
 import json
 from base64 import b64decode
-from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
@@ -10,9 +9,12 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from .._adapters.base import AsyncAdapter, SyncAdapter
 from .._calls import Call
+from .._coroutines import resolved
 from .._errors import NotInTransaction
 from .._message import Options
+from .._schema import schema_name
 from ._expected import check_for
 from ._task import arguments_in
 
@@ -59,27 +61,20 @@ class Fields(Options, total=False):
     kwargs: object
 
 
-def may_read_all() -> Call[bool]:
-    return Call("may_read", {}, lambda text: text == "true", "true|false", needs_transaction=False)
-
-
-def read_all(*, is_allowed: bool, had_begun: bool) -> Call[list[EnqueuedMessage]]:
-    if is_allowed:
-        return Call("enqueued", {}, _read_rows, needs_transaction=False)
+async def _read_all(adapter: SyncAdapter | AsyncAdapter, schema: str) -> list[EnqueuedMessage]:
+    had_begun = adapter.has_begun()
+    may_read_all = await resolved(adapter.run(Call("may_read", {}, str, "true|false", needs_transaction=False), schema)) == "true"
     # A producer's login sees only the messages of its open transaction. Without one, the outbox would always look empty.
-    if not had_begun:
+    if not may_read_all and not had_begun:
         raise NotInTransaction(
             "this login sees only the messages of its open transaction; check before the commit, or use the owner's login"
         )
-    return Call("enqueued_in_transaction", {}, _read_rows)
+    call = Call("enqueued" if may_read_all else "enqueued_in_transaction", {}, json.loads, needs_transaction=not may_read_all)
+    return [_read(row) for row in await resolved(adapter.run(call, schema))]
 
 
 def delete_all() -> Call[int]:
     return Call("clear", {}, int, needs_transaction=False, role="the_owner_of_the_outbox")
-
-
-def _read_rows(text: str) -> list[EnqueuedMessage]:
-    return [_read(row) for row in json.loads(text)]
 
 
 def _read(row: dict[str, Any]) -> EnqueuedMessage:
@@ -97,30 +92,26 @@ def _read(row: dict[str, Any]) -> EnqueuedMessage:
     return EnqueuedMessage(**row)
 
 
-@dataclass
-class Contents:
-    """The messages that a test can see. The strays among them were enqueued outside their data's transaction."""
-
-    messages: list[EnqueuedMessage]
-    stray_ids: Collection[int]
-    why_stray: str
-
-
 class Search:
     """Compares the messages with what a test asks for."""
 
-    def __init__(self, contents: Contents, destination: str | None, message_type: str | None, fields: Fields) -> None:
+    def __init__(self, destination: str | None, message_type: str | None, fields: Fields) -> None:
         # A misspelt field would match nothing, and so satisfy assert_not_enqueued.
         if unknown := set(fields) - Fields.__optional_keys__:
             raise TypeError(f"a message has no field {', '.join(sorted(unknown))}")
         named = {"destination": destination, "message_type": message_type}
         self._wanted = {name: value for name, value in named.items() if value is not None} | dict(fields)
-        self._messages = contents.messages
-        checks = [check_for(name, value) for name, value in self._wanted.items()]
-        self.matches = [it for it in self._messages if all(check(it) for check in checks)]
+        self._checks = [check_for(name, value) for name, value in self._wanted.items()]
+
+    async def run(self, adapter: SyncAdapter | AsyncAdapter, schema: str | None) -> "Search":
+        """Fails if a match was enqueued outside its data's transaction."""
+        self._messages = await _read_all(adapter, schema_name(schema))
+        self.matches = [it for it in self._messages if all(check(it) for check in self._checks)]
+        stray_ids, why_stray = adapter.stray_messages(schema_name(schema))
         for it in self.matches:
-            if it.id in contents.stray_ids:
-                raise AssertionError(f"{it.destination} {it.message_type} was enqueued, but {contents.why_stray}.")
+            if it.id in stray_ids:
+                raise AssertionError(f"{it.destination} {it.message_type} was enqueued, but {why_stray}.")
+        return self
 
     def assert_one(self) -> EnqueuedMessage:
         if len(self.matches) != 1:
