@@ -26,7 +26,7 @@ async fn the_first_failure_of_a_missing_target_shows_everywhere_and_leads_to_rep
     for (target, group, error) in [
         (format!("{}x", queue.url()), None, "NonExistentQueue"),
         (format!("{}x", topic.arn()), Some("customer-7"), "NotFound"),
-        (Bus::missing().arn().to_owned(), None, "ResourceNotFound"),
+        (Bus::missing().arn().clone(), None, "ResourceNotFound"),
     ] {
         let db = Database::fresh().await;
         let message_group = group.map(str::to_owned);
