@@ -119,7 +119,8 @@ test("pg: a single Client commits again after a BEGIN that timed out", async (t)
 });
 
 test("TypeORM: a first BEGIN that times out is undone, even if the outbox was created before initialize", async (t) => {
-  const source = new DataSource({ type: "postgres", url: database.applicationUrl, applicationName: "early", poolSize: 1 });
+  const extra = { idleTimeoutMillis: 0 }; // Otherwise the pool would close the connection after ten seconds, and hide the fault.
+  const source = new DataSource({ type: "postgres", url: database.applicationUrl, applicationName: "early", extra });
   const outbox = forTypeorm(source);
   await source.initialize();
   t.after(() => source.destroy());
