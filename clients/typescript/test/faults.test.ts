@@ -25,8 +25,10 @@ const column = async (sql: string, ...values: string[]) => (await database.owner
 async function stillOpen(applicationName: string) {
   const open = () =>
     column("SELECT query AS text FROM pg_stat_activity WHERE state <> 'idle' AND application_name LIKE $1", applicationName);
-  for (const end = Date.now() + 20_000; (await open()).length > 0 && Date.now() < end; ) await sleep(5);
-  return open();
+  for (const end = Date.now() + 20_000; ; await sleep(5)) {
+    const queries = await open();
+    if (queries.length === 0 || Date.now() > end) return queries;
+  }
 }
 
 /** Holds back the server's answers to this connection, until the transaction has run into `query_timeout`. */
@@ -95,7 +97,7 @@ for (const name of ["pg", "Prisma", "Drizzle on pg", "Kysely", "knex", "TypeORM"
   });
 }
 
-for (const name of ["pg", "Prisma", "TypeORM"]) {
+for (const name of ["pg", "Prisma", "Kysely", "knex", "TypeORM"]) {
   test(`${name}: a BEGIN that times out leaves no transaction open`, async (t) => {
     const library = await (libraries[name] ?? assert.fail())(`${database.applicationUrl}?application_name=begin-${name}`, false, 1);
     t.after(() => library.close());

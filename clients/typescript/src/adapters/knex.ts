@@ -1,15 +1,15 @@
 import type { Knex } from "knex";
+import { isClientTimeout } from "../database-errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import { innermost } from "../transaction/lookup.js";
-import type { Library } from "../transaction/traits.js";
+import type { Library, Work } from "../transaction/traits.js";
 import { splitAtParameters } from "./shared.js";
 
 /** The outbox for knex. A transaction's options are those of `knex.transaction`. */
 export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.Transaction, Knex.TransactionConfig> {
   const adapter: Library<Knex.Transaction, Knex.TransactionConfig> = {
     db: knex,
-    // By default knex resolves after `trx.rollback()`, which would look like a commit.
-    transaction: (work, config) => knex.transaction(work, { ...config, doNotRejectOnRollback: false }),
+    transaction: (work, config) => transaction(knex, work, config),
     inTransaction: (trx) => trx.isTransaction === true && !trx.isCompleted(),
     async query(trx, sql, values) {
       const parts = splitAtParameters(sql).map((part) => part.replaceAll("?", "\\?"));
@@ -32,4 +32,18 @@ export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.T
     },
   };
   return new Outbox(adapter, options);
+}
+
+async function transaction<T>(knex: Knex, work: Work<Knex.Transaction, T>, config?: Knex.TransactionConfig): Promise<T> {
+  const pooled = config?.connection || knex.isTransaction ? undefined : await knex.client.acquireConnection();
+  try {
+    // By default knex resolves after `trx.rollback()`, which would look like a commit.
+    return await knex.transaction(work, { ...config, connection: pooled ?? config?.connection, doNotRejectOnRollback: false });
+  } catch (error) {
+    // After a BEGIN that timed out, knex would return the connection to its pool with the transaction open.
+    if (isClientTimeout(error)) await pooled?.end();
+    throw error;
+  } finally {
+    if (pooled) knex.client.releaseConnection(pooled);
+  }
 }
