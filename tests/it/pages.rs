@@ -53,6 +53,7 @@ const FOREIGN: &[&str] = &[
     "DatabaseConnectionsCurrentlySessionPinned",
     "DeleteStack",
     "JavaType",
+    "ListLayerVersions",
     "MessageStructure",
     "NewStateReason",
     "NumberOfNotificationsFailed",

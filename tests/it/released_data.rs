@@ -58,11 +58,14 @@ async fn opens_whole(version: usize, source: Option<&'static str>) {
     assert_eq!(copies, (1..=4).map(original).collect::<Value>());
     db.run("UPDATE outbox.message SET dispatched_at = now() WHERE replay_id IS NOT NULL").await;
 
-    let places = if version < THIRD_RELEASE {
-        format!("--archive {root}/archive --bodies {root}/bodies")
-    } else {
-        String::new()
-    };
+    let places = format!("--archive {root}/archive --bodies {root}/bodies");
+    if version >= THIRD_RELEASE {
+        // It finds the recorded places by itself. No relay or purge has confirmed them, so it asks.
+        let said = released.outbox_exits("erase --group ada --dry-run", 1).await;
+        for place in ["archive", "bodies"] {
+            assert!(said.contains(&format!("add --{place} {root}/{place}")), "{said}");
+        }
+    }
     // Each customer has three bodies and a line in the archive.
     for (erased, expected) in [("ada", [(false, 0), (true, 4)]), ("bob", [(false, 0); 2])] {
         released.outbox(&format!("erase --group {erased} --yes --reason request {places}")).await;
@@ -157,6 +160,10 @@ impl Released {
     }
 
     async fn outbox(&self, args: &str) {
+        self.outbox_exits(args, 0).await;
+    }
+
+    async fn outbox_exits(&self, args: &str, code: i32) -> String {
         let mut command = command(&self.db.url(), &args.split_whitespace().collect::<Vec<_>>());
         command.env("AWS_ENDPOINT_URL", Queue::endpoint_url());
         if let Some(name) = self.source {
@@ -164,6 +171,7 @@ impl Released {
             command.env("OUTBOX_SOURCES", sources.to_string()).env("OUTBOX_SOURCE", name);
         }
         let ended = Process::start(command).ended().await;
-        assert_eq!(ended.code, Some(0), "{args}: {}", ended.output);
+        assert_eq!(ended.code, Some(code), "{args}: {}", ended.output);
+        ended.stdout
     }
 }

@@ -116,7 +116,9 @@ async fn refusal(db: &Database, values: &[Option<String>; 9]) -> Option<String> 
     let error =
         db.client.execute(enqueue, &values.each_ref().map(|value| value as _)).await.err()?;
     assert_eq!(error.code(), Some(&SqlState::INVALID_PARAMETER_VALUE), "{values:?}");
-    Some(error.as_db_error().unwrap().to_string())
+    // The advice that follows the size limit names S3 since version 21.
+    let text = error.as_db_error().unwrap().to_string();
+    text.split_inclusive("max_bytes has it").next().map(str::to_owned)
 }
 
 async fn assert_breaks(db: &Database, sql: &str, rule: &str) {
