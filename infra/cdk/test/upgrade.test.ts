@@ -25,8 +25,9 @@ for (const release of releases()) {
     for (const [name, props] of Object.entries(CASES)) {
       const given = Object.entries(parameters(props as never)).filter(([parameter]) => released.Parameters?.[parameter]);
       // The first release had no stack without a VPC.
-      const kept = { ...defaults(released), SubnetIds: 'subnet-1', ...Object.fromEntries(given) };
-      for (const MigrateInDeploy of ['false', 'true']) {
+      const kept: Record<string, string> = { ...defaults(released), SubnetIds: 'subnet-1', ...Object.fromEntries(given) };
+      // An upgrade keeps the option, or turns it on.
+      for (const MigrateInDeploy of [kept.MigrateInDeploy ?? 'false', 'true']) {
         const after = identities(today, { ...kept, MigrateInDeploy });
         for (const [id, before] of Object.entries(identities(released, kept))) {
           if (!REPLACED.includes(id)) assert.deepEqual(after[id], before, `${id} of "${name}"`);
