@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import AsyncExitStack, contextmanager, suppress
 from functools import cache
 from typing import TYPE_CHECKING, Any, cast
@@ -26,7 +26,7 @@ class Block(Scope):
         super().__init__(is_exclusive=not _is_opened_by_framework())
         self.commits = False  # A savepoint doesn't.
         self.is_dry_run = False
-        self.seems_open = driver.has_begun
+        self.seems_open: Callable[[], bool] = driver.has_begun
         # The first call reads it, because a query right after BEGIN would rule out SET TRANSACTION.
         self.transaction_id: str | None = None
         self.wakers: set[Waker] = set()
