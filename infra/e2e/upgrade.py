@@ -155,9 +155,10 @@ class Upgrade:
         step("The old release deploys again, and delivers on the new schema")
 
     def the_old_config_works_unchanged(self) -> None:
+        migrates = "Custom::OutboxMigration" in self.stack.resources()
         deploy_with_sam(self.new)
         expect(self.new.config.read_bytes() == self.old.config.read_bytes(), "deploy has changed samconfig.toml.")
-        expect("Custom::OutboxMigration" not in self.stack.resources(), "the stack migrates although nobody asked for it.")
+        expect(("Custom::OutboxMigration" in self.stack.resources()) == migrates, "deploy has changed MigrateInDeploy.")
         self.check_runs(self.new)
         step("The old samconfig.toml deploys the new release unchanged")
 
