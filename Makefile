@@ -181,11 +181,11 @@ audit: ## The same, and known vulnerabilities (asks the advisory database)
 	@infra/check/cargo-deny check
 
 .PHONY: fuzz
-fuzz: ## The fuzz targets by libFuzzer, SECONDS=60 for each (ONLY=sqs: those with that in their names; docs/reference/testing.md)
+fuzz: ## The fuzz targets by libFuzzer, SECONDS=60 for each (ONLY=sqs: those with that in their names; contributing/testing.md)
 	@infra/check/fuzz "$(or $(SECONDS),60)" "$(ONLY)"
 
 .PHONY: mutants
-mutants: ## Mutation tests of the decisions and the engine: over an hour (docs/reference/testing.md)
+mutants: ## Mutation tests of the decisions and the engine: over an hour (contributing/testing.md)
 	@infra/check/mutants
 
 # The build of make test, so that nothing compiles twice; a long campaign is worth a release build of its own.
@@ -265,5 +265,5 @@ e2e-upgrade: ## Upgrade a running stack of the last release on the emulator, aft
 	@infra/e2e/run upgrade
 
 .PHONY: deploy
-deploy: ## Build the functions and deploy them (ARGS= goes to infra/deploy; see docs/deploy.md)
+deploy: ## Build the functions and deploy them (ARGS= goes to infra/deploy; see docs/guides/deploy.md)
 	@infra/deploy $(ARGS)

@@ -175,7 +175,7 @@ def readme_latency(page: str) -> str:
     return (
         "**Latency** from commit to queue depends on what starts the relay. By default, a timer runs it every minute. On an emulator, we\n"
         f"[measured](docs/concepts/performance.md) a median of {woken}"
-        " if your application [wakes](docs/wake-ups.md) a warm function,\n"
+        " if your application [wakes](docs/guides/wake-ups.md) a warm function,\n"
         f"and {lingering} if the relay *lingers* (keeps polling between timer runs) and gets about a message a second.\n"
         "An idle relay polls only every 200 ms. AWS adds its own polling and start-up time."
     )

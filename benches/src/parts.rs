@@ -43,7 +43,7 @@ pub(crate) struct Options {
     /// The folder for each part's results and summary.json.
     #[arg(long, default_value = "target/bench")]
     to: PathBuf,
-    /// Write the tables into this page, and the plots beside it.
+    /// Write the tables into this page, and the plots into `../pictures` from there.
     #[arg(long)]
     page: Option<PathBuf>,
     /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be built.

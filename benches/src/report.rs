@@ -93,10 +93,11 @@ fn replace_section(page: &str, command: &str, text: &str) -> anyhow::Result<Stri
     Ok(format!("{before}{begin}\n\n{text}\n{end}{after}"))
 }
 
-/// Returns the name of the picture, if the part has one.
+/// Returns the picture's path from the page, if the part has one.
 fn write_plot(page: &Path, part: Part, results: &Results) -> anyhow::Result<Option<String>> {
     let Some(svg) = &results.plot else { return Ok(None) };
-    let name = format!("{}-{}.svg", page.file_stem().unwrap_or_default().display(), part.name());
+    let stem = page.file_stem().unwrap_or_default().display();
+    let name = format!("../pictures/{stem}-{}.svg", part.name());
     std::fs::write(page.with_file_name(&name), svg)?;
     Ok(Some(name))
 }

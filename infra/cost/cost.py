@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Dollars of the relay, from prices.json and a few figures of its own.
-It writes the tables of docs/concepts/cost.md and docs/concepts/scheduling.md.
+It writes the tables of docs/concepts/cost.md and docs/many-outboxes/scheduling.md.
 It also writes the README's prices, and the figures that the deploy command shows.
 
     infra/cost/cost.py            write them
@@ -16,7 +16,7 @@ import sys
 HERE = pathlib.Path(__file__).parent
 PAGE = HERE.parent.parent / "docs/concepts/cost.md"
 METRICS = HERE.parent.parent / "docs/reference/metrics.md"
-SOURCES_PAGE = HERE.parent.parent / "docs/concepts/scheduling.md"
+SOURCES_PAGE = HERE.parent.parent / "docs/many-outboxes/scheduling.md"
 README = HERE.parent.parent / "README.md"
 TEMPLATE = HERE.parent / "template.yaml"
 DEPLOY_PRICES = HERE.parent / "outbox_deploy" / "prices.json"
@@ -81,7 +81,7 @@ WAIT_OF_A_MESSAGE = 0.02 / 80
 LOG_BYTES_OF_A_TURN = 400
 # Of shared/outbox-function and shared/outbox-sources.
 SOURCES_OF_A_SLICE, SECONDS_OF_A_SLICE, IDLE_VISITS_AT_ONCE, TURNS_AT_ONCE, WAKES_OF_A_RUN = 1_000, 20, 4, 8, 10
-# The example of docs/concepts/scheduling.md.
+# The example of docs/many-outboxes/scheduling.md.
 N_SOURCES, N_SERVERS, RATE_OF_A_SOURCE, EXAMPLE_GB = 10_000, 50, 10, 1
 
 
@@ -304,7 +304,7 @@ def tables():
             f"A million wakes cost {dollars(million_wakes())}, logs included."
             f" Lingering is cheaper above {break_even_rate():.1f} wakes a second.\n",
             table(["idle month", "stack", "without the dashboard", f"Aurora Serverless, {AURORA_ACU} ACU"], idle),
-            "This is an idle month of one stack with `WakeUp` and many [sources](scheduling.md#10000-sources):\n",
+            "This is an idle month of one stack with `WakeUp` and many [sources](../many-outboxes/scheduling.md#10000-sources):\n",
             table(["sources", "timer every minute", "hourly timer"], sources),
         ]
     )

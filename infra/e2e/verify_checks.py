@@ -14,7 +14,7 @@ from steps import expect, step
 from via_checks import policy, role_with
 from wake_stack import Build, WakeStack, deployed
 
-MANUAL = Path(__file__).parents[2] / "docs/verify.md"
+MANUAL = Path(__file__).parents[2] / "docs/deploying/verify.md"
 Planted = Generator[None, None, None]
 
 

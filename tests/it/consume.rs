@@ -162,7 +162,7 @@ async fn equal_ids_of_two_sources_are_no_copies_and_plain_sql_derives_the_same_i
     let again = inbox.consume(event(&records), in_a_minute(), handler).await;
     assert_eq!(again.counts, counts(0, cases.len(), 0, 0));
 
-    let (_, from_statement) = include_str!("../../docs/consumers.md")
+    let (_, from_statement) = include_str!("../../docs/many-outboxes/applications.md")
         .split_once("    SELECT outbox.receive($1,")
         .unwrap();
     let sql = format!("SELECT outbox.receive($1,{}", from_statement.split_once(';').unwrap().0);

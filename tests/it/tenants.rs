@@ -1,4 +1,4 @@
-//! Tenants that come and go: as `docs/tenants.md` describes it, and at random.
+//! Tenants that come and go: as `docs/many-outboxes/tenants.md` describes it, and at random.
 
 mod lives;
 mod page;

@@ -12,19 +12,21 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import yaml
-from manual import CONFIG, HERE, PICTURES, ROOT, WORK, forwarding_pages, page_named, pages, staged_path
+from forwarding import MOVED
+from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, forwarding_pages, page_named, pages, staged_path
 from render import code_block, render
 
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
-FOR_CONTRIBUTORS = {"ARCHITECTURE.md", "CONTRIBUTING.md", "testing.md"}  # They mention every feature, and would crowd the search.
+# These mention every feature, and would crowd the search.
+FOR_CONTRIBUTORS = {"ARCHITECTURE.md", "CONTRIBUTING.md", "contributing"}
 
 
 class Stage:
     """Writes the generator's input, and follows the links as it goes."""
 
     def __init__(self) -> None:
-        self.reached = pages()
+        self.reached = pages() + [DOCS / name for name in MOVED]  # A redirect would lose their moved sections.
         self.known = repository_paths()
         self.problems: list[str] = []
 
@@ -45,7 +47,8 @@ class Stage:
             return NOT_SEARCHED + render(title + listing, relink)
         text = file.read_text("utf-8-sig")
         if file.suffix == ".md":
-            return (NOT_SEARCHED if file.name in FOR_CONTRIBUTORS else "") + render(text, relink)
+            is_searched = file.relative_to(ROOT).parts[0] not in FOR_CONTRIBUTORS and file not in forwarding_pages()
+            return ("" if is_searched else NOT_SEARCHED) + render(text, relink)
         return NOT_SEARCHED + title + code_block(text, file.suffix.removeprefix("."))
 
     def relink(self, file: Path, link: str) -> str:
@@ -73,7 +76,7 @@ def repository_paths() -> set[Path]:
 
 def write_config() -> None:
     config = yaml.safe_load(CONFIG.read_text("utf-8"))
-    redirects = {page.name: str(staged_path(page_named(page.name))) for page in forwarding_pages()}
+    redirects = {page.name: str(staged_path(page_named(page.name))) for page in forwarding_pages() if page.name not in MOVED}
     config["plugins"].append({"redirects": {"redirect_maps": redirects}})
     (WORK / CONFIG.name).write_text(yaml.safe_dump(config), "utf-8")
 

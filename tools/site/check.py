@@ -106,8 +106,8 @@ def state_problems() -> Iterator[str]:
     """The page of commands is generated, so it has the values that --status takes."""
     commands = page_named("commands.md").read_text("utf-8")
     states = set(re.findall(r"`([a-z_]+)`", "".join(re.findall(r"^\|`--status .*", commands, re.MULTILINE))))
-    for name, pattern in (("states.md", r"^\| `(\w+)` \|"), ("states.svg", r'class="state"[^>]*>(\w+)<')):
-        shown = set(re.findall(pattern, (DOCS / "concepts" / name).read_text("utf-8"), re.MULTILINE))
+    for name, pattern in (("concepts/states.md", r"^\| `(\w+)` \|"), ("pictures/states.svg", r'class="state"[^>]*>(\w+)<')):
+        shown = set(re.findall(pattern, (DOCS / name).read_text("utf-8"), re.MULTILINE))
         if shown != states:
             yield f"{name} shows {sorted(shown)}, but --status takes {sorted(states)}"
 

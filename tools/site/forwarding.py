@@ -16,6 +16,11 @@ NOT_SHIPPED = ["*.md", "*/test/*", "*/tests/*", "infra/check", "infra/cost", "in
 NAME = re.compile(r"(?<![\w/])docs/([\w/-]+\.md)(?:#([\w-]+))?")
 COMMENT = re.compile(r'\s*(//|# |-- |/?\*|""")')
 ONLY_IN_UNIT_TESTS = {"outcomes.md"}  # Of the first release.
+# Printed anchors whose sections are on another page today.
+MOVED = {
+    "consumers.md": {"when-the-bus-gives-up": "sending/event-buses.md#when-the-bus-gives-up"},
+    "deploy.md": {"large-messages": "sending/large-messages.md"},
+}
 
 
 def printed_names() -> dict[str, set[str]]:
@@ -43,10 +48,11 @@ def wanted_pages(names: dict[str, set[str]]) -> dict[Path, str]:
 
 def text(name: str, anchors: set[str]) -> str:
     target = page_named(name).relative_to(DOCS)
+    sections = {anchor: f"{target}#{anchor}" for anchor in sorted(anchors)} | MOVED.get(name, {})
     blocks = [
         FORWARDS,
         f"This page is at [{target}]({target}).",
-        *(f"## {anchor}\n\nSee [{target}#{anchor}]({target}#{anchor})." for anchor in sorted(anchors)),
+        *(f"## {anchor}\n\nSee [{section}]({section})." for anchor, section in sections.items()),
     ]
     return "\n\n".join(blocks) + "\n"
 

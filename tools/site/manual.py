@@ -1,6 +1,6 @@
 """Where the manual's pages are, in the repository and on the site.
 
-The guides lie in docs/ itself, under the names that alarms and programs print. Each other part has a folder.
+Each part of the manual has a folder. Only the index, the runbook that alarms name, and the forwarding pages lie in docs/ itself.
 """
 
 from functools import cache

@@ -28,64 +28,69 @@ theme:
 
 nav:
   - Home: README.md
-  - Getting started:
+  - Start:
+      - Is it for me?: start/fit.md
       - Tutorial: start/tutorial.md
       - Install: start/install.md
+      - Develop and test locally: start/develop.md
   - Guides:
-      - Write your application:
-          - Enqueue messages: producers.md
-          - Send right after the commit: wake-ups.md
-          - Consume messages: consumers.md
-          - Test your application: your-tests.md
-      - Use your library:
-          - Python: python.md
-          - Django: django.md
-          - SQLAlchemy: sqlalchemy.md
-          - Celery: celery.md
-          - TypeScript: typescript.md
-          - Prisma: prisma.md
-          - NestJS: nestjs.md
-      - Deploy:
-          - Deploy on Lambda: deploy.md
-          - Deploy by hand: deploy-by-hand.md
+      - Enqueue messages: guides/producers.md
+      - Keep messages in order: guides/order.md
+      - Consume messages: guides/consumers.md
+      - Configure destinations: guides/destinations.md
+      - Deploy: guides/deploy.md
+      - Send right after the commit: guides/wake-ups.md
+      - Checklist for production: guides/production.md
+      - When something is wrong: operations.md
+  - Your library:
+      - Python: libraries/python.md
+      - Django: libraries/django.md
+      - SQLAlchemy: libraries/sqlalchemy.md
+      - Celery: libraries/celery.md
+      - TypeScript: libraries/typescript.md
+      - Prisma: libraries/prisma.md
+      - NestJS: libraries/nestjs.md
+  - When you need it:
+      - Sending:
+          - Large messages: sending/large-messages.md
+          - Event buses: sending/event-buses.md
+          - Check receivers: sending/receivers.md
+          - Enqueue a file: sending/enqueue-file.md
+          - Recipes: sending/recipes.md
+      - Deploying:
+          - Connect to the database: deploying/database.md
+          - Use your migration tool: deploying/migration-tools.md
+          - Tune the stack: deploying/stack.md
+          - Verify a stack: deploying/verify.md
+          - Deploy by hand: deploying/deploy-by-hand.md
           - CDK: repository/infra/cdk/README.md
           - Terraform: repository/infra/terraform/README.md
-          - Run as a service: service.md
-          - Verify a stack: verify.md
-          - Production checklist: production.md
-          - Upgrade: upgrade.md
-      - Configure:
-          - Connect to the database: database.md
-          - Use your migration tool: migration-tools.md
-          - Destinations: destinations.md
-          - Check receivers: receivers.md
-          - Recipes: recipes.md
-      - Operate:
-          - Alarms and problems: operations.md
-          - The console: console.md
-          - Logs and traces: telemetry.md
-          - Replay messages: replay.md
-          - Erase messages: erasure.md
-          - Archive messages: archive.md
-          - Enqueue a file: enqueue-file.md
-      - Serve many outboxes:
-          - Sources: sources.md
-          - Manage tenants: tenants.md
-      - Move an existing system:
-          - From a publish call: direct-publish.md
-          - From another outbox: migrate-in.md
+          - Run as a service: deploying/service.md
+          - Upgrade: deploying/upgrade.md
+          - Uninstall: deploying/uninstall.md
+      - Operating:
+          - The console: operating/console.md
+          - Logs and traces: operating/telemetry.md
+          - Replay messages: operating/replay.md
+          - Archive messages: operating/archive.md
+          - Erase messages: operating/erasure.md
+          - Failovers, restores and copies: operating/restore.md
+      - Many outboxes:
+          - Sources: many-outboxes/sources.md
+          - Producers and consumers: many-outboxes/applications.md
+          - Manage tenants: many-outboxes/tenants.md
+          - How sources share a relay: many-outboxes/scheduling.md
+          - Rules for sources: many-outboxes/source-rules.md
+      - Moving in:
+          - From a publish call: moving-in/direct-publish.md
+          - From another outbox: moving-in/migrate-in.md
   - Concepts:
-      - How it works:
-          - A message's states: concepts/states.md
-          - Guarantees: concepts/guarantees.md
-          - Long transactions: concepts/long-transactions.md
-          - How sources share a relay: concepts/scheduling.md
-          - Design decisions: concepts/decisions.md
-      - Whether it suits you:
-          - Performance: concepts/performance.md
-          - Cost: concepts/cost.md
-          - Other tools: concepts/comparison.md
-          - Security: repository/SECURITY.md
+      - A message's states: concepts/states.md
+      - Guarantees: concepts/guarantees.md
+      - Long transactions: concepts/long-transactions.md
+      - Performance: concepts/performance.md
+      - Cost: concepts/cost.md
+      - Security: repository/SECURITY.md
   - Reference:
       - Names and options:
           - Glossary: reference/glossary.md
@@ -103,10 +108,8 @@ nav:
       - Operations:
           - Status and alarms: reference/status.md
           - Rules for commands: reference/command-rules.md
-          - Rules for sources: reference/source-rules.md
           - The schema: reference/schema.md
       - The project:
           - Changelog: repository/CHANGELOG.md
           - Architecture: repository/ARCHITECTURE.md
           - Contributing: repository/CONTRIBUTING.md
-          - Testing: reference/testing.md

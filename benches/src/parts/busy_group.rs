@@ -43,7 +43,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("One busy group", &head);
     results.about = format!(
         "All waiting messages belong to one group, and the endpoint answers in {} ms. Read what \
-         [`batch_groups`](../destinations.md#busy-groups) risks before you set it.",
+         [`batch_groups`](../guides/order.md#busy-groups) risks before you set it.",
         LIKE_SQS.as_millis()
     );
     for (label, name, rounds) in [

@@ -30,7 +30,7 @@ pub(super) const SERVER: &[&str] = &[
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Many outboxes", &["", "measured", "limit"]);
     results.about = format!(
-        "The relay function serves [sources](../sources.md) that it lists with a query. Each source has a queue of its own, \
+        "The relay function serves [sources](../many-outboxes/sources.md) that it lists with a query. Each source has a queue of its own, \
          and every message is checked to arrive there. Logins use no password and no TLS.\n\n\
          Each healthy source has had a backlog of {} messages. The relay sent the last {}, and SQL deleted the others. \
          The tables were then vacuumed.\n\n\

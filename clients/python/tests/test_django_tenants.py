@@ -1,4 +1,4 @@
-"""The Django app with django-tenants, set up as docs/tenants.md says."""
+"""The Django app with django-tenants, set up as docs/many-outboxes/tenants.md says."""
 
 import os
 from pathlib import Path
@@ -116,7 +116,7 @@ def project(tmp_path: Path, empty_url: str) -> Project:
 
 
 def section() -> str:
-    return page("tenants.md").split("\n## django-tenants\n")[1]
+    return page("many-outboxes/tenants.md").split("\n## django-tenants\n")[1]
 
 
 def test_each_new_cloned_or_renamed_tenant_has_its_own_outbox_and_none_is_dropped(project: Project) -> None:

@@ -58,19 +58,19 @@ def project(tmp_path: Path, wheel: Path, empty_url: str, queue: Queue) -> Iterat
 
 
 def test_the_django_guide_works_and_its_tests_pass_again_on_the_reused_database(project: Project, queue: Queue) -> None:
-    follow(project, page("django.md"))
+    follow(project, page("libraries/django.md"))
     assert "2 passed" in project.run("pytest --ds config.settings --reuse-db")
     assert queue.bodies() == ["wake", "wake"]  # From the two runs of the test that commits.
 
 
 def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:
-    follow(project, page("sqlalchemy.md"))
+    follow(project, page("libraries/sqlalchemy.md"))
     project.run("alembic downgrade -1")
     assert queue.bodies() == ["wake"]
 
 
 def test_a_django_service_needs_at_most_15_lines() -> None:
-    text = page("django.md")
+    text = page("libraries/django.md")
     own_part = text[text.index("## Install the schema") : text.index("## Test with a real relay")]
     lines = [line for language, code in blocks(own_part) if language == "python" for line in code.splitlines()]
     assert 0 < len([line for line in lines if line and not line.startswith("#")]) <= 15

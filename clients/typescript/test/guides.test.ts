@@ -32,7 +32,7 @@ async function follow(t: TestContext, page: string, ownTables: string, { files: 
 
   const cwd = inCheckout(`clients/typescript/test/guides/${page}`);
   rmSync(cwd, { recursive: true, force: true });
-  const blocks = [...readFileSync(inCheckout(`docs/${page}.md`), "utf8").matchAll(/^```(\w+)\n(.*?)^```$/gms)];
+  const blocks = [...readFileSync(inCheckout(`docs/libraries/${page}.md`), "utf8").matchAll(/^```(\w+)\n(.*?)^```$/gms)];
   const files: Record<string, string> = { "tsconfig.json": JSON.stringify(TSCONFIG), ...ownFiles };
   const commands: string[] = [];
   for (const [, language, code = ""] of blocks) {

@@ -10,7 +10,7 @@ use crate::pages::page;
 
 /// The manual's statements for that login.
 fn recipe(login: &str) -> Vec<String> {
-    let page = page("docs/console.md");
+    let page = page("docs/operating/console.md");
     let block = page.split("\n\n").find(|block| block.starts_with("    GRANT ")).unwrap();
     block.replace("support", login).split_terminator(';').map(str::to_owned).collect()
 }

@@ -1,4 +1,4 @@
-//! `docs/recipes.md`: each recipe's commands and settings, as the page has them.
+//! `docs/sending/recipes.md`: each recipe's commands and settings, as the page has them.
 
 use outbox_tests::{Database, Process, Queue, Topic};
 
@@ -8,7 +8,7 @@ use crate::pages::page;
 
 /// The code lines of the recipe whose heading begins so.
 fn recipe<const N: usize>(heading: &str) -> [String; N] {
-    let page = page("docs/recipes.md");
+    let page = page("docs/sending/recipes.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
     let code = section.lines().filter_map(|line| line.strip_prefix("    "));
     let lines: Vec<_> = code.map(|line| line.trim_start_matches("outbox ").to_owned()).collect();

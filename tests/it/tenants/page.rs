@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/tenants.md`. The Python package's tests run its section on django-tenants.
+//! Runs the commands of `docs/many-outboxes/tenants.md`. The Python package's tests run its section on django-tenants.
 
 use std::path::Path;
 
@@ -24,7 +24,7 @@ struct Reader {
 impl Reader {
     fn new(environment: Vec<(&'static str, String)>) -> Self {
         let mut blocks = Vec::new();
-        for section in page("docs/tenants.md").split("\n## ") {
+        for section in page("docs/many-outboxes/tenants.md").split("\n## ") {
             let heading = section.lines().next().unwrap();
             for rest in section.split("```sh\n").skip(1).filter(|_| heading != "django-tenants") {
                 blocks.push((heading.to_owned(), rest.split_once("```").unwrap().0.to_owned()));

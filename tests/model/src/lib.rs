@@ -3,7 +3,7 @@
 //!
 //! The rest of the tests shows of the programs what happens in the orders that come about; this shows of the protocol that
 //! nothing else can happen, in a small world. What becomes of an outcome is decided by the relay's own [`outbox::decide`].
-//! It sends one message of a group at a time, as the relay does where guarantee 4 applies. `docs/reference/testing.md` says what is left out.
+//! It sends one message of a group at a time, as the relay does where guarantee 4 applies. `contributing/testing.md` says what is left out.
 //!
 //! Start at [`Outbox`], which says what is explored. `step.rs` has what can happen, `change.rs`, `claim.rs`, `expiry.rs` and `mark.rs` what
 //! that changes, `promise.rs` and `model.rs` what must hold.

@@ -26,7 +26,7 @@ const EXCEPTIONS: &str = "## Exceptions
 const RUNS: &str = "## Failed runs
 
 The code is `error.type` in the log and `errorType` in Lambda's response. Five-character codes are Postgres SQLSTATEs.
-A relay can also fail with a [RelayFault](#relayfault) code, and a purge with an S3 code from its [archive](../archive.md).";
+A relay can also fail with a [RelayFault](#relayfault) code, and a purge with an S3 code from its [archive](../operating/archive.md).";
 
 pub(crate) fn page() -> anyhow::Result<String> {
     check_classes()?;

@@ -11,7 +11,7 @@ The [service](#service) has metrics for Prometheus, and the [functions](#functio
 
 ## Service
 
-`outbox relay --listen 0.0.0.0:9464` serves these at `/metrics`. The [service's guide](../service.md#metrics) shows how to scrape them.";
+`outbox relay --listen 0.0.0.0:9464` serves these at `/metrics`. The [service's guide](../deploying/service.md#metrics) shows how to scrape them.";
 
 const SERVICE_NOTES: &str = "\
 - Counters move as messages are sent, and start at 0 with each process. Add up the replicas with `sum`.
@@ -64,7 +64,7 @@ pub(crate) fn page() -> String {
         NOTES.to_owned(),
         "## Spans".to_owned(),
         format!(
-            "Names follow OpenTelemetry's conventions {CONVENTIONS}. To enable spans, see [logs and traces](../telemetry.md)."
+            "Names follow OpenTelemetry's conventions {CONVENTIONS}. To enable spans, see [logs and traces](../operating/telemetry.md)."
         ),
         table(["Span", "Kind", "Covers", "Attributes"], spans),
     ];

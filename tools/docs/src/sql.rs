@@ -15,7 +15,7 @@ pub(crate) const CATALOG: &str = "shared/outbox-store/src/schema/catalog/expecte
 const INTRO: &str = "# SQL reference
 
 This page lists every table, view, function and trigger. The outbox needs no extension and no superuser.
-[grants.sql](../../sql/schema/grants.sql) says what each [role](../database.md#roles) may use, and [Schema](schema.md) what you may change.";
+[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles) may use, and [Schema](schema.md) what you may change.";
 
 const PUBLIC_TABLES: &str = "## Public tables and views
 

@@ -1,4 +1,4 @@
-// The service around the files of docs/nestjs.md. guides.test.ts copies this folder beside them.
+// The service around the files of docs/libraries/nestjs.md. guides.test.ts copies this folder beside them.
 
 import "reflect-metadata";
 import assert from "node:assert/strict";

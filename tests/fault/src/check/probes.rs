@@ -8,7 +8,7 @@ use crate::history::{ChangeKind, History, Probe, Span, split_source};
 /// The campaign runs `status` with `--oldest-due-limit 2s`. The rest allows for rounding.
 const OVERDUE_AFTER: i64 = 3_000_000;
 
-/// Twice what docs/service.md says.
+/// Twice what docs/deploying/service.md says.
 const UNREADY_WITHIN: i64 = 20_000_000;
 
 pub(super) fn check(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Findings, running_time};
 use crate::history::{History, Switchover};
 
-/// Twice what docs/database.md says.
+/// Twice what docs/operating/restore.md says.
 const FOLLOWS_WITHIN: i64 = 60_000_000;
 
 pub(super) fn check(history: &History, findings: &mut Findings) {

@@ -82,7 +82,7 @@ async fn with_versioning_only_a_rule_like_the_manuals_counts_as_deleting() {
         tokio::join!(Database::fresh(), Queue::standard(), Bucket::versioned());
     let destinations =
         json!({ "orders": { "target": queue.url(), "claim_check": bucket.archive_url() } });
-    let manual = page("docs/deploy.md");
+    let manual = page("docs/sending/large-messages.md");
     let rules = manual.split('\'').find(|part| part.starts_with(r#"{"Rules""#)).unwrap();
     let rules: Value = serde_json::from_str(rules).unwrap();
     let days = rules["Rules"][0]["NoncurrentVersionExpiration"]["NoncurrentDays"].as_i64().unwrap();

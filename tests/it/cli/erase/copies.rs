@@ -139,7 +139,7 @@ async fn rows_that_are_copied_into_an_outbox_confirm_nothing() {
 async fn after_the_manuals_step_for_staging_a_copy_may_even_share_the_originals_bucket() {
     let (db, bucket) = production().await;
     let (staging, before) = (restored(&db).await, contents(&bucket).await);
-    let manual = page("docs/database.md");
+    let manual = page("docs/operating/restore.md");
     let (_, section) = manual.split_once("## A copy for staging").unwrap();
     let step = section.split("```").nth(1).unwrap().trim_start_matches("sql");
     staging.run(step).await;

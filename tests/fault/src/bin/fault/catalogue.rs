@@ -67,7 +67,7 @@ async fn add(world: &World, outbox: Outbox) -> bool {
     false
 }
 
-/// As docs/tenants.md says: it waits for the producers, and until nothing is left to send.
+/// As docs/many-outboxes/tenants.md says: it waits for the producers, and until nothing is left to send.
 async fn remove(world: Arc<World>, outbox: Arc<Outbox>) {
     let from = now();
     outbox.unused().await;
