@@ -170,26 +170,22 @@ def opening(page: str) -> str:
     return "\n\n".join(blocks)
 
 
-def readme_latency(page: str) -> str:
-    woken, lingering = (wake_latency(sections(page)["wake"], column) for column in ("woken", "polling"))
-    return (
-        "**Latency** from commit to queue depends on what starts the relay. By default, a timer runs it every minute. On an emulator, we\n"
-        f"[measured](docs/concepts/performance.md) a median of {woken}"
-        " if your application [wakes](docs/guides/wake-ups.md) a warm function,\n"
-        f"and {lingering} if the relay *lingers* (keeps polling between timer runs) and gets about a message a second.\n"
-        "An idle relay polls only every 200 ms. AWS adds its own polling and start-up time."
-    )
+def readme_with_latencies(page: str) -> str:
+    text = README.read_text()
+    for setup, column in (("Your application", "woken"), ("The relay", "polling")):
+        row = find(rf"(?m)^(\|{setup} .*)", text)
+        cells = row.split("|")
+        cells[2] = wake_latency(sections(page)["wake"], column)
+        text = text.replace(row, "|".join(cells))
+    return text
 
 
 def current_files() -> dict[Path, str]:
     """The text that each file should have."""
     page = PAGE.read_text()
-    files = {}
-    for file, text in ((PAGE, opening(page)), (README, readme_latency(page))):
-        before, rest = file.read_text().split(BEGIN)
-        _, after = rest.split(END)
-        files[file] = f"{before}{BEGIN}\n{text}\n\n{END}{after}"
-    return files
+    before, rest = page.split(BEGIN)
+    _, after = rest.split(END)
+    return {PAGE: f"{before}{BEGIN}\n{opening(page)}\n\n{END}{after}", README: readme_with_latencies(page)}
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Dollars of the relay, from prices.json and a few figures of its own.
-It writes the tables of docs/concepts/cost.md and docs/many-outboxes/scheduling.md.
+It writes the tables of docs/concepts/cost.md.
 It also writes the README's prices, and the figures that the deploy command shows.
 
     infra/cost/cost.py            write them
@@ -16,7 +16,6 @@ import sys
 HERE = pathlib.Path(__file__).parent
 PAGE = HERE.parent.parent / "docs/concepts/cost.md"
 METRICS = HERE.parent.parent / "docs/reference/metrics.md"
-SOURCES_PAGE = HERE.parent.parent / "docs/many-outboxes/scheduling.md"
 README = HERE.parent.parent / "README.md"
 TEMPLATE = HERE.parent / "template.yaml"
 DEPLOY_PRICES = HERE.parent / "outbox_deploy" / "prices.json"
@@ -80,9 +79,7 @@ WAIT_OF_A_CONNECTION, CPU_OF_A_CONNECTION = 0.05, 0.0025
 WAIT_OF_A_MESSAGE = 0.02 / 80
 LOG_BYTES_OF_A_TURN = 400
 # Of shared/outbox-function and shared/outbox-sources.
-SOURCES_OF_A_SLICE, SECONDS_OF_A_SLICE, IDLE_VISITS_AT_ONCE, TURNS_AT_ONCE, WAKES_OF_A_RUN = 1_000, 20, 4, 8, 10
-# The example of docs/many-outboxes/scheduling.md.
-N_SOURCES, N_SERVERS, RATE_OF_A_SOURCE, EXAMPLE_GB = 10_000, 50, 10, 1
+SOURCES_OF_A_SLICE, SECONDS_OF_A_SLICE, IDLE_VISITS_AT_ONCE = 1_000, 20, 4
 
 
 def relay_metrics():
@@ -165,6 +162,23 @@ def idle_month_with_wakes(purge_every: int = HOUR, dashboard: bool = True) -> fl
     return sum(costs.values()) + probes
 
 
+def month_with_wakes(rate: float) -> float:
+    """Dollars with the default timer, if each message has its own commit and wake."""
+    # Each further timer run also sends a probe, and the stack keeps one more alarm.
+    idle = idle_month_with_wakes() + PRICE["alarm_month"] + 2 * (MONTH / 60 - MONTH / HOUR) / MILLION * million_wakes()
+    if not rate:
+        return idle
+    return idle + TRAFFIC_METRICS * PRICE["metric_month"] + rate * MONTH / MILLION * (million_wakes() + PRICE["sqs_million_requests"])
+
+
+# A month's dollars at a rate, in the order of the README's table.
+SETUPS = {
+    "the default timer": month,
+    "`WakeUp`, with a wake for each message": month_with_wakes,
+    "`Linger`": lambda rate: month(rate, linger=LINGER_SECONDS),
+}
+
+
 def break_even_rate() -> float:
     """Wakes per second at which lingering costs the same."""
     saved = month(0, linger=LINGER_SECONDS) - idle_month_with_wakes() - TRAFFIC_METRICS * PRICE["metric_month"]
@@ -210,48 +224,6 @@ def million_wakes_of_sources() -> float:
     return million_wakes() + MILLION * (longer * 0.25 * PRICE["lambda_gb_second_arm64"] + logs)
 
 
-def example(gap: float, is_woken: bool) -> dict[str, str]:
-    """A column of the example, in which each source is visited every `gap` seconds. Rates are per second."""
-    visits, n_messages = N_SOURCES / gap, RATE_OF_A_SOURCE * gap
-    concurrency = visits * visit_seconds(n_messages, EXAMPLE_GB, TURNS_AT_ONCE)
-    runs = visits / WAKES_OF_A_RUN if is_woken else n_slices(N_SOURCES, concurrency * gap) / gap
-    wakes = visits if is_woken else runs
-    requests = visits * math.ceil(n_messages / 10)
-    costs = {
-        "Sending": requests * PRICE["sqs_million_requests"] / MILLION,
-        "Wake queue": (wakes + 2 * runs) * PRICE["sqs_million_requests"] / MILLION,
-        "Lambda": concurrency * EXAMPLE_GB * PRICE["lambda_gb_second_arm64"] + runs * PRICE["lambda_million_requests"] / MILLION,
-        "Logs": (runs * LOG_BYTES_OF_A_RUN + visits * LOG_BYTES_OF_A_TURN) / 1e9 * PRICE["logs_gb"],
-        "Metrics, alarms and the rest": month(0) / MONTH,
-    }
-    counts = {
-        "Visits a second": visits,
-        "Invocations a minute": runs * 60,
-        "Relays at once": concurrency,
-        "New connections a second, for each server": 2 * visits / N_SERVERS,
-        "Open connections on average, for each server": 2 * visits / N_SERVERS * visit_wait(n_messages),
-        "Requests to the targets a second": requests,
-    }
-    costs["**A month**"] = sum(costs.values())
-    return {name: f"{count:,.0f}" for name, count in counts.items()} | {name: f"${cost * MONTH:,.0f}" for name, cost in costs.items()}
-
-
-def example_tables() -> str:
-    columns = {
-        "A wake for each commit": example(1 / RATE_OF_A_SOURCE, True),
-        "A wake for each source every 5 s": example(5, True),
-        "Only the timer": example(60, False),
-    }
-    rows = [[name, *(column[name] for column in columns.values())] for name in columns["Only the timer"]]
-    wakes = million_wakes_of_sources()
-    break_even = month(0, linger=LINGER_SECONDS) / wakes * MILLION / MONTH
-    return (
-        f"{table([' ', *columns], rows)}\n"
-        f"At low rates each wake has its own invocation, and a million cost {dollars(wakes)} with 256 MB."
-        f" So above {break_even:.1f} wakes a second, a source is cheaper in its own stack with `Linger`.\n"
-    )
-
-
 def dollars(value):
     return f"${value:,.2f}" if value >= 0.1 else f"${value:.3f}"
 
@@ -293,34 +265,35 @@ def tables():
             f"at least {dollars(idle_aurora_month(25))}",
         ],
     ]
+    by_setup = [[name, *(dollars(month_at(rate)) for rate in (0, 1, 5, 20))] for name, month_at in SETUPS.items()]
+    sources_break_even = month(0, linger=LINGER_SECONDS) / million_wakes_of_sources() * MILLION / MONTH
     sources = [[f"{n:,}", *(dollars(idle_month_with_sources(n, every)) for every in (60, HOUR))] for n in (30, 1_000, 10_000)]
     return "\n".join(
         [
             f"Prices are for {PRICE['region']} on {PRICE['read_on']} (`infra/cost/prices.json`), without free tiers.\n",
-            "This is the monthly cost with the template's defaults:\n",
+            table(["a month with", "idle", "1 message/s", "5/s", "20/s"], by_setup),
+            "With the default timer, a month consists of these parts:\n",
             table(["messages/s", *names, "a month", "a million messages"], by_rate),
             "This is the cost of an idle month, and of a million messages at each rate:\n",
             table(["setup", "idle month", *[f"{rate:,}/s" for rate in RATES]], by_setting),
             f"A million wakes cost {dollars(million_wakes())}, logs included."
             f" Lingering is cheaper above {break_even_rate():.1f} wakes a second.\n",
             table(["idle month", "stack", "without the dashboard", f"Aurora Serverless, {AURORA_ACU} ACU"], idle),
-            "This is an idle month of one stack with `WakeUp` and many [sources](../many-outboxes/scheduling.md#10000-sources):\n",
+            "This is an idle month of one stack with `WakeUp` and many [sources](../many-outboxes/sources.md):\n",
             table(["sources", "timer every minute", "hourly timer"], sources),
+            f"With sources, a million wakes cost {dollars(million_wakes_of_sources())}."
+            f" Above {sources_break_even:.1f} wakes a second, a source is cheaper in its own stack with `Linger`.\n",
         ]
     )
 
 
-def readme_prices() -> str:
-    idle = idle_month_with_wakes(dashboard=False)
-    slow, busy = (month(rate, dashboard=False) for rate in (1, 100))
-    endpoint = parts(0, network="endpoint")["Network"]
-    return (
-        f"**The [price](docs/concepts/cost.md)** of an idle month is about {dollars(idle)} with wakes and an hourly timer,"
-        f" and a million wakes add {dollars(million_wakes())}.\n"
-        f"With only the minute timer, a month costs about ${slow:.0f} at one message a second and ${busy:.0f} at 100."
-        f" The dashboard adds ${PRICE['dashboard_month']:.0f} unless it is\n"
-        f"one of your account's first three, and a new VPC endpoint adds about ${endpoint:.0f}.\n"
-    )
+def readme_with_prices() -> str:
+    """The README's table has a row for each of SETUPS, and ends in two prices."""
+    text = README.read_text()
+    rows = [line for line in text.splitlines() if line.startswith("|") and "$" in line]
+    for row, month_at in zip(rows, SETUPS.values(), strict=True):
+        text = text.replace(row, f"{row.split('$')[0]}{dollars(month_at(0))}|{dollars(month_at(5))}|")
+    return text
 
 
 def deploy_prices() -> str:
@@ -329,8 +302,7 @@ def deploy_prices() -> str:
     lingering = MONTH / 60 * (LINGER_SECONDS - SECONDS_OF_AN_IDLE_RUN)
     costs = {
         "timer": month(0, dashboard=False),
-        # Each further timer run also sends a probe, and the stack keeps one more alarm.
-        "wakes": hourly + PRICE["alarm_month"] + 2 * (MONTH / 60 - MONTH / HOUR) / MILLION * million_wakes(),
+        "wakes": month_with_wakes(0) - PRICE["dashboard_month"],
         "wakes_hourly": hourly,
         "database_pauses": idle_month_with_wakes(24 * HOUR, dashboard=False),
         "linger_gb_arm64": lingering * PRICE["lambda_gb_second_arm64"],
@@ -369,8 +341,7 @@ def update(page: pathlib.Path, written: str) -> None:
 def main():
     check_template()
     write(PAGE, tables())
-    write(SOURCES_PAGE, example_tables())
-    write(README, readme_prices())
+    update(README, readme_with_prices())
     update(DEPLOY_PRICES, deploy_prices())
 
 
