@@ -115,10 +115,10 @@ test("the worst cause is on a phone's first screen, and each destination has a p
 
   await ada.follows("Destinations");
   await ada.follows("invoices");
-  for (const text of ["nothing waiting", destinations.invoices, "Published 0"]) await ada.sees(text);
+  for (const text of ["nothing waiting", destinations.invoices, "Sent 0"]) await ada.sees(text);
   await ada.follows("Destinations");
   await ada.follows("emails");
-  for (const text of ["Published 20", "Failed attempts 37", "37 dead, the oldest"]) await ada.sees(text);
+  for (const text of ["Sent 20", "Failed attempts 37", "37 dead, the oldest"]) await ada.sees(text);
 });
 
 test("a redrive says that its messages wait, died again, or were sent", async (t) => {

@@ -29,6 +29,7 @@ pub(crate) mod service;
 mod show;
 mod sources;
 mod tail;
+mod terminal;
 mod ui;
 mod verify;
 mod via;
@@ -42,6 +43,12 @@ pub(crate) fn command(database_url: &str, args: &[&str]) -> Command {
     let mut command = program("outbox");
     command.args(args).env("OUTBOX_DATABASE_URL", database_url);
     command
+}
+
+/// The verbs that `outbox --help` lists, in its order.
+pub(crate) fn verbs_in(help: &str) -> Vec<&str> {
+    let lines = help.lines().take_while(|line| *line != "Options:");
+    lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect()
 }
 
 /// Runs it to its end.

@@ -162,9 +162,7 @@ async fn no_help_text_and_no_version_shows_what_the_environment_holds() {
         Process::start(command).ended().await
     };
     let all = help(&["--help"]).await;
-    let verbs = all.stdout.split("\nCommands:\n").nth(1).unwrap().split("\n\n").next().unwrap();
-    let verbs = verbs.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let verbs: Vec<_> = verbs.filter(|verb| !verb.is_empty()).collect();
+    let verbs = crate::cli::verbs_in(&all.stdout);
     assert!(verbs.contains(&"redrive") && verbs.len() >= 10, "{verbs:?}");
     for verb in verbs {
         for args in [[verb, "--help"], [verb, "-h"], [verb, "--no-such-option"]] {

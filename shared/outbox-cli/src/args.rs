@@ -4,6 +4,7 @@
 
 mod bench;
 mod doctor;
+mod groups;
 mod messages;
 mod migrate;
 mod replay;
@@ -17,6 +18,8 @@ use outbox_ops::{Age, operator_name};
 
 pub(crate) use bench::Bench;
 pub(crate) use doctor::{Doctor, Verify};
+pub use groups::VERB_GROUPS;
+pub(crate) use groups::with_grouped_help;
 pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
 pub(crate) use migrate::{Layout, Migrate};
 pub(crate) use replay::{Erase, Replay};
@@ -48,7 +51,7 @@ pub(crate) struct Args {
 
 const SETTINGS_AND_EXIT_CODES: &str = "\
 Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for relay and \
-doctor also OUTBOX_DESTINATIONS. `outbox settings` lists them all.
+doctor also OUTBOX_DESTINATIONS. `outbox settings` lists them all. Add --help to a command for its options.
 
 Exit codes: 0 ok, 1 a problem was found, 2 wrong usage or settings, 3 the database or the admin function cannot be reached.";
 
@@ -459,13 +462,11 @@ pub(crate) struct Terms {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]
     fn the_command_line_is_well_formed_and_its_help_fits_a_terminal() {
-        let mut command = Args::command();
+        let mut command = crate::definition();
         command.build();
         command.clone().debug_assert();
         let mut helps = vec![command.render_long_help().to_string()];

@@ -36,9 +36,11 @@ use crate::verbs::{
     purge, relay, replay, settings, show, status, tail, verify,
 };
 
+pub use crate::args::VERB_GROUPS;
+
 /// The verbs, their options and their help.
 pub fn definition() -> clap::Command {
-    Args::command()
+    args::with_grouped_help(Args::command())
 }
 
 /// Runs the program with the process's arguments. `version` is what `--version` prints.

@@ -42,7 +42,7 @@ function charts({ points, step_seconds, recorded_since, is_partial }) {
   };
   return html`
     <div class="charts">
-      ${counts("Published", "published", "accent")}
+      ${counts("Sent", "published", "accent")}
       <${Chart} title="Oldest left waiting" summary=${longest} tone="warn" data=${[times, waits]} format=${age} />
       ${counts("Failed attempts", "failed", "bad")}
     </div>

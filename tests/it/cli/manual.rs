@@ -1,11 +1,25 @@
-//! `outbox completions` and `outbox man`, which need neither settings nor a database.
+//! `outbox --help`, `outbox completions` and `outbox man`, which need neither settings nor a database.
 
 use outbox_tests::{Ended, Process, program};
+
+use super::verbs_in;
 
 async fn outbox(args: &[&str]) -> Ended {
     let mut command = program("outbox");
     command.args(args);
     Process::start(command).ended().await
+}
+
+#[tokio::test]
+async fn the_help_starts_with_the_five_verbs_of_a_beginner() {
+    for option in ["-h", "--help", "help"] {
+        let help = outbox(&[option]).await.stdout;
+        let first_group = help.split("\n\n").find(|block| block.starts_with("Start here:"));
+        let verbs = verbs_in(first_group.unwrap_or_else(|| panic!("{help}")));
+        assert_eq!(verbs, ["migrate", "relay", "status", "doctor", "ui"]);
+        assert!(verbs_in(&help).starts_with(&verbs), "{help}");
+        assert!(help.contains("--via") && help.contains("Exit codes"), "{help}");
+    }
 }
 
 #[tokio::test]
@@ -36,14 +50,9 @@ async fn the_manual_has_a_page_for_the_program_and_for_each_verb() {
     let ended = outbox(&["man", "--dir", dir.to_str().unwrap()]).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     let help = outbox(&["--help"]).await.stdout;
-    let verbs = help
-        .lines()
-        .skip_while(|line| *line != "Commands:")
-        .skip(1)
-        .take_while(|line| !line.is_empty());
-    let verbs: Vec<&str> = verbs.map(|line| line.split_whitespace().next().unwrap()).collect();
+    let verbs = verbs_in(&help);
     assert!(verbs.contains(&"show") && verbs.contains(&"man"), "{help}");
-    for verb in verbs.iter().filter(|verb| **verb != "help") {
+    for verb in verbs {
         let page = std::fs::read_to_string(dir.join(format!("outbox-{verb}.1"))).unwrap();
         assert!(page.contains(".SH NAME"), "{page}");
     }

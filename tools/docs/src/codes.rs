@@ -10,7 +10,7 @@ const SOURCE: &str = "shared/outbox-ops/src/meaning.rs";
 const INTRO: &str = "# Error codes
 
 Search this page for a message's `last_error_code` or a [failed run](#failed-runs)'s `error.type`. A `*` matches any ending.
-Only dead messages need a redrive; the others go out once the cause is fixed.
+A dead message needs a redrive, and a waiting one goes out once the cause is fixed.
 The findings of `outbox status` are in [Status and alarms](status.md).
 
 AWS codes are stored without their namespace and without a final `Exception`. The column `last_error` keeps the first line of

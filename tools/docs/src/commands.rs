@@ -7,8 +7,7 @@ use crate::markdown::{self, code, table};
 
 const INTRO: &str = "# Commands
 
-Add `--help` to any command for details. The [runbook](../operations.md) says when to use which, and
-[Rules for commands](command-rules.md) has their limits and special cases.";
+The [runbook](../operations.md) says when to use which command.";
 
 pub(crate) fn page() -> String {
     let mut program = outbox_cli::definition().disable_help_subcommand(true);
@@ -17,11 +16,14 @@ pub(crate) fn page() -> String {
     blocks.extend(program.get_after_help().map(ToString::to_string));
     blocks.push("## Common arguments".to_owned());
     blocks.extend(arguments(rows(&program, Arg::is_global_set)));
-    for verb in program.get_subcommands() {
-        blocks.push(format!("## outbox {}", verb.get_name()));
-        blocks.extend(verb.get_about().map(|about| format!("{about}.")));
-        let own = rows(verb, |arg| !arg.is_global_set() && arg.get_id() != "help");
-        blocks.extend(arguments(own));
+    for (heading, names) in outbox_cli::VERB_GROUPS {
+        blocks.push(format!("## {heading}"));
+        for verb in names.iter().filter_map(|name| program.find_subcommand(name)) {
+            blocks.push(format!("### outbox {}", verb.get_name()));
+            blocks.extend(verb.get_about().map(|about| format!("{about}.")));
+            let own = rows(verb, |arg| !arg.is_global_set() && arg.get_id() != "help");
+            blocks.extend(arguments(own));
+        }
     }
     markdown::page("shared/outbox-cli/src/args.rs", &blocks)
 }

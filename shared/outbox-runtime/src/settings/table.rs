@@ -299,8 +299,9 @@ pub(super) const LOG_LEVEL: Setting =
         .about("Lowest level logged. Libraries stay at warn, so they cannot log secrets.")
         .default("info");
 
-pub(super) const LOG_FORMAT: Setting =
-    Setting::one_of("OUTBOX_LOG_FORMAT", &["json", "text"]).about("Log format.").default("json");
+pub(super) const LOG_FORMAT: Setting = Setting::one_of("OUTBOX_LOG_FORMAT", &["json", "text"])
+    .about("Log format. On a terminal, the program outbox defaults to text.")
+    .default("json");
 
 pub(super) const METRICS_NAMESPACE: Setting = Setting::text(
     "OUTBOX_METRICS_NAMESPACE",

@@ -1,0 +1,44 @@
+//! On a terminal, a command's logs are text like its answer. In a pipe they are JSON, for a log collector.
+
+use outbox_tests::{Database, Process};
+use tokio::process::Command;
+
+use super::command;
+
+/// Runs the command with a pseudo-terminal as its standard output and error.
+fn on_a_terminal(command: &Command) -> Command {
+    let command = command.as_std();
+    let mut python = Command::new("python3");
+    python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"]);
+    python.arg(command.get_program()).args(command.get_args());
+    python.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).kill_on_drop(true);
+    python.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    python
+}
+
+/// The relay logs an error for the dead message, and then prints its summary.
+async fn drain_of_a_message_that_dies(db: &Database) -> Command {
+    db.run("SELECT outbox.enqueue('orders', 'placed', repeat('x', 2000))").await;
+    let mut relay = command(&db.url(), &["relay", "--until-drained"]);
+    let orders =
+        r#"{"orders": {"target": "arn:aws:sqs:us-east-1:000000000000:orders", "max_bytes": 1024}}"#;
+    relay.env("OUTBOX_DESTINATIONS", orders);
+    relay
+}
+
+#[tokio::test]
+async fn a_log_line_is_text_on_a_terminal_and_json_in_a_pipe() {
+    let db = Database::fresh().await;
+    let is_json = |line: &str| serde_json::from_str::<serde_json::Value>(line).is_ok();
+
+    let relay = on_a_terminal(&drain_of_a_message_that_dies(&db).await);
+    let shown = Process::start(relay).ended().await.output;
+    assert!(
+        shown.lines().any(|line| line.contains("ERROR") && line.contains("too_large")),
+        "{shown}"
+    );
+    assert!(!shown.lines().any(is_json), "{shown}");
+
+    let piped = Process::start(drain_of_a_message_that_dies(&db).await).ended().await.output;
+    assert!(piped.lines().any(|line| is_json(line) && line.contains("too_large")), "{piped}");
+}
