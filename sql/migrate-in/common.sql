@@ -1,4 +1,4 @@
--- First step of docs/moving-in/migrate-in.md, for each shape of an old outbox: where its messages go, and the parts that all shapes share.
+-- First step of README.md, for each shape of an old outbox: where its messages go, and the parts that all shapes share.
 --   psql -1 -v ON_ERROR_STOP=1 -f common.sql
 -- As the owner of the outbox, who also owns the old table, or is a member of the role that does. It changes nothing that is
 -- there, and can be run again. For an outbox in another schema put that schema's name in place of `outbox.` in these files.

@@ -1,4 +1,4 @@
--- The way back of docs/moving-in/migrate-in.md for Debezium's table: the table has its name again, and in it is what was not published.
+-- The way back of README.md for Debezium's table: the table has its name again, and in it is what was not published.
 --   psql -1 -v ON_ERROR_STOP=1 -f debezium-back.sql
 -- First pause the destinations with `outbox pause`, and wait until no message is claimed. Dead messages stay in the outbox.
 

@@ -1,4 +1,4 @@
--- Step 1 of docs/moving-in/migrate-in.md for a table that Debezium's outbox event router reads. After common.sql:
+-- Step 1 of README.md for a table that Debezium's outbox event router reads. After common.sql:
 --   psql -1 -v ON_ERROR_STOP=1 -f debezium.sql
 -- It makes functions only, and can be run again. Another table: put its name in place of `outboxevent` in the three files of
 -- this shape. Columns of your own: the three places that say so.

@@ -1,4 +1,4 @@
--- Step 1 of docs/moving-in/migrate-in.md for a table as EF Core makes it: "Id", "Type", "Payload", "CreatedAt", "ProcessedAt". After common.sql:
+-- Step 1 of README.md for a table as EF Core makes it: "Id", "Type", "Payload", "CreatedAt", "ProcessedAt". After common.sql:
 --   psql -1 -v ON_ERROR_STOP=1 -f ef-core.sql
 -- It makes functions only, and can be run again. Other names, such as "Content" or "OccurredOnUtc": put yours in place of these
 -- in the three files of this shape. snake-case.sql is the same for names without capitals.

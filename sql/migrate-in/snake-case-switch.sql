@@ -1,4 +1,4 @@
--- Step 3 of docs/moving-in/migrate-in.md for a hand-made table: its name becomes that of a view, in one short transaction.
+-- Step 3 of README.md for a hand-made table: its name becomes that of a view, in one short transaction.
 --   psql -1 -v ON_ERROR_STOP=1 -f snake-case-switch.sql
 -- Stop the old relay first. Producers that write at this moment wait, and then write through the view. If a long transaction
 -- holds the table, this gives up after three seconds, so that nobody waits behind it for longer: run it again.

@@ -1,4 +1,4 @@
--- Step 1 of docs/moving-in/migrate-in.md for a hand-made table: id, type, payload, created_at, processed_at. After common.sql:
+-- Step 1 of README.md for a hand-made table: id, type, payload, created_at, processed_at. After common.sql:
 --   psql -1 -v ON_ERROR_STOP=1 -f snake-case.sql
 -- It makes functions only, and can be run again. Other names, such as content or occurred_at: put yours in place of these
 -- in the three files of this shape. ef-core.sql is the same for names with capitals.

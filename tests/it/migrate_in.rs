@@ -1,4 +1,4 @@
-//! docs/moving-in/migrate-in.md: old outboxes whose producers write on as before, through a view, and whose backlog is moved.
+//! sql/migrate-in/README.md: old outboxes whose producers write on as before, through a view, and whose backlog is moved.
 
 use outbox_tests::Database;
 use tokio_postgres::error::DbError;

@@ -54,6 +54,7 @@ nav:
       - Sending:
           - Large messages: sending/large-messages.md
           - Event buses: sending/event-buses.md
+          - Messages that expire: sending/expiry.md
           - Check receivers: sending/receivers.md
           - Enqueue a file: sending/enqueue-file.md
           - Recipes: sending/recipes.md
@@ -82,8 +83,8 @@ nav:
           - How sources share a relay: many-outboxes/scheduling.md
           - Rules for sources: many-outboxes/source-rules.md
       - Moving in:
-          - From a publish call: moving-in/direct-publish.md
-          - From another outbox: moving-in/migrate-in.md
+          - From a publish call: sending/direct-publish.md
+          - From another outbox: repository/sql/migrate-in/README.md
   - Concepts:
       - A message's states: concepts/states.md
       - Guarantees: concepts/guarantees.md
@@ -103,13 +104,13 @@ nav:
       - Applications:
           - Limits and format: reference/limits.md
           - Received messages: reference/received-messages.md
-          - Transactions in the packages: reference/transactions.md
+          - Transactions in the packages: repository/clients/transactions.md
           - Producers' locks: reference/locks.md
       - Operations:
           - Status and alarms: reference/status.md
-          - Rules for commands: reference/command-rules.md
           - The schema: reference/schema.md
       - The project:
           - Changelog: repository/CHANGELOG.md
+          - Upgrade notes: repository/UPGRADING.md
           - Architecture: repository/ARCHITECTURE.md
           - Contributing: repository/CONTRIBUTING.md

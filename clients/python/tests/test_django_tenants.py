@@ -111,7 +111,7 @@ def project(tmp_path: Path, empty_url: str) -> Project:
     # The tests' own environment has the packages already.
     project.environment = os.environ | {"DJANGO_SETTINGS_MODULE": "config.settings", "DATABASE_URL": empty_url}
     project.run("python manage.py makemigrations customers")
-    follow(project, section())
+    follow(project, blocks(section()))
     return project
 
 

@@ -1,4 +1,4 @@
-"""Follows each guide as a reader would, in a new project.
+"""Follows each guide as a reader would, in its project from examples/guides.
 
 A block of `sh` is run. A block of `python` starts with a comment that names its file, and is added to the end of that file.
 """
@@ -15,6 +15,8 @@ from . import servers
 from .project import Project
 from .queues import Queue
 
+EXAMPLES = servers.CHECKOUT / "examples"
+
 
 def page(name: str) -> str:
     return (servers.CHECKOUT / "docs" / name).read_text("utf-8")
@@ -24,8 +26,15 @@ def blocks(text: str) -> list[tuple[str, str]]:
     return re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
-def follow(project: Project, text: str) -> None:
-    for language, code in blocks(text):
+def follow_guide(project: Project, name: str, *, first_step: str) -> None:
+    """The project's first step needs the packages that the guide's first block installs."""
+    shutil.copytree(EXAMPLES / "guides" / name, project.folder, dirs_exist_ok=True)
+    install, *steps = blocks(page(f"libraries/{name}.md"))
+    follow(project, [install, ("sh", first_step), *steps])
+
+
+def follow(project: Project, steps: list[tuple[str, str]]) -> None:
+    for language, code in steps:
         if language == "sh":
             project.run(code)
         else:
@@ -58,19 +67,20 @@ def project(tmp_path: Path, wheel: Path, empty_url: str, queue: Queue) -> Iterat
 
 
 def test_the_django_guide_works_and_its_tests_pass_again_on_the_reused_database(project: Project, queue: Queue) -> None:
-    follow(project, page("libraries/django.md"))
-    assert "2 passed" in project.run("pytest --ds config.settings --reuse-db")
+    follow_guide(project, "django", first_step="python manage.py makemigrations")
+    shutil.copy(EXAMPLES / "testing/django/test_delivery.py", project.folder / "shop")
+    for _ in range(2):
+        assert "2 passed" in project.run("pytest --ds config.settings --reuse-db")
     assert queue.bodies() == ["wake", "wake"]  # From the two runs of the test that commits.
 
 
 def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:
-    follow(project, page("libraries/sqlalchemy.md"))
+    follow_guide(project, "sqlalchemy", first_step="alembic upgrade head")
+    project.run("python async_demo.py")
     project.run("alembic downgrade -1")
     assert queue.bodies() == ["wake"]
 
 
 def test_a_django_service_needs_at_most_15_lines() -> None:
-    text = page("libraries/django.md")
-    own_part = text[text.index("## Install the schema") : text.index("## Test with a real relay")]
-    lines = [line for language, code in blocks(own_part) if language == "python" for line in code.splitlines()]
+    lines = [line for language, code in blocks(page("libraries/django.md")) if language == "python" for line in code.splitlines()]
     assert 0 < len([line for line in lines if line and not line.startswith("#")]) <= 15

@@ -55,7 +55,11 @@ async function follow(t: TestContext, page: string, ownTables: string, { files: 
 }
 
 test("the guide for Prisma works, in at most 15 lines of the service's own", async (t) => {
-  const { files, wakes, cwd, database } = await follow(t, "prisma", 'CREATE TABLE "Order" (id serial PRIMARY KEY, customer text NOT NULL)');
+  const sample = ["prisma/schema.prisma", "prisma.config.ts", "src/db.ts"];
+  const table = 'CREATE TABLE "Order" (id serial PRIMARY KEY, customer text NOT NULL)';
+  const { files, wakes, cwd, database } = await follow(t, "prisma", table, {
+    files: Object.fromEntries(sample.map((path) => [path, readFileSync(inCheckout(`examples/guides/prisma/${path}`), "utf8")])),
+  });
   const lines = `${files["src/orders.ts"]}${files["src/orders.test.ts"]}`.split("\n").filter((line) => line && !line.startsWith("//"));
   assert(lines.length <= 15, `${lines.length} lines`);
 

@@ -23,24 +23,6 @@ async fn relay(db: &Database, destinations: &str) {
 }
 
 #[tokio::test]
-async fn the_last_two_hours_are_sent_again() {
-    let [replay] = recipe("Send the last");
-    let db = Database::fresh().await;
-    sent(&db, 3).await;
-    db.run("UPDATE outbox.message SET created_at = now() - interval '3 hours' WHERE id = 1").await;
-    assert_eq!(reply(&db, &replay, 0).await["replayed"], 2);
-}
-
-#[tokio::test]
-async fn a_customer_is_erased() {
-    let [erase] = recipe("Erase a customer");
-    let db = Database::fresh().await;
-    sent(&db, 3).await;
-    db.run("UPDATE outbox.message SET message_group = 'customer-7' WHERE id < 3").await;
-    assert_eq!(reply(&db, &erase, 0).await["erased"], 2);
-}
-
-#[tokio::test]
 async fn a_second_team_gets_new_events_by_a_topic_and_old_ones_by_a_replay() {
     let [topic_only, with_history, replay] = recipe("A second team");
     let (db, topic, first, second) =

@@ -42,6 +42,8 @@ fn main() -> anyhow::Result<()> {
     let read = |name| fs::read_to_string(args.root.join(name)).context(name);
     let rules = Rules::read().context(destinations::SOURCE)?;
     let parameters = Parameters::read(&read(SOURCE)?, &rules).context(SOURCE)?;
+    let [public_sql, internal_sql] =
+        sql::pages(&read(sql::SOURCE)?, &read(sql::CATALOG)?).context(sql::SOURCE)?;
     let files = [
         (".env.example", settings::env_example()),
         ("docs/reference/settings.md", settings::page()),
@@ -59,10 +61,8 @@ fn main() -> anyhow::Result<()> {
             "infra/check/destination-verdicts.ndjson",
             verdicts::lines(&rules).context(verdicts::SOURCE)?,
         ),
-        (
-            "docs/reference/sql.md",
-            sql::page(&read(sql::SOURCE)?, &read(sql::CATALOG)?).context(sql::SOURCE)?,
-        ),
+        ("docs/reference/sql.md", public_sql),
+        ("contributing/sql-internals.md", internal_sql),
     ];
     for (name, text) in files {
         let path = args.root.join(name);

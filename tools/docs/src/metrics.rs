@@ -18,7 +18,7 @@ const SERVICE_NOTES: &str = "\
 - The backlog's age, held groups, breakers and unknown destinations describe the whole outbox, so combine replicas with `max`. They come
   from the relay's last poll, and are absent before the first poll and after a failed run.
 - `destination` is a name from the relay's settings. All other names share the value `(unknown)`, so producers can't add series.
-- `outbox_sources_worst` has at most 70 series at a time. [Status and alarms](status.md#sources-that-need-attention) lists its causes.";
+- `outbox_sources_worst` has at most 70 series at a time. [Alarms](../many-outboxes/sources.md#alarms) lists its causes.";
 
 const FUNCTIONS: &str = "## Functions
 

@@ -1,4 +1,5 @@
-//! `docs/reference/sql.md`, from the catalog that `make schema` saves and the lists in `sql/reference.yaml`.
+//! `docs/reference/sql.md` and `contributing/sql-internals.md`, from the catalog that `make schema` saves and
+//! the lists in `sql/reference.yaml`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +15,13 @@ pub(crate) const CATALOG: &str = "shared/outbox-store/src/schema/catalog/expecte
 
 const INTRO: &str = "# SQL reference
 
-This page lists every table, view, function and trigger. The outbox needs no extension and no superuser.
-[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles) may use, and [Schema](schema.md) what you may change.";
+This page lists the tables, views and functions that you may use.
+[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles) may use, and [Schema](schema.md) what you may change.
+For a review, [the internal objects](../../contributing/sql-internals.md) have the reason for each trigger and `SECURITY DEFINER` function.";
+
+const INTERNALS_INTRO: &str = "# Internal SQL objects
+
+This page lists every table, view, function and trigger that is not in the [SQL reference](../docs/reference/sql.md).";
 
 const PUBLIC_TABLES: &str = "## Public tables and views
 
@@ -23,7 +29,7 @@ Later releases keep these and the public functions working, and may add columns.
 
 const PUBLIC_FUNCTIONS: &str = "## Public functions
 
-Arguments in brackets are optional. Pass plain text for the domain `outbox.fallback_text`, which only helps Postgres choose an overload.";
+Arguments in brackets are optional. In `enqueue`, the group and the correlation id may also be a number or a UUID.";
 
 const KEPT: &str =
     "## Kept for earlier releases\n\nThese still work, but new code doesn't need them.";
@@ -58,7 +64,8 @@ struct Object {
     comment: String,
 }
 
-pub(crate) fn page(yaml: &str, catalog: &str) -> anyhow::Result<String> {
+/// The page for users, and the one for contributors.
+pub(crate) fn pages(yaml: &str, catalog: &str) -> anyhow::Result<[String; 2]> {
     let documents = Yaml::load_from_str(yaml)?;
     let lists: Lists = deserialize(documents.first().context("the file is empty")?)?;
     let objects: Vec<Object> =
@@ -74,12 +81,18 @@ pub(crate) fn page(yaml: &str, catalog: &str) -> anyhow::Result<String> {
         take(&mut internal, &lists.public)?.into_iter().partition(|it| it.kind == "function");
     let function = |it: &&Object| [code(&it.signature()), it.comment.clone()];
     let trigger = |it: &Object| [code(&it.name), it.event(), lists.triggers[&it.name].clone()];
-    let blocks = [
+    let public = [
         INTRO.to_owned(),
         PUBLIC_TABLES.to_owned(),
         described(&tables),
         PUBLIC_FUNCTIONS.to_owned(),
-        table(["Function", "What it does"], functions.iter().map(function)),
+        table(
+            ["Function", "What it does"],
+            functions.iter().filter(|it| !it.is_fallback()).map(function),
+        ),
+    ];
+    let internals = [
+        INTERNALS_INTRO.to_owned(),
         KEPT.to_owned(),
         described(&kept),
         DEFINERS.to_owned(),
@@ -92,7 +105,8 @@ pub(crate) fn page(yaml: &str, catalog: &str) -> anyhow::Result<String> {
         INTERNAL.to_owned(),
         described(&internal),
     ];
-    Ok(markdown::page(&format!("{SOURCE} or the comments in sql/schema"), &blocks))
+    let source = format!("{SOURCE} or the comments in sql/schema");
+    Ok([markdown::page(&source, &public), markdown::page(&source, &internals)])
 }
 
 /// Each of these objects needs a reason, and each reason an object.
@@ -144,6 +158,11 @@ impl Object {
     /// An overload's comment starts by naming the main function.
     fn is_overload(&self) -> bool {
         self.comment.starts_with(&format!("outbox.{} for ", self.short_name()))
+    }
+
+    /// These overloads only help Postgres with a correlation id of another type.
+    fn is_fallback(&self) -> bool {
+        self.signature().contains("fallback_text")
     }
 
     /// A function's arguments and result. Optional arguments are in brackets, and an overload doesn't repeat them.

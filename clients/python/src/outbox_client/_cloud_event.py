@@ -1,4 +1,4 @@
-"""Tells the relay's CloudEvents envelope from a producer's own event, and opens it. docs/reference/received-messages.md has the rules."""
+"""Tells the relay's CloudEvents envelope from a producer's own event, and opens it. contributing/packages.md has the rules."""
 
 import re
 from collections.abc import Mapping

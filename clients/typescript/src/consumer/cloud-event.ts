@@ -1,4 +1,4 @@
-// Tells the relay's CloudEvents envelope from a producer's own event, and opens it. docs/reference/received-messages.md has the rules.
+// Tells the relay's CloudEvents envelope from a producer's own event, and opens it. contributing/packages.md has the rules.
 
 import { asObject, asString, type JsonObject, parse, rawMembers } from "./json.js";
 import type { Contents } from "./transport.js";
