@@ -15,6 +15,9 @@ find_pgbouncer() {
     fi
     report PgBouncer "$program, for the tests"
     pgbouncer=(PGBOUNCER="$program")
+    if ! tracks_statements "$program" && ! build_pgbouncer; then
+        report PgBouncer "older than 1.21; the tests of prepared statements will fail until TRACKING_PGBOUNCER names a newer one"
+    fi
 }
 
 # Debian keeps it off the PATH of those who aren't root.
@@ -34,4 +37,38 @@ apt_get_pgbouncer() {
     apt-get update &&
         apt-get install --yes --no-install-recommends pgbouncer || return 1
     service pgbouncer stop || true
+}
+
+# Since 1.21, it can track prepared statements.
+tracks_statements() {
+    "$1" --version | awk -F '[ .]' 'NR == 1 { is_new = $2 > 1 || $3 >= 21 } END { exit !is_new }'
+}
+
+# Debian 12 has PgBouncer 1.18. As root there, this builds that of Debian 13 as .local/pgbouncer/pgbouncer, where the tests look for it.
+build_pgbouncer() {
+    [[ ! -x $state/pgbouncer/pgbouncer ]] || return 0
+    ((EUID == 0)) && grep -qs '^ID=debian$' /etc/os-release || return 1
+    say "PgBouncer: building a newer one from Debian's source (once)."
+    patiently pgbouncer-build "Building PgBouncer" make_pgbouncer "$state/pgbouncer" && return
+    say "PgBouncer: the build failed (see .local/log/pgbouncer-build.log)."
+    return 1
+}
+
+# apt gets its own list of sources, so that the machine's stays as it is.
+make_pgbouncer() {
+    local folder=$1 work=$1/work mirror
+    local apt=(apt-get -o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$work/lists"
+        -o "Dir::Cache=$work")
+    export DEBIAN_FRONTEND=noninteractive
+    # shellcheck disable=SC2016 # apt fills in its own variable
+    apt-get update &&
+        apt-get install --yes --no-install-recommends gcc make pkg-config libevent-dev libssl-dev &&
+        mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p) &&
+        rm -rf "$work" && mkdir -p "$work/lists/partial" && cd "$work" &&
+        echo "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >sources.list &&
+        "${apt[@]}" update &&
+        "${apt[@]}" source --download-only pgbouncer &&
+        tar --extract --file pgbouncer_*.orig.tar.* --strip-components 1 &&
+        ./configure --without-cares CFLAGS=-O1 && make -j 2 pgbouncer &&
+        mv pgbouncer "$folder" && rm -rf "$work"
 }

@@ -32,7 +32,7 @@ pub use consumer::consumer;
 pub use database::Database;
 pub use eventually::eventually;
 pub use lambda::{Invoked, LambdaAnswer, ScriptedLambda};
-pub use local::{pgbouncer, postgres_bin};
+pub use local::{pgbouncer, postgres_bin, tracking_pgbouncer};
 pub use program::{Ended, Process, program};
 pub use queue::{Bus, Polled, Queue, Received, Topic};
 pub use recorder::{Call, Recorder};
