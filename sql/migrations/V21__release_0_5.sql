@@ -64,7 +64,8 @@ DECLARE
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
-        [21, "column", ["place.stamp"]]
+        [21, "column", ["place.stamp"]],
+        [21, "trigger", ["message.message_counted", "message.message_marked"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -277,6 +278,105 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.record_place IS 'Records an archive or a place for large bodies, and confirms that this database uses it.';
 -- end sql/schema/identity.sql
+
+-- begin sql/schema/triggers.sql demand_audit
+CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- A claim needs no audit row.
+    IF NEW.claim_token IS DISTINCT FROM OLD.claim_token AND NEW.locked_until <= now() + make_interval(hours => 1)
+       AND NEW.attempts <= OLD.attempts + 1 AND NEW.lost_claims <= OLD.lost_claims + 1
+       AND (NEW.message_id, NEW.destination, NEW.holds_group, NEW.available_at, NEW.first_failed_at, NEW.dead_at)
+           IS NOT DISTINCT FROM (OLD.message_id, OLD.destination, OLD.holds_group, OLD.available_at, OLD.first_failed_at, OLD.dead_at)
+    THEN
+        RETURN NULL;
+    END IF;
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
+    IF NOT EXISTS (SELECT FROM outbox.audit AS a WHERE a.acted_at = now() AND a.db_user = session_user) THEN
+        RAISE insufficient_privilege USING
+            MESSAGE = 'message ' || NEW.id || ' was changed without a row in outbox.audit',
+            HINT = 'Use the program outbox, or INSERT INTO outbox.audit (actor, action, n_messages, reason) in the same transaction.';
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.demand_audit IS 'At COMMIT, refuses an operator''s change of a message unless the transaction has written to the audit.';
+-- end sql/schema/triggers.sql
+
+-- begin sql/schema/bookmark.sql note_late_message
+CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- The bounds depend on these columns, and a claim changes none of them.
+    IF TG_OP = 'UPDATE'
+       AND (NEW.id, NEW.destination, NEW.message_group, NEW.created_at, NEW.available_at, NEW.first_failed_at, NEW.dispatched_at,
+            NEW.dead_at, NEW.holds_group)
+           IS NOT DISTINCT FROM
+           (OLD.id, OLD.destination, OLD.message_group, OLD.created_at, OLD.available_at, OLD.first_failed_at, OLD.dispatched_at,
+            OLD.dead_at, OLD.holds_group)
+    THEN
+        RETURN NULL;
+    END IF;
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
+    -- The triggers also fire if they read NULL: the sequence has no value after a restore of the schema alone, and since Postgres 18
+    -- a login that may not read it gets no error.
+    IF NEW.id < nullif(pg_sequence_last_value('outbox.late_below'), 0) THEN
+        INSERT INTO outbox.late_message (written_by, id) VALUES (pg_current_xact_id(), NEW.id);
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_late_message IS 'After a message was written behind the bookmark, notes it in outbox.late_message.';
+-- end sql/schema/bookmark.sql
+
+-- Claims and marks meet only short conditions. A bookmark is ignored after its trigger has changed, until a relay moves it.
+CREATE OR REPLACE TRIGGER message_updated
+    AFTER UPDATE OF message_id, created_at, destination, message_group, message_type, headers, payload, first_failed_at,
+                    dead_at, dead_reason, holds_group ON outbox.message FOR EACH ROW
+    WHEN (num_nulls(OLD.dead_at, NEW.dead_at, NEW.dead_reason) <> ALL ('{0, 3}')
+          OR NEW.dispatched_at IS NOT NULL AND NEW.dead_at IS NOT NULL
+          OR NEW.holds_group AND (NEW.dead_at IS NULL OR NEW.message_group IS NULL)
+          OR NEW.payload IS NULL
+          OR NEW.message_id = '00000000-0000-0000-0000-000000000000'
+          OR NEW.destination = '' OR char_length(NEW.destination) > 128
+          OR NEW.message_type = '' OR char_length(NEW.message_type) > 256
+          OR octet_length(NEW.message_group) > 1024
+          OR jsonb_typeof(NEW.headers) <> 'object'
+          OR NOT isfinite(NEW.created_at)
+          OR NOT isfinite(NEW.first_failed_at))
+    EXECUTE FUNCTION outbox.check_update();
+
+CREATE OR REPLACE TRIGGER message_counted AFTER UPDATE OF attempts, lost_claims ON outbox.message FOR EACH ROW
+    WHEN (least(NEW.attempts, NEW.lost_claims) < 0 OR greatest(NEW.attempts, NEW.lost_claims) > 1000000000)
+    EXECUTE FUNCTION outbox.check_update();
+
+CREATE OR REPLACE TRIGGER message_marked AFTER UPDATE OF dispatched_at ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL OR NEW.dead_at IS NOT NULL)
+    EXECUTE FUNCTION outbox.check_update();
+
+DROP TRIGGER IF EXISTS message_audited ON outbox.message;
+CREATE CONSTRAINT TRIGGER message_audited
+    AFTER UPDATE OF message_id, destination, available_at, first_failed_at, dead_at, holds_group,
+                    locked_until, claim_token, attempts, lost_claims ON outbox.message
+    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (NOT pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE')
+          AND pg_has_role(to_regrole('outbox_admin')::oid, 'USAGE')
+          AND NOT has_table_privilege(OLD.tableoid, 'UPDATE WITH GRANT OPTION'))
+    EXECUTE FUNCTION outbox.demand_audit();
+
+CREATE OR REPLACE TRIGGER message_updated_late AFTER UPDATE ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
+    EXECUTE FUNCTION outbox.note_late_message();
+
+ALTER TABLE outbox.message
+    ENABLE ALWAYS TRIGGER message_updated, ENABLE ALWAYS TRIGGER message_counted, ENABLE ALWAYS TRIGGER message_marked,
+    ENABLE ALWAYS TRIGGER message_audited, ENABLE ALWAYS TRIGGER message_updated_late;
 
 -- begin sql/schema/guard.sql installed_version
 CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 21;

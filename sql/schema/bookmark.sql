@@ -71,6 +71,16 @@ CREATE OR REPLACE FUNCTION outbox.note_late_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    -- The bounds depend on these columns, and a claim changes none of them.
+    IF TG_OP = 'UPDATE'
+       AND (NEW.id, NEW.destination, NEW.message_group, NEW.created_at, NEW.available_at, NEW.first_failed_at, NEW.dispatched_at,
+            NEW.dead_at, NEW.holds_group)
+           IS NOT DISTINCT FROM
+           (OLD.id, OLD.destination, OLD.message_group, OLD.created_at, OLD.available_at, OLD.first_failed_at, OLD.dispatched_at,
+            OLD.dead_at, OLD.holds_group)
+    THEN
+        RETURN NULL;
+    END IF;
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
@@ -89,19 +99,10 @@ CREATE OR REPLACE TRIGGER message_inserted_late AFTER INSERT ON outbox.message F
     WHEN ((NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
     EXECUTE FUNCTION outbox.note_late_message();
 
--- The bounds depend on these columns, and a claim changes none of them. UPDATE OF would miss the changes that another trigger or
--- pglogical makes.
+-- Every claim and mark prepares this condition anew, so the function compares the columns. UPDATE OF would miss the changes that another
+-- trigger or pglogical makes.
 CREATE OR REPLACE TRIGGER message_updated_late AFTER UPDATE ON outbox.message FOR EACH ROW
-    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE
-          AND (OLD.dispatched_at IS NOT NULL
-               OR NEW.id <> OLD.id
-               OR NEW.destination <> OLD.destination
-               OR NEW.message_group IS DISTINCT FROM OLD.message_group
-               OR NEW.created_at <> OLD.created_at
-               OR NEW.available_at IS DISTINCT FROM OLD.available_at
-               OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
-               OR NEW.dead_at IS DISTINCT FROM OLD.dead_at
-               OR NEW.holds_group <> OLD.holds_group))
+    WHEN (NEW.dispatched_at IS NULL AND (NEW.id < pg_sequence_last_value('outbox.late_below')) IS NOT FALSE)
     EXECUTE FUNCTION outbox.note_late_message();
 
 ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late, ENABLE ALWAYS TRIGGER message_updated_late;

@@ -1,4 +1,4 @@
--- The triggers of the message table, one for each event.
+-- The triggers of the message table, with one function for each event.
 --
 --   INSERT   complete_message   enforces the rules, and fills in the message id, the size and the padding
 --   UPDATE   check_update       enforces the rules, and who may change a message's state
@@ -8,7 +8,7 @@
 -- Before a trigger uses another object, it checks that the schema has not been renamed or copied (guard.sql).
 
 -- These are not CHECK constraints, because Postgres parses each of those again for every INSERT. A new rule must also fit the
--- shorter test in complete_message, and the condition of the trigger message_updated.
+-- shorter test in complete_message, and the columns and conditions of the triggers that call check_update.
 CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE
@@ -123,12 +123,12 @@ COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that 
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 --
--- It fires when a message dies, is redriven or breaks a rule. Postgres prepares this condition for every claim and mark, and a call of
--- broken_rule would take much longer.
-DROP TRIGGER IF EXISTS message_updated ON outbox.message;
-CREATE TRIGGER message_updated AFTER UPDATE ON outbox.message FOR EACH ROW
+-- These three fire when a message dies, is redriven or breaks a rule. Postgres parses a trigger's condition again for each statement that
+-- sets one of its columns. So the long condition lists no column that a claim or a successful mark sets.
+CREATE OR REPLACE TRIGGER message_updated
+    AFTER UPDATE OF message_id, created_at, destination, message_group, message_type, headers, payload, first_failed_at,
+                    dead_at, dead_reason, holds_group ON outbox.message FOR EACH ROW
     WHEN (num_nulls(OLD.dead_at, NEW.dead_at, NEW.dead_reason) <> ALL ('{0, 3}')
-          OR OLD.dispatched_at IS NOT NULL AND NEW.dispatched_at IS NULL
           OR NEW.dispatched_at IS NOT NULL AND NEW.dead_at IS NOT NULL
           OR NEW.holds_group AND (NEW.dead_at IS NULL OR NEW.message_group IS NULL)
           OR NEW.payload IS NULL
@@ -138,9 +138,15 @@ CREATE TRIGGER message_updated AFTER UPDATE ON outbox.message FOR EACH ROW
           OR octet_length(NEW.message_group) > 1024
           OR jsonb_typeof(NEW.headers) <> 'object'
           OR NOT isfinite(NEW.created_at)
-          OR NOT isfinite(NEW.first_failed_at)
-          OR least(NEW.attempts, NEW.lost_claims) < 0
-          OR greatest(NEW.attempts, NEW.lost_claims) > 1000000000)
+          OR NOT isfinite(NEW.first_failed_at))
+    EXECUTE FUNCTION outbox.check_update();
+
+CREATE OR REPLACE TRIGGER message_counted AFTER UPDATE OF attempts, lost_claims ON outbox.message FOR EACH ROW
+    WHEN (least(NEW.attempts, NEW.lost_claims) < 0 OR greatest(NEW.attempts, NEW.lost_claims) > 1000000000)
+    EXECUTE FUNCTION outbox.check_update();
+
+CREATE OR REPLACE TRIGGER message_marked AFTER UPDATE OF dispatched_at ON outbox.message FOR EACH ROW
+    WHEN (NEW.dispatched_at IS NULL OR NEW.dead_at IS NOT NULL)
     EXECUTE FUNCTION outbox.check_update();
 
 CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger
@@ -166,6 +172,14 @@ CREATE OR REPLACE FUNCTION outbox.demand_audit() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
+    -- A claim needs no audit row.
+    IF NEW.claim_token IS DISTINCT FROM OLD.claim_token AND NEW.locked_until <= now() + make_interval(hours => 1)
+       AND NEW.attempts <= OLD.attempts + 1 AND NEW.lost_claims <= OLD.lost_claims + 1
+       AND (NEW.message_id, NEW.destination, NEW.holds_group, NEW.available_at, NEW.first_failed_at, NEW.dead_at)
+           IS NOT DISTINCT FROM (OLD.message_id, OLD.destination, OLD.holds_group, OLD.available_at, OLD.first_failed_at, OLD.dead_at)
+    THEN
+        RETURN NULL;
+    END IF;
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
@@ -179,32 +193,19 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.demand_audit IS 'At COMMIT, refuses an operator''s change of a message unless the transaction has written to the audit.';
 
--- Postgres evaluates WHEN during the UPDATE, so a later RESET ROLE makes no difference. Its parts, in order:
---   1. The update is more than a claim. Claims skip the role checks, which would slow them.
---   2. The role is an operator, and no relay.
---   3. The role is not the owner. WHEN allows no subquery, so the owner is recognised by its right to grant.
+-- It fires for an operator that is neither a relay nor the owner. WHEN allows no subquery, so the owner is recognised by its right to grant.
+-- Postgres evaluates WHEN during the UPDATE, so a later RESET ROLE makes no difference.
 DROP TRIGGER IF EXISTS message_audited ON outbox.message;
 CREATE CONSTRAINT TRIGGER message_audited
     AFTER UPDATE OF message_id, destination, available_at, first_failed_at, dead_at, holds_group,
                     locked_until, claim_token, attempts, lost_claims ON outbox.message
     DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
-    WHEN ((NEW.claim_token IS NOT DISTINCT FROM OLD.claim_token
-           OR NEW.locked_until IS NULL
-           OR NEW.locked_until > now() + make_interval(hours => 1)
-           OR NEW.attempts > OLD.attempts + 1
-           OR NEW.lost_claims > OLD.lost_claims + 1
-           OR NEW.message_id <> OLD.message_id
-           OR NEW.destination <> OLD.destination
-           OR NEW.holds_group <> OLD.holds_group
-           OR NEW.available_at IS DISTINCT FROM OLD.available_at
-           OR NEW.first_failed_at IS DISTINCT FROM OLD.first_failed_at
-           OR NEW.dead_at IS DISTINCT FROM OLD.dead_at)
-          AND NOT pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE')
+    WHEN (NOT pg_has_role(to_regrole('outbox_relay')::oid, 'USAGE')
           AND pg_has_role(to_regrole('outbox_admin')::oid, 'USAGE')
           AND NOT has_table_privilege(OLD.tableoid, 'UPDATE WITH GRANT OPTION'))
     EXECUTE FUNCTION outbox.demand_audit();
 
 -- Fixtures, loaders and subscriptions write with session_replication_role = replica.
 ALTER TABLE outbox.message
-    ENABLE ALWAYS TRIGGER message_inserted, ENABLE ALWAYS TRIGGER message_updated,
-    ENABLE ALWAYS TRIGGER message_deleted, ENABLE ALWAYS TRIGGER message_audited;
+    ENABLE ALWAYS TRIGGER message_inserted, ENABLE ALWAYS TRIGGER message_updated, ENABLE ALWAYS TRIGGER message_counted,
+    ENABLE ALWAYS TRIGGER message_marked, ENABLE ALWAYS TRIGGER message_deleted, ENABLE ALWAYS TRIGGER message_audited;

@@ -49,5 +49,6 @@
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
-        [21, "column", ["place.stamp"]]
+        [21, "column", ["place.stamp"]],
+        [21, "trigger", ["message.message_counted", "message.message_marked"]]
     ]';

@@ -151,6 +151,35 @@ async fn a_message_that_another_trigger_makes_due_is_found() {
 }
 
 #[tokio::test]
+async fn a_change_is_noted_exactly_if_a_bound_depends_on_its_column() {
+    let db = undisturbed_database().await;
+    db.insert(1, "'orders'", "'g'").await;
+    db.run("SELECT setval('outbox.late_below', 100)").await;
+    for (change, n_notes) in [
+        ("attempts = 1, locked_until = now(), claim_token = gen_random_uuid()", 0),
+        ("available_at = NULL, dispatched_at = NULL, destination = 'orders'", 0),
+        ("id = 2", 1),
+        ("destination = 'invoices'", 1),
+        ("message_group = 'h'", 1),
+        ("created_at = now()", 1),
+        ("available_at = now()", 1),
+        ("first_failed_at = now()", 1),
+        ("dispatched_at = now()", 0),
+        ("dispatched_at = NULL", 1),
+        ("dead_at = now(), dead_reason = 'refused'", 1),
+        ("holds_group = true", 1),
+    ] {
+        db.run(&format!("DELETE FROM outbox.late_message; UPDATE outbox.message SET {change}"))
+            .await;
+        assert_eq!(
+            db.value::<i64>("SELECT count(*) FROM outbox.late_message").await,
+            n_notes,
+            "{change}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_move_or_a_scan_that_waits_for_a_rewrite_of_the_notes_misses_none() {
     for query in ["SELECT outbox.move_bookmark()", "SELECT FROM outbox.bounds(NULL)"] {
         let db = undisturbed_database().await;

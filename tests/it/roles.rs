@@ -172,6 +172,8 @@ async fn an_admin_changes_a_message_only_with_a_row_in_the_audit() {
         "UPDATE outbox.message SET attempts = 99 WHERE id = 1",
         "UPDATE outbox.message SET locked_until = now() + interval '59 minutes' WHERE id = 1",
         "UPDATE outbox.message SET locked_until = now(), claim_token = gen_random_uuid(), attempts = 99 WHERE id = 1",
+        "UPDATE outbox.message SET locked_until = NULL, claim_token = gen_random_uuid() WHERE id = 1",
+        "UPDATE outbox.message SET locked_until = now(), claim_token = gen_random_uuid(), available_at = now() WHERE id = 1",
         "UPDATE outbox.message SET dead_at = NULL, dead_reason = NULL WHERE id = 2",
     ] {
         refused(&client, sql).await;
