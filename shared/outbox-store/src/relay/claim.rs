@@ -263,13 +263,13 @@ impl<'a> From<&'a Wanted> for Columns<'a> {
     }
 }
 
-/// Each destination's rows are in order of their ids.
+/// Each destination's highest fresh id.
 fn ends<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<String, i64> {
     let mut ends: BTreeMap<String, i64> = BTreeMap::new();
     for row in rows.filter(|row| row.get(16)) {
         let (id, destination): (i64, &str) = (row.get(0), row.get(2));
         match ends.get_mut(destination) {
-            Some(end) => *end = id,
+            Some(end) => *end = id.max(*end),
             None => _ = ends.insert(destination.to_owned(), id),
         }
     }

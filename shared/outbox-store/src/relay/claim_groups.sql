@@ -76,41 +76,33 @@ locked AS MATERIALIZED (
       AND (m.locked_until IS NULL OR m.locked_until <= now())
       AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
     FOR UPDATE OF m SKIP LOCKED
-),
-leased AS (
-    UPDATE outbox.message AS m
-    SET locked_until = now() + $3::bigint * interval '1 millisecond',
-        claim_token = $1::uuid,
-        claimed_by = $2::text,
-        attempts = m.attempts + 1,
-        lost_claims = m.lost_claims + (m.locked_until IS NOT NULL)::integer
-    WHERE m.id = ANY (ARRAY(
-        SELECT id
-        FROM (
-            SELECT unbroken.id, unbroken.place,
-                   row_number() OVER (PARTITION BY unbroken.number ORDER BY unbroken.place) AS place_locked
-            FROM unbroken
-            WHERE unbroken.id = ANY (ARRAY(SELECT id FROM locked))
-        ) AS held
-        WHERE place = place_locked
-    ))
-    RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
-              m.destination, m.message_type, m.message_group, m.payload, m.content_type,
-              m.headers::text AS headers, m.correlation_id, m.traceparent, m.attempts,
-              m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
-              m.first_failed_at IS NOT NULL AS has_failed,
-              CASE WHEN $10::boolean THEN m.created_at END AS created_at,
-              m.tracestate,
-              CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
-                  CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
-                       ELSE coalesce(m.first_due_at, m.first_failed_at) END)
-              END AS age_seconds
 )
-SELECT id, message_id, destination, message_type, message_group,
-       coalesce(payload, '') AS payload,
-       content_type, headers, correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed,
-       created_at, tracestate,
-       EXISTS (SELECT FROM unbroken WHERE NOT fits) AS is_cut,
-       age_seconds
-FROM leased
-ORDER BY id
+UPDATE outbox.message AS m
+SET locked_until = now() + $3::bigint * interval '1 millisecond',
+    claim_token = $1::uuid,
+    claimed_by = $2::text,
+    attempts = m.attempts + 1,
+    lost_claims = m.lost_claims + (m.locked_until IS NOT NULL)::integer
+WHERE m.id = ANY (ARRAY(
+    SELECT id
+    FROM (
+        SELECT unbroken.id, unbroken.place,
+               row_number() OVER (PARTITION BY unbroken.number ORDER BY unbroken.place) AS place_locked
+        FROM unbroken
+        WHERE (unbroken.id IN (SELECT id FROM locked)) IS TRUE -- IS TRUE makes it a hashed lookup, where a join would be a nested loop.
+    ) AS held
+    WHERE place = place_locked
+))
+RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
+          m.destination, m.message_type, m.message_group,
+          coalesce(m.payload, '') AS payload,
+          m.content_type, m.headers::text AS headers, m.correlation_id, m.traceparent, m.attempts,
+          m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
+          m.first_failed_at IS NOT NULL AS has_failed,
+          CASE WHEN $10::boolean THEN m.created_at END AS created_at,
+          m.tracestate,
+          EXISTS (SELECT FROM unbroken WHERE NOT fits) AS is_cut,
+          CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
+              CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
+                   ELSE coalesce(m.first_due_at, m.first_failed_at) END)
+          END AS age_seconds

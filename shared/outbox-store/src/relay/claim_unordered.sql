@@ -18,13 +18,14 @@ WITH open AS MATERIALIZED (
     )
 ),
 -- The rows of the two indexes take turns (place), so that neither can hold the other back.
-candidate AS MATERIALIZED (
-    SELECT due.id, due.destination, due.place, due.n_bytes, open.quota
+-- Destinations share the bytes in the same order. No payload is read before its message is leased.
+chosen AS MATERIALIZED (
+    SELECT due.id, sum(due.n_bytes) OVER (ORDER BY due.place, due.id ROWS UNBOUNDED PRECEDING) <= greatest($9::bigint, due.n_bytes) AS fits
     FROM open
     CROSS JOIN LATERAL (
         SELECT fresh.*, row_number() OVER () AS place
         FROM (
-            SELECT m.id, m.destination, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
+            SELECT m.id, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
             WHERE (m.destination, m.id) > (open.destination, open.after)
               AND m.destination <= open.destination
@@ -41,7 +42,7 @@ candidate AS MATERIALIZED (
         UNION ALL
         SELECT oldest.*, row_number() OVER () AS place
         FROM (
-            SELECT m.id, m.destination, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
+            SELECT m.id, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
             WHERE m.destination = open.destination
               AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN open.since_from AND now()
@@ -55,46 +56,28 @@ candidate AS MATERIALIZED (
             LIMIT open.quota
             FOR UPDATE OF m SKIP LOCKED
         ) AS oldest
+        ORDER BY place, id
+        LIMIT open.quota
     ) AS due
-),
--- No payload is read before its message is leased. Destinations take turns here, too.
-chosen AS MATERIALIZED (
-    SELECT id, n_bytes_so_far <= greatest($9::bigint, n_bytes) AS fits
-    FROM (
-        SELECT in_turn.*, sum(n_bytes) OVER (ORDER BY turn, id ROWS UNBOUNDED PRECEDING) AS n_bytes_so_far
-        FROM (
-            SELECT id, quota, n_bytes, row_number() OVER (PARTITION BY destination ORDER BY place, id) AS turn
-            FROM candidate
-        ) AS in_turn
-        WHERE turn <= quota
-    ) AS measured
-),
-leased AS (
-    UPDATE outbox.message AS m
-    SET locked_until = now() + $3::bigint * interval '1 millisecond',
-        claim_token = $1::uuid,
-        claimed_by = $2::text,
-        attempts = m.attempts + 1,
-        lost_claims = m.lost_claims + (m.locked_until IS NOT NULL)::integer
-    WHERE m.id = ANY (ARRAY(SELECT id FROM chosen WHERE fits))
-    RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
-              m.destination, m.message_type, m.message_group, m.payload, m.content_type,
-              m.headers::text AS headers, m.correlation_id, m.traceparent, m.attempts,
-              m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
-              m.first_failed_at IS NOT NULL AS has_failed,
-              CASE WHEN $10::boolean THEN m.created_at END AS created_at,
-              m.tracestate,
-              m.message_group IS NULL AND m.available_at IS NULL AS is_fresh,
-              CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
-                  CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
-                       ELSE coalesce(m.first_due_at, m.first_failed_at) END)
-              END AS age_seconds
 )
-SELECT id, message_id, destination, message_type, message_group,
-       coalesce(payload, '') AS payload,
-       content_type, headers, correlation_id, traceparent, attempts, lost_claims, was_alone, has_failed,
-       created_at, tracestate, is_fresh,
-       EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut,
-       age_seconds
-FROM leased
-ORDER BY id
+UPDATE outbox.message AS m
+SET locked_until = now() + $3::bigint * interval '1 millisecond',
+    claim_token = $1::uuid,
+    claimed_by = $2::text,
+    attempts = m.attempts + 1,
+    lost_claims = m.lost_claims + (m.locked_until IS NOT NULL)::integer
+WHERE m.id = ANY (ARRAY(SELECT id FROM chosen WHERE fits))
+RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
+          m.destination, m.message_type, m.message_group,
+          coalesce(m.payload, '') AS payload,
+          m.content_type, m.headers::text AS headers, m.correlation_id, m.traceparent, m.attempts,
+          m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
+          m.first_failed_at IS NOT NULL AS has_failed,
+          CASE WHEN $10::boolean THEN m.created_at END AS created_at,
+          m.tracestate,
+          m.message_group IS NULL AND m.available_at IS NULL AS is_fresh,
+          EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut,
+          CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
+              CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
+                   ELSE coalesce(m.first_due_at, m.first_failed_at) END)
+          END AS age_seconds

@@ -12,12 +12,9 @@
 --
 -- In every mark, the guard stands in a CASE, which the planner can't look into. From `claim_token = $1` it would expect a single row,
 -- and might scan the primary key for that.
-WITH marked AS (
-    UPDATE outbox.message AS m
-    SET dispatched_at = coalesce(m.dispatched_at, now()),
-        broker_message_id = (SELECT jsonb_object($2::bigint[]::text[], $3::text[])) ->> m.id::text
-    WHERE m.id = ANY ($2)
-      AND CASE WHEN m.claim_token = $1 THEN m.dead_at IS NULL END
-    RETURNING m.id
-)
-SELECT id FROM marked
+UPDATE outbox.message AS m
+SET dispatched_at = coalesce(m.dispatched_at, now()),
+    broker_message_id = (SELECT jsonb_object($2::bigint[]::text[], $3::text[])) ->> m.id::text
+WHERE m.id = ANY ($2)
+  AND CASE WHEN m.claim_token = $1 THEN m.dead_at IS NULL END
+RETURNING m.id
