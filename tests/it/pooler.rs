@@ -19,6 +19,7 @@ use url::Url;
 
 pub(crate) use pgbouncer::PgBouncer;
 
+mod kept;
 mod pgbouncer;
 
 /// A relay with connections as a program has them.
@@ -55,10 +56,23 @@ async fn a_relay_that_vanishes_before_its_commit_frees_its_rows() {
 #[tokio::test]
 async fn relays_share_a_transaction_pooler_and_publish_everything_once() {
     let db = Database::fresh().await;
-    let endpoint = Endpoint::start();
     let url = db.url_as("outbox_relay").await;
     let pgbouncer = PgBouncer::start(&[&url]).await;
-    let relays: Vec<_> = (0..4).map(|_| relay(&pgbouncer.url(&url), &endpoint)).collect();
+    four_relays_publish_everything_once(&db, &pgbouncer.url(&url)).await;
+}
+
+/// The pooler has room for so few statements that it keeps closing them.
+#[tokio::test]
+async fn relays_share_a_pooler_that_tracks_statements_and_publish_everything_once() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_tracking(&[&url], "max_prepared_statements = 3").await;
+    four_relays_publish_everything_once(&db, &pgbouncer.url(&url)).await;
+}
+
+async fn four_relays_publish_everything_once(db: &Database, url: &str) {
+    let endpoint = Endpoint::start();
+    let relays: Vec<_> = (0..4).map(|_| relay(url, &endpoint)).collect();
     let stop = CancellationToken::new();
     let mut n_dispatched = 0;
     for n in 1..=13 {

@@ -3,6 +3,9 @@
 mod direct;
 mod kept;
 pub(crate) mod lent;
+mod route;
+pub(crate) mod session;
+mod signature;
 mod whole_bounds;
 
 use std::sync::atomic::Ordering;
@@ -36,8 +39,12 @@ impl Store {
     /// Takes a connection and runs one statement outside a transaction of ours.
     pub(crate) async fn query(&self, file: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
         let sql = self.schema.statement(file);
-        let connection = Lent::of(self, IfAbandoned::Cancel).await?;
-        let answer = within_time(async { Ok(connection.query_typed(&sql, params).await?) }).await;
+        let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
+        let answer = within_time(async {
+            reset_settings(&mut connection).await?;
+            Ok(connection.query_typed(&sql, params).await?)
+        })
+        .await;
         connection.give_back(answer)
     }
 
@@ -58,8 +65,8 @@ impl Store {
         &self,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let connection = Lent::of(self, IfAbandoned::Cancel).await?;
-        let answer = within_time(self.plan_and_run(&connection, statements)).await;
+        let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
+        let answer = within_time(self.plan_and_run(&mut connection, statements)).await;
         connection.give_back(answer)
     }
 
@@ -78,9 +85,10 @@ impl Store {
 
     async fn plan_and_run(
         &self,
-        connection: &Object,
+        connection: &mut Lent<'_>,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
+        reset_settings(connection).await?;
         let texts = self.render(statements);
         let queries: Vec<_> = std::iter::zip(&texts, statements)
             .map(|(sql, (_, params))| connection.query_typed(sql, params))
@@ -100,6 +108,15 @@ impl Store {
         };
         statements.iter().map(|(file, _)| render(file)).collect()
     }
+}
+
+/// Takes back the settings of kept statements, so that they affect no other statement.
+async fn reset_settings(connection: &mut Lent<'_>) -> Result<(), Error> {
+    if connection.session.has_settings {
+        connection.batch_execute("RESET ALL").await?;
+        connection.session.has_settings = false;
+    }
+    Ok(())
 }
 
 async fn run_and_commit(

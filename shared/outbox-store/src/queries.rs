@@ -297,6 +297,9 @@ queries! {
         catalog(TEXT) -> [object];
         hidden_rows(TEXT, TEXT_ARRAY) -> [table_name, role_name, is_login, is_owner, statement];
     }
+    "connection" {
+        is_renamed() -> [is_renamed];
+    }
     "." {
         schema_version() -> [version];
         serves_since() -> [version];
@@ -312,21 +315,37 @@ queries! {
     }
 }
 
+/// The settings of [`BEGIN_GUARDED`], each after that command.
+#[rustfmt::skip]
+macro_rules! guards {
+    ($set:literal) => {
+        concat!(
+            $set, " enable_seqscan = off; ", $set, " enable_bitmapscan = off; ", $set, " enable_sort = off; ",
+            $set, " enable_hashjoin = off; ", $set, " enable_mergejoin = off; ", $set, " enable_nestloop = on; ",
+            $set, " enable_indexscan = on; ", $set, " enable_indexonlyscan = on; ", $set, " enable_material = off; ",
+            $set, " jit = off; ", $set, " statement_timeout = '15s'; ", $set, " lock_timeout = '2s'; ",
+            $set, " idle_in_transaction_session_timeout = '20s'"
+        )
+    };
+}
+
 /// Opens the transaction of a guarded statement. The settings leave only index scans and nested loops, because the
 /// statistics of an outbox lie: they are mostly taken when it is drained, and a plan for an empty table took
 /// minutes on a full one. The server gives a single statement up before we give the call up,
 /// does not wait long for a lock that somebody else holds, and frees the rows of a relay that vanished before its COMMIT.
-pub const BEGIN_GUARDED: &str = "\
-    BEGIN ISOLATION LEVEL READ COMMITTED; \
-    SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; \
-    SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off; SET LOCAL enable_nestloop = on; \
-    SET LOCAL enable_indexscan = on; SET LOCAL enable_indexonlyscan = on; SET LOCAL enable_material = off; \
-    SET LOCAL jit = off; SET LOCAL statement_timeout = '15s'; SET LOCAL lock_timeout = '2s'; \
-    SET LOCAL idle_in_transaction_session_timeout = '20s'";
+pub const BEGIN_GUARDED: &str =
+    concat!("BEGIN ISOLATION LEVEL READ COMMITTED; ", guards!("SET LOCAL"));
 
 /// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning them for their parameters.
 #[doc(hidden)]
 pub const KEEP_PLANS: &str = "SET LOCAL plan_cache_mode = force_generic_plan";
+
+/// The settings of [`BEGIN_GUARDED`] and [`KEEP_PLANS`], for a whole session.
+pub(crate) const SESSION_SETTINGS: &str =
+    concat!(guards!("SET"), "; SET plan_cache_mode = force_generic_plan");
+
+/// Opens a transaction in a session that has [`SESSION_SETTINGS`].
+pub(crate) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
 
 impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the

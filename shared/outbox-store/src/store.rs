@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use deadpool_postgres::Pool;
 
 use crate::connection::lent::Canceller;
+use crate::connection::session::Sessions;
 use crate::error::Error;
 use crate::identity::sighting::{ListedSource, Sighting};
 use crate::schema::name::Schema;
@@ -23,10 +24,11 @@ pub struct Store {
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: Arc<std::sync::atomic::AtomicBool>,
-    /// Set by a visit that finds no bookmark, until it moves or checks one.
+    /// Set while the last scan found no bookmark. Statements then use whole bounds (`connection/whole_bounds.rs`).
     pub(crate) has_no_bookmark: Arc<std::sync::atomic::AtomicBool>,
-    /// Set once a connection has turned out to lead through a pooler.
-    pub(crate) has_met_pooler: Arc<std::sync::atomic::AtomicBool>,
+    pub(crate) sessions: Arc<Sessions>,
+    /// See [`Store::owning_its_pool`].
+    pub(crate) owns_pool: bool,
     /// `None` without sources.
     pub(crate) source: Option<Arc<dyn ListedSource>>,
     /// Set for `outbox migrate`, which confirms that two sources have swapped their outboxes.
@@ -48,12 +50,31 @@ impl Store {
             run_interval: None,
             is_woken: Arc::default(),
             has_no_bookmark: Arc::default(),
-            has_met_pooler: Arc::default(),
+            sessions: Arc::default(),
+            owns_pool: false,
             source: None,
             confirms_swap: false,
             adopted: Arc::default(),
             unordered: Arc::default(),
             canceller: None,
+        }
+    }
+
+    /// Promises that nothing else uses the pool. The store may then change the settings of its sessions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn owning_its_pool(self) -> Self {
+        Self { owns_pool: true, ..self }
+    }
+
+    /// A new store for another schema, which shares this one's connections.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn neighbour(&self, schema: Schema) -> Self {
+        Self {
+            sessions: Arc::clone(&self.sessions),
+            owns_pool: self.owns_pool,
+            ..Self::new(self.pool.clone(), schema)
         }
     }
 

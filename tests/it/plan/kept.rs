@@ -1,12 +1,16 @@
 //! A session keeps the plans of a round, and they stay right however the table grows.
 
+use std::collections::BTreeMap;
+
+use outbox::ClaimToken;
 use outbox_runtime::{Program, Settings, pool};
 use outbox_store::queries::{self, BEGIN_GUARDED, KEEP_PLANS};
-use outbox_store::{Schema, Store};
+use outbox_store::{GroupQuota, Schema, Store, Wanted};
 use outbox_tests::Database;
+use uuid::Uuid;
 
 use super::{guarded_for_the_relay, indexes_in, named_indexes, walks_the_primary_key};
-use crate::claim::{claim, quota};
+use crate::claim::{TERMS, claim, claim_ungrouped, quota};
 use crate::statement;
 
 const KEPT: &str = "due unfinished groups claim claim_groups mark_dispatched mark_retry mark_dead release next_wake \
@@ -16,6 +20,7 @@ const KEPT: &str = "due unfinished groups claim claim_groups mark_dispatched mar
 async fn a_kept_plan_uses_the_right_indexes_whatever_the_table_held_when_it_was_made() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
+    let without_bookmark = statements_without_a_bookmark(&db).await;
     let fill = "INSERT INTO outbox.message (destination, message_type, payload, message_group)
                 SELECT 'orders', 't', '{}', CASE WHEN i % 2 = 0 THEN 'g' END FROM generate_series(1, 5000) AS i";
     for change in [
@@ -33,14 +38,46 @@ async fn a_kept_plan_uses_the_right_indexes_whatever_the_table_held_when_it_was_
         for name in KEPT.split(' ') {
             let (_, ways) = guarded_for_the_relay().into_iter().find(|it| it.0 == name).unwrap();
             let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+            let check = async || {
+                let plan = statement::explain(&session, "COSTS OFF", name, &ways[0]).await;
+                let is_right = indexes_in(&plan) == named_indexes(query.sql)
+                    && !walks_the_primary_key(&plan)
+                    && !plan.contains("Seq Scan on message");
+                assert!(is_right, "{name} after {change:?}:\n{plan}");
+            };
             statement::prepare(&session, name).await;
-            let plan = statement::explain(&session, "COSTS OFF", name, &ways[0]).await;
-            let is_right = indexes_in(&plan) == named_indexes(query.sql)
-                && !walks_the_primary_key(&plan)
-                && !plan.contains("Seq Scan on message");
-            assert!(is_right, "{name} after {change:?}:\n{plan}");
+            check().await;
+            if let Some(sql) = without_bookmark.get(name) {
+                session
+                    .batch_execute(&format!("DEALLOCATE {name}; PREPARE {name} AS {sql}"))
+                    .await
+                    .unwrap();
+                check().await;
+            }
         }
     }
+}
+
+/// The statements of a round by name, as a store sends them once its scan has found no bookmark.
+async fn statements_without_a_bookmark(db: &Database) -> BTreeMap<String, String> {
+    let settings =
+        Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]);
+    let pool = pool(&settings.unwrap().database).unwrap();
+    let store = Store::new(pool.clone(), Schema::default());
+    let group =
+        GroupQuota { destination: "orders".into(), message_group: "g".into(), n_messages: 1 };
+    let wanted = Wanted { groups: vec![group], ..Wanted::default() };
+    for _ in 0..5 {
+        store.scan().await.unwrap();
+        claim(&store, &[quota("orders", 1)]).await;
+        store.claim(&wanted, 0..=0, TERMS).await.unwrap();
+    }
+    let prepared = "SELECT substring(statement, '[.](\\w+)'), statement FROM pg_prepared_statements WHERE statement ~ ' AS unlisted_from'";
+    let rows = pool.get().await.unwrap().query_typed(prepared, &[]).await.unwrap();
+    let statements: BTreeMap<String, String> =
+        rows.iter().map(|row| (row.get(0), row.get(1))).collect();
+    assert_eq!(Vec::from_iter(statements.keys()), ["claim", "claim_groups", "due", "groups"]);
+    statements
 }
 
 #[tokio::test]
@@ -61,4 +98,61 @@ async fn a_direct_connection_prepares_a_claim_once_and_again_if_the_session_lose
     session.batch_execute("DEALLOCATE ALL").await.unwrap();
     drop(session);
     assert_eq!(claim(&store, &[quota("orders", 1)]).await.len(), 1);
+}
+
+#[tokio::test]
+async fn the_settings_of_kept_statements_reach_no_other_statement() {
+    let db = Database::fresh().await;
+    db.run(
+        "CREATE TABLE seen (id serial, settings text);
+         CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+             INSERT INTO public.seen (settings)
+             SELECT concat_ws(' ', current_setting('enable_hashjoin'), current_setting('lock_timeout'), current_setting('plan_cache_mode'));
+             RETURN NULL;
+         END $$;
+         CREATE TRIGGER see AFTER UPDATE ON outbox.message EXECUTE FUNCTION see()",
+    )
+    .await;
+    let last_seen =
+        async || db.value::<String>("SELECT settings FROM seen ORDER BY id DESC LIMIT 1").await;
+    let settings =
+        Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]).unwrap();
+    for is_own_pool in [false, true] {
+        let pool = pool(&settings.database).unwrap();
+        let store = Store::new(pool.clone(), Schema::default());
+        let store = if is_own_pool { store.owning_its_pool() } else { store };
+        let session_has_them = async || {
+            let set = "SELECT count(*) > 0 FROM pg_settings WHERE source = 'session'";
+            pool.get().await.unwrap().query_typed(set, &[]).await.unwrap()[0].get::<_, bool>(0)
+        };
+        let claim_often = async || {
+            for _ in 0..12 {
+                claim_ungrouped(&store, &[quota("orders", 1)]).await.unwrap();
+            }
+            assert_eq!(last_seen().await, "off 2s force_generic_plan");
+            assert_eq!(session_has_them().await, is_own_pool);
+        };
+        claim_often().await;
+        store.check_takes_writes().await.unwrap();
+        assert!(!session_has_them().await);
+        claim_often().await;
+        store.isolate(ClaimToken::new(Uuid::nil()), 1).await.unwrap();
+        assert_eq!(last_seen().await, "off 2s auto");
+    }
+}
+
+#[tokio::test]
+async fn a_new_connection_keeps_plans_at_once_only_if_the_last_one_was_used_often() {
+    let db = Database::fresh().await;
+    let settings =
+        Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]);
+    let pool = pool(&settings.unwrap().database).unwrap();
+    let store = Store::new(pool.clone(), Schema::default());
+    for (n_polls, keeps_plans) in [(2, false), (12, true), (2, true), (2, false)] {
+        for _ in 0..n_polls {
+            assert!(store.is_idle().await.unwrap());
+        }
+        assert_eq!(pool.get().await.unwrap().statement_cache.size() > 0, keeps_plans, "{n_polls}");
+        pool.retain(|_, _| false);
+    }
 }

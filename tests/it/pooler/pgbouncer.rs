@@ -1,10 +1,10 @@
 //! A `PgBouncer` of a test's own, in transaction mode: two connections to the server for whoever comes, and nothing
 //! of a session survives a transaction.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use outbox_tests::{eventually, pgbouncer};
+use outbox_tests::{eventually, pgbouncer, tracking_pgbouncer};
 use tokio::process::Child;
 use tokio_postgres::{Config, NoTls};
 use url::Url;
@@ -26,26 +26,45 @@ impl PgBouncer {
 
     /// The same with more lines of settings, which win.
     pub(crate) async fn start_with(urls: &[&str], more: &str) -> Self {
+        let program = pgbouncer();
+        // Before 1.21, it tracks no prepared statements and doesn't know the setting.
+        let untracked = if can_track(&program).await { "max_prepared_statements = 0" } else { "" };
+        Self::run(&program, urls, &format!("{untracked}\n{more}")).await
+    }
+
+    /// One that tracks prepared statements. The first URL's user may change its settings.
+    pub(crate) async fn start_tracking(urls: &[&str], more: &str) -> Self {
+        let program = tracking_pgbouncer();
+        assert!(can_track(&program).await, "set TRACKING_PGBOUNCER to PgBouncer 1.21 or newer");
+        let admin = Url::parse(urls[0]).unwrap().username().to_owned();
+        let settings = format!("max_prepared_statements = 200\nadmin_users = {admin}\n{more}");
+        Self::run(&program, urls, &settings).await
+    }
+
+    /// Runs a command of its console, such as `SET`.
+    pub(crate) async fn command(&self, url: &str, command: &str) {
+        let mut config: Config = self.url(url).parse().unwrap();
+        let (console, connection) = config.dbname("pgbouncer").connect(NoTls).await.unwrap();
+        tokio::spawn(connection);
+        console.batch_execute(command).await.unwrap();
+    }
+
+    async fn run(program: &Path, urls: &[&str], more: &str) -> Self {
         let directory = fresh_directory("pgbouncer").await;
         let in_it = |name: &str| directory.join(name).to_str().unwrap().to_owned();
-        let (program, port) = (pgbouncer(), free_port().await);
-        let program = program.to_str().unwrap();
+        let (program, port) = (program.to_str().unwrap(), free_port().await);
 
         let urls: Vec<Url> = urls.iter().map(|url| Url::parse(url).unwrap()).collect();
         let user = |url: &Url| format!("\"{}\" \"{}\"\n", url.username(), url.password().unwrap());
         write(&in_it("users"), &urls.iter().map(user).collect::<String>()).await;
         let (host, server_port) = (urls[0].host_str().unwrap(), urls[0].port().unwrap_or(5432));
-        let mut settings = format!(
+        let settings = format!(
             "[databases]\n* = host={host} port={server_port}\n\
              [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
              auth_type = scram-sha-256\nauth_file = {}\n\
              pool_mode = transaction\ndefault_pool_size = 2\nmax_db_connections = 2\n{more}\n",
             in_it("users")
         );
-        // From 1.21 on it can keep prepared statements; before that it does not, nor does it know the setting.
-        if version(program).await >= [1, 21] {
-            settings += "max_prepared_statements = 0\n";
-        }
         write(&in_it("pgbouncer.ini"), &settings).await;
 
         let mut command = as_server(program);
@@ -72,10 +91,10 @@ impl Drop for PgBouncer {
     }
 }
 
-/// `PgBouncer 1.18.0`, and more lines.
-async fn version(program: &str) -> [u32; 2] {
-    let said = output(program, &["--version"]).await;
+/// Its version begins like `PgBouncer 1.18.0`.
+async fn can_track(program: &Path) -> bool {
+    let said = output(program.to_str().unwrap(), &["--version"]).await;
     let number = said.split_whitespace().nth(1).unwrap_or_default();
     let mut parts = number.split('.').map(|part| part.parse().unwrap_or(0));
-    [parts.next().unwrap_or(0), parts.next().unwrap_or(0)]
+    [parts.next().unwrap_or(0), parts.next().unwrap_or(0)] >= [1, 21]
 }

@@ -28,6 +28,8 @@ pub struct Connectors {
 /// A pool of at most two connections. Dropping it cuts them without a goodbye.
 pub struct ClosablePool {
     pool: Pool,
+    /// Its neighbours share what it knows about the connections.
+    first: Store,
     cancel: Cancel,
     tasks: Tasks,
 }
@@ -50,11 +52,9 @@ impl Connectors {
         let tls = self.tls(&database.security)?;
         let connector = Connector::with_tls(database, self.credentials.source(database), tls);
         let tasks = Tasks::default();
-        Ok(ClosablePool {
-            cancel: connector.cancel(),
-            pool: pool_on(database, Tracked { connector, tasks: tasks.clone() }),
-            tasks,
-        })
+        let cancel = connector.cancel();
+        let pool = pool_on(database, Tracked { connector, tasks: tasks.clone() });
+        Ok(ClosablePool { first: Store::new(pool.clone(), Schema::default()), pool, cancel, tasks })
     }
 
     fn tls(&mut self, security: &Security) -> Result<MakeRustlsConnect, Error> {
@@ -70,7 +70,7 @@ impl Connectors {
 impl ClosablePool {
     /// The outbox in that schema, on this pool.
     pub fn store(&self, schema: Schema) -> Store {
-        Store::new(self.pool.clone(), schema).cancelling_with(Arc::clone(&self.cancel))
+        self.first.neighbour(schema).cancelling_with(Arc::clone(&self.cancel))
     }
 
     /// Makes sure that the pool has a connection.

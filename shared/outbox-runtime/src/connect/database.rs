@@ -72,7 +72,7 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
 pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
     let connector = Connector::new(database, credentials::source(database))?;
     let cancel = connector.cancel();
-    Ok(Store::new(pool_on(database, connector), schema).cancelling_with(cancel))
+    Ok(Store::new(pool_on(database, connector), schema).owning_its_pool().cancelling_with(cancel))
 }
 
 pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) -> Pool {

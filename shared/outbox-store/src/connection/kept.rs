@@ -1,24 +1,26 @@
 //! Guarded statements whose plans the session keeps. Planning the statements of a round costs more than running them.
 //!
-//! They are named prepared statements. Behind a pooler, a name could stand for another client's statement, so there each is planned anew.
+//! They are named prepared statements. What a connection does depends on its route:
+//!
+//! | Route | Statements | The planner's settings and the time limits |
+//! | --- | --- | --- |
+//! | Direct, in the store's own pool | prepared | set for the session, until another kind of statement comes |
+//! | Direct, in an application's pool | prepared | set for each transaction |
+//! | A pooler that tracks statements | prepared, with a signature | set for each transaction |
+//! | Any other pooler | planned each time | set for each transaction |
 
-use std::sync::atomic::Ordering;
-
-use deadpool_postgres::Object;
 use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{Severity, SqlState};
 
-use super::{IfAbandoned, Lent, Param, direct, run_and_commit, within_time};
+use super::route::Route;
+use super::{IfAbandoned, Lent, Param, run_and_commit, signature, within_time};
 use crate::error::Error;
-use crate::queries::{BEGIN_GUARDED, KEEP_PLANS};
+use crate::queries::{BEGIN, BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
 use crate::store::Store;
 
 /// One outbox needs about a dozen. The limit is for a connection that serves many, because each plan takes memory on the server.
 const MOST_KEPT: usize = 100;
-
-/// A connection keeps plans once it was used this often. One that serves a single short run would never use them again.
-const USES_BEFORE_KEEPING: usize = 10;
 
 impl Store {
     /// Like [`Store::guarded`], for frequent statements whose plans don't depend on their parameters.
@@ -36,46 +38,55 @@ impl Store {
         statements: &[(&str, &[Param<'_>])],
         if_abandoned: IfAbandoned,
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let connection = Lent::of(self, if_abandoned).await?;
-        let answer = within_time(Box::pin(async {
-            if self.may_keep_plans(&connection).await? {
-                match self.prepare_and_run(&connection, statements).await {
-                    Err(error) if is_outdated(&error) => connection.statement_cache.clear(),
-                    answer => return answer,
-                }
-            }
-            self.plan_and_run(&connection, statements).await
-        }))
-        .await;
+        let mut connection = Lent::of(self, if_abandoned).await?;
+        let answer = within_time(Box::pin(self.run_kept(&mut connection, statements))).await;
         if connection.statement_cache.size() > MOST_KEPT {
             connection.statement_cache.clear();
         }
         connection.give_back(answer)
     }
 
-    async fn may_keep_plans(&self, connection: &Object) -> Result<bool, Error> {
-        let is_new = Object::metrics(connection).recycle_count < USES_BEFORE_KEEPING;
-        if is_new || self.has_met_pooler.load(Ordering::Relaxed) {
-            return Ok(false);
+    async fn run_kept(
+        &self,
+        connection: &mut Lent<'_>,
+        statements: &[(&str, &[Param<'_>])],
+    ) -> Result<Vec<Vec<Row>>, Error> {
+        if connection.session.is_busy && connection.session.route.is_none() {
+            connection.session.route = Some(Route::of(connection, &self.sessions).await?);
         }
-        if connection.statement_cache.size() > 0 {
-            return Ok(true);
+        let Some(route @ (Route::Direct | Route::TrackingPooler)) = connection.session.route else {
+            return self.plan_and_run(connection, statements).await;
+        };
+        if route == Route::Direct && self.owns_pool && !connection.session.has_settings {
+            connection.batch_execute(SESSION_SETTINGS).await?;
+            connection.session.has_settings = true;
         }
-        let is_direct = direct::is_direct(connection).await?;
-        self.has_met_pooler.fetch_or(!is_direct, Ordering::Relaxed);
-        Ok(is_direct)
+        match self.prepare_and_run(connection, statements).await {
+            Err(error) if is_about_the_name(&error) => {
+                connection.statement_cache.clear();
+                if route == Route::TrackingPooler {
+                    connection.session.route = Some(Route::OtherPooler);
+                }
+                self.plan_and_run(connection, statements).await
+            }
+            answer => answer,
+        }
     }
 
     /// Everything is sent at once, so that the server still writes a mark whose relay has run out of time. Statements that are not
     /// prepared yet therefore run without a name this time. Preparing can wait for a lock, so it happens within the transaction's limits.
     async fn prepare_and_run(
         &self,
-        connection: &Object,
+        connection: &Lent<'_>,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
         let texts = self.render(statements);
-        let params: Vec<(Vec<_>, Vec<_>)> =
-            statements.iter().map(|(_, params)| params.iter().cloned().unzip()).collect();
+        let params: Vec<(Vec<_>, Vec<_>)> = std::iter::zip(&texts, statements)
+            .map(|(sql, (_, params))| match connection.session.route {
+                Some(Route::Direct) => params.iter().cloned().unzip(),
+                _ => signature::signed(sql, params).into_iter().unzip(),
+            })
+            .collect();
         let preparing: Vec<_> = std::iter::zip(&texts, &params)
             .map(|(sql, (_, types))| connection.prepare_typed_cached(sql, types))
             .collect();
@@ -96,15 +107,29 @@ impl Store {
                 .collect();
             run_and_commit(connection, queries).await
         };
-        let begin = format!("{BEGIN_GUARDED}; {KEEP_PLANS}");
-        let (opened, rows) = future::join(connection.batch_execute(&begin), run).await;
+        let begin = if connection.session.has_settings {
+            BEGIN
+        } else {
+            &format!("{BEGIN_GUARDED}; {KEEP_PLANS}")
+        };
+        let (opened, rows) = future::join(connection.batch_execute(begin), run).await;
         opened?;
         rows
     }
 }
 
-/// Whether the session has lost a statement, or a migration has changed its columns. The transaction was rolled back then.
-fn is_outdated(error: &Error) -> bool {
-    [SqlState::INVALID_SQL_STATEMENT_NAME.code(), SqlState::FEATURE_NOT_SUPPORTED.code()]
-        .contains(&error.code())
+/// Whether the statements may succeed without their names. The transaction was rolled back then.
+fn is_about_the_name(error: &Error) -> bool {
+    let Error::Database(error) = error else { return false };
+    let Some(error) = error.as_db_error() else { return false };
+    let states = [
+        SqlState::INVALID_SQL_STATEMENT_NAME, // The session has lost the statement.
+        SqlState::FEATURE_NOT_SUPPORTED,      // A migration has changed its columns.
+        SqlState::DUPLICATE_PSTATEMENT,       // Another client has the name.
+        SqlState::PROTOCOL_VIOLATION, // That client's statement has more or fewer parameters.
+        SqlState::DATATYPE_MISMATCH,  // It has another signature.
+    ];
+    let is_unreadable_value = error.code().code().starts_with("22");
+    error.parsed_severity() == Some(Severity::Error)
+        && (states.contains(error.code()) || is_unreadable_value)
 }

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::CancelToken;
 
 use super::ANSWER_WITHIN;
+use super::session::Session;
 use crate::error::Error;
 use crate::store::Store;
 
@@ -62,6 +63,7 @@ impl Store {
 /// A connection of the pool. It goes back only with an answer, because the next caller would wait behind an abandoned statement.
 pub(super) struct Lent<'a> {
     object: Option<Object>,
+    pub(super) session: Session,
     store: &'a Store,
     if_abandoned: IfAbandoned,
     since: Instant,
@@ -70,11 +72,13 @@ pub(super) struct Lent<'a> {
 impl<'a> Lent<'a> {
     pub(super) async fn of(store: &'a Store, if_abandoned: IfAbandoned) -> Result<Self, Error> {
         let object = store.pool.get().await.map_err(|source| Error::Connection { source })?;
-        Ok(Self { object: Some(object), store, if_abandoned, since: Instant::now() })
+        let session = store.sessions.load(&object);
+        Ok(Self { object: Some(object), session, store, if_abandoned, since: Instant::now() })
     }
 
     /// Returns the connection to its pool, or closes it if it must not be used again.
     pub(super) fn give_back<T>(mut self, answer: Result<T, Error>) -> Result<T, Error> {
+        self.store.sessions.save(&self, self.session);
         match &answer {
             Err(Error::Timeout(_)) => {} // The statement is abandoned, which `drop` handles.
             Err(error) if error.condemns_connection() => drop(self.object.take().map(Object::take)),

@@ -1,7 +1,9 @@
-//! Lets a statement do without the function `outbox.bounds`, for a source that has no bookmark.
+//! Lets a statement do without the function `outbox.bounds`, for an outbox that has no bookmark.
 //!
-//! To find a function by name, a new session loads every function of that name in the database. Among 1,000 schemas, this one takes
-//! longer to find than the scan and the claim take to run. Whole bounds cover every message, so they are right even if a bookmark appears.
+//! The call is a fifth of a scan. And to find a function by name, a new session loads every function of that name in the database. Among
+//! 1,000 schemas, that takes longer than the scan and the claim take to run.
+//!
+//! Whole bounds cover every message, so they are right even if a bookmark appears.
 
 const WHOLE_BOUNDS: &str = include_str!("../relay/whole_bounds.sql");
 const ALL_NAMES: &str =

@@ -154,7 +154,7 @@ impl Store {
         let schemas: Vec<String> = rows[0].get("schemas");
         for name in &schemas {
             let Ok(schema) = Schema::new(name) else { continue };
-            let twin = match Self::new(self.pool.clone(), schema).sighting().await {
+            let twin = match self.neighbour(schema).sighting().await {
                 Ok(other) => other.filter(|other| other.id == seen.id),
                 Err(error) if !error.is_forbidden() => return Err(error),
                 Err(_) if has_new_name && !home.is_same_table(&seen.here) => return Ok(true),

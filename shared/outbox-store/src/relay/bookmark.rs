@@ -1,5 +1,6 @@
 //! The bookmark, which keeps queries fast during a long transaction. `sql/schema/bookmark.sql` explains it.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tokio_postgres::Row;
@@ -107,10 +108,15 @@ impl Store {
         self.check_from(Some(first_id)).await
     }
 
+    /// The same store with a fixed value of its flag `has_no_bookmark`.
+    pub(super) fn assuming_no_bookmark(&self, has_none: bool) -> Self {
+        Self { has_no_bookmark: Arc::new(has_none.into()), ..self.clone() }
+    }
+
     async fn check_from(&self, first_id: Option<i64>) -> Result<TableCheck, Error> {
-        self.has_no_bookmark.store(false, Ordering::Relaxed); // It must check the real bounds.
         let params = [(&first_id as _, Type::INT8), (&PART as _, Type::INT8)];
         let [before, missed, after] = self
+            .assuming_no_bookmark(false) // It must check the real bounds.
             .guarded([(STATE, &[]), (include_str!("missed.sql"), &params), (STATE, &[])])
             .await?;
         let wasted = wasted_reads(&after, before.first());

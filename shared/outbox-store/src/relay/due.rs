@@ -1,5 +1,7 @@
 //! Due: which destinations have something to publish, since when, and what stands in the way.
 
+use std::sync::atomic::Ordering;
+
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -102,8 +104,13 @@ impl Store {
     /// See [`Error`]. It fails on a read-only database.
     #[doc(hidden)]
     pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
-        let [_, rows, state] = self.kept([NEEDS_WRITER, (DUE, &[]), (STATE, &[])]).await?;
-        Ok((rows.iter().map(due_destination).collect(), Bookmark::of(&state)))
+        // The flag stays cleared if this scan times out, because it may need a bookmark that another relay has started.
+        let scanner =
+            self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
+        let [_, rows, state] = scanner.kept([NEEDS_WRITER, (DUE, &[]), (STATE, &[])]).await?;
+        let bookmark = Bookmark::of(&state);
+        self.has_no_bookmark.store(bookmark == Bookmark::Unneeded, Ordering::Relaxed);
+        Ok((rows.iter().map(due_destination).collect(), bookmark))
     }
 }
 

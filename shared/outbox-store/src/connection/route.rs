@@ -1,0 +1,56 @@
+//! What lies between a connection and the server, and so whether it can have prepared statements.
+
+use futures_util::future;
+use tokio_postgres::Client;
+
+use super::direct::is_direct;
+use super::session::Sessions;
+use crate::error::Error;
+use crate::queries::BEGIN_GUARDED;
+
+const IS_RENAMED: &str = include_str!("is_renamed.sql");
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// The connection has one session of the server to itself.
+    Direct,
+    /// A pooler remembers each client's statements, and prepares them in whichever session it lends out.
+    TrackingPooler,
+    /// A statement's name may be unknown to the next session, or mean another client's statement there.
+    OtherPooler,
+}
+
+impl Route {
+    pub(super) async fn of(client: &Client, sessions: &Sessions) -> Result<Self, Error> {
+        if is_direct(client).await? {
+            return Ok(Self::Direct);
+        }
+        if !sessions.may_test_pooler() {
+            return Ok(Self::OtherPooler);
+        }
+        let is_tracking = renames_statements(client).await;
+        if matches!(is_tracking, Ok(true)) {
+            return Ok(Self::TrackingPooler);
+        }
+        sessions.note_failed_pooler_test();
+        is_tracking.map(|_| Self::OtherPooler)
+    }
+}
+
+/// Prepares a statement, and looks up its name in the session. A pooler that tracks statements has to give them names of its own.
+///
+/// The statement never runs by its name, and is closed before the transaction gives up the session.
+async fn renames_statements(client: &Client) -> Result<bool, Error> {
+    let (opened, statement, rows) = future::join3(
+        client.batch_execute(BEGIN_GUARDED),
+        client.prepare(IS_RENAMED),
+        client.query_typed(IS_RENAMED, &[]),
+    )
+    .await;
+    // Preparing fails if another client has left the same name in the session.
+    let is_prepared = statement.is_ok();
+    drop(statement);
+    let ended = client.batch_execute("ROLLBACK").await;
+    opened.and(ended)?;
+    Ok(is_prepared && rows.is_ok_and(|rows| rows[0].get("is_renamed")))
+}
