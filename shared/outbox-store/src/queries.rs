@@ -5,6 +5,7 @@
 
 use tokio_postgres::types::Type;
 
+use crate::relay::unordered::CLAIM_UNORDERED;
 use crate::schema::name::Schema;
 
 /// A statement as its file has it.
@@ -351,6 +352,7 @@ impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the
     /// statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
-        schema.statement(self.sql)
+        let is_variant = self.name == "claim_unordered";
+        schema.statement(if is_variant { &CLAIM_UNORDERED } else { self.sql })
     }
 }

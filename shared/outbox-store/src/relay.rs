@@ -12,7 +12,7 @@ pub(crate) mod not_sent;
 pub(crate) mod run;
 mod targets;
 mod unfinished;
-mod unordered;
+pub(crate) mod unordered;
 pub(crate) mod wake;
 
 /// Goes with each poll, in the same round trip. Without it, an idle relay would stay on a database that has become read-only.

@@ -9,6 +9,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 use uuid::Uuid;
 
+use super::unordered::CLAIM_UNORDERED;
 use crate::connection::lent::IfAbandoned;
 use crate::connection::{self, Param};
 use crate::error::Error;
@@ -187,7 +188,7 @@ impl Store {
         }
         // It comes last, because a group would lose its turn if this took its first message.
         if !unordered.is_empty() {
-            statements.push((include_str!("claim_unordered.sql"), &of_unordered));
+            statements.push((&CLAIM_UNORDERED, &of_unordered));
         }
 
         // The server starts the lease at its `now()`, which is after this moment: ours ends first.

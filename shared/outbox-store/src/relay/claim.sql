@@ -22,8 +22,10 @@
 --
 -- Fresh messages are found by a comparison of rows. With an equality on the destination, the primary key would give their order
 -- too, and the statistics of a drained table make that walk over all history look as cheap as the partial index.
+--
+-- claim_unordered.sql has other lines for the marked variant.
 WITH open AS MATERIALIZED (
-    SELECT asked.destination, asked.quota, asked.after, b.scheduled_from
+    SELECT asked.destination, asked.quota, asked.after, b.scheduled_from, b.since_from
     FROM outbox.bounds($6::text[], 2000) AS b
     JOIN unnest($6, $7::integer[], $8::bigint[]) AS asked (destination, quota, after) ON asked.destination = b.destination
     WHERE NOT EXISTS (
@@ -61,13 +63,15 @@ chosen AS MATERIALIZED (
             SELECT m.id, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
             WHERE m.destination = open.destination
-              AND m.message_group IS NULL
-              AND m.available_at BETWEEN open.scheduled_from AND now()
               AND m.dispatched_at IS NULL
               AND m.dead_at IS NULL
               AND (m.locked_until IS NULL OR m.locked_until <= now())
               AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
+              -- begin variant
+              AND m.message_group IS NULL
+              AND m.available_at BETWEEN open.scheduled_from AND now()
             ORDER BY m.available_at, m.id
+              -- end variant
             LIMIT open.quota
             FOR UPDATE OF m SKIP LOCKED
         ) AS retrying

@@ -6,11 +6,23 @@
 //!
 //! A relay follows its own settings. The column `outbox.destination.ordered_groups` only serves to explain why a message waits.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use outbox::Destinations;
 
 use crate::store::Store;
+
+/// The whole statement of `claim_unordered.sql`.
+pub(crate) static CLAIM_UNORDERED: LazyLock<String> =
+    LazyLock::new(|| with_variant(include_str!("claim.sql"), include_str!("claim_unordered.sql")));
+
+/// The file with the variant's lines between its marks. The first line names a statement, so it comes from the variant too.
+fn with_variant(file: &str, variant: &str) -> String {
+    let (before, rest) = file.split_once("-- begin variant").expect("the file has both marks");
+    let (_, after) = rest.split_once("-- end variant").expect("the file has both marks");
+    let name = variant.lines().next().unwrap_or_default();
+    format!("{name}\n{before}{variant}{after}")
+}
 
 impl Store {
     /// The same store for a relay with these settings. Without this call, it claims every group in order.
