@@ -19,7 +19,7 @@ from render import code_block, render
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 # These mention every feature, and would crowd the search.
-FOR_CONTRIBUTORS = {"ARCHITECTURE.md", "CONTRIBUTING.md", "contributing"}
+LEFT_OUT_OF_SEARCH = {"ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "contributing"}
 
 
 class Stage:
@@ -47,7 +47,7 @@ class Stage:
             return NOT_SEARCHED + render(title + listing, relink)
         text = file.read_text("utf-8-sig")
         if file.suffix == ".md":
-            is_searched = file.relative_to(ROOT).parts[0] not in FOR_CONTRIBUTORS and file not in forwarding_pages()
+            is_searched = file.relative_to(ROOT).parts[0] not in LEFT_OUT_OF_SEARCH and file not in forwarding_pages()
             return ("" if is_searched else NOT_SEARCHED) + render(text, relink)
         return NOT_SEARCHED + title + code_block(text, file.suffix.removeprefix("."))
 
