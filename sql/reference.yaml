@@ -48,7 +48,7 @@ Triggers:
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
   message_counted: The part of `message_updated` that checks a message's two counters. It is separate so that a claim has only a short condition to parse.
   message_deleted: The purge needs `DELETE`, and a grant can't limit that to finished messages. It lets only the owner delete an unsent one.
-  message_inserted: A plain `INSERT` must give a row that the relay can handle. It checks the row, and fills in the message id, size and padding.
+  message_inserted: A plain `INSERT` must give a row that the relay can handle. It checks the row, fills in the message id, size and padding, and wakes a sleeping relay.
   message_inserted_late: A lower id can be inserted after the bookmark has passed it. It notes such a message, and does nothing without a bookmark.
   message_marked: The part of `message_updated` that checks `dispatched_at`. It is separate so that a mark has only a short condition to parse.
   message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.

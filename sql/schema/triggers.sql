@@ -1,6 +1,6 @@
 -- The triggers of the message table, with one function for each event.
 --
---   INSERT   complete_message   enforces the rules, and fills in the message id, the size and the padding
+--   INSERT   complete_message   enforces the rules, fills in the message id, the size and the padding, and rings the doorbell
 --   UPDATE   check_update       enforces the rules, and who may change a message's state
 --   DELETE   check_delete       lets only the owner delete an unfinished message
 --   COMMIT   demand_audit       requires an audit row for an operator's change
@@ -78,10 +78,19 @@ BEGIN
     END IF;
     -- A shorter payload takes less disk in its row. storage.sql explains the padding.
     NEW.padding := CASE WHEN NEW.payload_bytes > 160 THEN array_fill('-'::name, ARRAY[30]) END;
+    -- The doorbell. The first lock fails while a relay sleeps. The second shows it that this transaction is open. The third lets only
+    -- one transaction notify at a time, because Postgres would commit them one after the other.
+    IF NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer) THEN
+        PERFORM pg_try_advisory_xact_lock_shared(715200002, TG_RELID::integer);
+        IF pg_try_advisory_xact_lock(715200003, TG_RELID::integer) THEN
+            PERFORM pg_notify('outbox_doorbell_' || TG_RELID,
+                              CASE WHEN NEW.message_group IS NULL THEN 'ungrouped ' ELSE 'grouped ' END || NEW.destination);
+        END IF;
+    END IF;
     RETURN NEW;
 END
 $function$;
-COMMENT ON FUNCTION outbox.complete_message IS 'Before an INSERT, refuses a row that breaks a rule, and fills in its message id, size and padding.';
+COMMENT ON FUNCTION outbox.complete_message IS 'Before an INSERT, refuses a row that breaks a rule, and fills in its message id, size and padding. It wakes a sleeping relay.';
 
 DROP TRIGGER IF EXISTS message_inserted ON outbox.message;
 CREATE TRIGGER message_inserted BEFORE INSERT ON outbox.message FOR EACH ROW EXECUTE FUNCTION outbox.complete_message();
@@ -111,6 +120,12 @@ BEGIN
     IF NEW.erased_at IS NOT NULL AND NEW.dispatched_at IS NULL AND NEW.dead_at IS NULL THEN
         RAISE check_violation USING MESSAGE = format('message %s was erased, so it can''t be sent again', NEW.id),
             HINT = E'outbox discard -\-code erased deletes erased dead messages.';
+    END IF;
+    -- A redrive rings the doorbell too, because a relay polls an empty outbox less often.
+    IF num_nonnulls(OLD.dead_at, OLD.dispatched_at) > 0 AND num_nonnulls(NEW.dead_at, NEW.dispatched_at) = 0
+       AND NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer)
+    THEN
+        PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '');
     END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN

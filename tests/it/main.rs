@@ -25,6 +25,7 @@ mod crash;
 mod deadline;
 mod deadly;
 mod discard;
+mod doorbell;
 mod enqueue;
 mod envelope;
 mod expiry;

@@ -22,8 +22,9 @@ async fn every_statement_has_the_parameters_and_columns_that_the_table_says() {
 
 #[test]
 fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
-    // A bench refuses to run through a proxy.
-    for query in queries::ALL.iter().filter(|query| !query.name.starts_with("bench_")) {
+    // A bench refuses to run through a proxy, and the doorbell is off there.
+    let needs_server = |name: &str| name.starts_with("bench_") || name == "doorbell_arm";
+    for query in queries::ALL.iter().filter(|query| !needs_server(query.name)) {
         let sql = query.render(&Schema::default());
         for call in ["set_config(", "nextval(", "pg_advisory_lock", "pg_try_advisory_lock"] {
             assert!(!sql.contains(call), "{}: {call}", query.name);

@@ -28,6 +28,16 @@ impl BatchSize {
         self.allowance = u32::try_from(n_dispatched + n_dispatched / 4).unwrap_or(u32::MAX);
     }
 
+    /// How many messages fit into a claim's byte limit, as far as this run knows.
+    pub(crate) fn fitting(&self) -> u32 {
+        self.fitting
+    }
+
+    /// Takes over what [`BatchSize::fitting`] returned in the last run.
+    pub(crate) fn start_with(&mut self, n_fitting: u32) {
+        self.fitting = n_fitting.min(self.setting);
+    }
+
     /// No more than can be sent by `until`: the rest would be leased only to be released.
     pub(crate) fn next(&self, until: Option<Instant>) -> u32 {
         let Some(until) = until else { return self.fitting };

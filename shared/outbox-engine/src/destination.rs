@@ -7,7 +7,7 @@ mod expiry;
 mod groups;
 
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy};
 use outbox_store::{Breaker, DueDestination, Quota, Wanted};
@@ -17,9 +17,13 @@ use crate::logs;
 
 pub(crate) use batch::Batch;
 pub(crate) use breaker::LocalBreaker;
+use breaker::RequestLimit;
 pub(crate) use bucket::{Bucket, UploadPermit};
 pub(crate) use expiry::{Deadlines, Expiry};
 pub(crate) use groups::{Groups, Level, NOT_SUSPECT};
+
+/// An older request limit says nothing about what the destination takes now.
+const REQUEST_LIMIT_HOLDS: Duration = Duration::from_mins(1);
 
 pub(crate) struct DestinationState {
     pub(crate) settings: Arc<Destination>,
@@ -35,6 +39,15 @@ pub(crate) struct DestinationState {
     pub(crate) breaker: LocalBreaker,
     pub(crate) bucket: Bucket,
     pub(crate) expiry: Expiry,
+}
+
+/// What a run leaves for the next one.
+#[derive(Default)]
+pub(crate) struct Inherited {
+    group_position: String,
+    bucket: Bucket,
+    /// With the time when its run ended. That is the wall clock's, because the monotonic one may stand still in a frozen function.
+    request_limit: Option<(RequestLimit, SystemTime)>,
 }
 
 /// The entries of one request, and when it is given up.
@@ -54,7 +67,10 @@ pub(crate) struct Upload {
 
 /// Filling the queue.
 impl DestinationState {
-    pub(crate) fn new(settings: Arc<Destination>, group_position: String, bucket: Bucket) -> Self {
+    pub(crate) fn new(settings: Arc<Destination>, inherited: Inherited) -> Self {
+        let Inherited { group_position, bucket, request_limit } = inherited;
+        let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age < REQUEST_LIMIT_HOLDS);
+        let request_limit = request_limit.filter(|(_, at)| is_recent(at)).map(|(limit, _)| limit);
         Self {
             settings,
             due: None,
@@ -62,10 +78,15 @@ impl DestinationState {
             groups: Groups::at(group_position),
             has_unordered_groups: false,
             queue: Vec::new(),
-            breaker: LocalBreaker::default(),
+            breaker: LocalBreaker::with_limit(request_limit.unwrap_or_default()),
             bucket,
             expiry: Expiry::default(),
         }
+    }
+
+    pub(crate) fn into_inherited(self) -> Inherited {
+        let request_limit = self.breaker.into_limit().map(|limit| (limit, SystemTime::now()));
+        Inherited { group_position: self.groups.position, bucket: self.bucket, request_limit }
     }
 
     /// Applies a scan. Nothing is claimed for a destination that is paused, or whose breaker is open.
@@ -74,6 +95,18 @@ impl DestinationState {
         self.cursor = before_first(due);
         self.groups.scanned(Instant::now());
         self.breaker.scanned(due, started);
+    }
+
+    /// Applies a ring, which stands for a scan that found one new message. The claim's SQL checks for a pause and an open breaker.
+    pub(crate) fn rang(&mut self, has_group: bool) {
+        let due = self.due.get_or_insert_with(|| nothing_due(&self.settings.name));
+        if has_group {
+            due.has_groups = true;
+            self.groups.scanned(Instant::now());
+        } else {
+            due.has_ungrouped = true;
+            self.cursor = Quota::FIRST;
+        }
     }
 
     /// Follows a scan where groups are unordered. They still take turns, but their messages can also be claimed like ungrouped ones.
@@ -87,6 +120,10 @@ impl DestinationState {
     pub(crate) fn has_claimable(&self) -> bool {
         let has_free_groups = self.groups.has_free();
         self.claimable().is_some_and(|due| due.has_ungrouped || (due.has_groups && has_free_groups))
+    }
+
+    pub(crate) fn may_have_more_in_groups(&self) -> bool {
+        self.due.as_ref().is_some_and(|due| due.has_groups) && self.groups.may_have_more
     }
 
     pub(crate) fn wants_claim(&self) -> bool {
@@ -247,6 +284,21 @@ fn end_call(queue: &mut [Batch], token: ClaimToken) -> &mut Batch {
     let batch = batch.expect("a batch stays queued while its calls run");
     batch.n_calls -= 1;
     batch
+}
+
+fn nothing_due(name: &str) -> DueDestination {
+    DueDestination {
+        destination: name.to_owned(),
+        oldest_due_seconds: 0.0,
+        first_fresh_id: None,
+        has_ungrouped: false,
+        has_groups: false,
+        has_suspects: false,
+        held_groups: 0,
+        paused: false,
+        failed_requests: 0,
+        breaker: Breaker::Closed,
+    }
 }
 
 /// Adds a breaker probe to the claim if one is due, and returns its size: one message.

@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
-use outbox::{Destinations, Failure};
+use outbox::{Destination, Destinations, Failure};
 use outbox_store::{Claim, DueDestination, FailedRequests, GroupsFrom, Visited, Wanted};
 use tokio::time::Instant;
 
 use crate::batch_size::even_parts;
-use crate::destination::{Bucket, DestinationState};
+use crate::destination::{DestinationState, Inherited};
 
 /// Groups that one query visits, over all destinations. That takes about 20 ms.
 const GROUPS_PER_QUERY: u32 = 2_000;
@@ -20,8 +20,8 @@ const SMALLEST_GROUP_PAGE: u32 = 20;
 /// With these codes one region rejects credentials that another may accept.
 const REFUSED_BY_A_REGION: [&str; 2] = ["InvalidClientTokenId", "UnrecognizedClient"];
 
-/// What the next run inherits for each destination: the position among its groups, and its bucket's health.
-pub(crate) type DestinationMemory = HashMap<String, (String, Bucket)>;
+/// What the next run inherits for each destination.
+pub(crate) type DestinationMemory = HashMap<String, Inherited>;
 
 #[derive(Default)]
 pub(crate) struct DestinationStates {
@@ -43,7 +43,7 @@ impl DestinationStates {
 
     pub(crate) fn into_memory(mut self) -> DestinationMemory {
         for it in self.all {
-            self.memory.insert(it.settings.name.clone(), (it.groups.position, it.bucket));
+            self.memory.insert(it.settings.name.clone(), it.into_inherited());
         }
         self.memory
     }
@@ -68,17 +68,31 @@ impl DestinationStates {
         self.all.iter_mut().for_each(|it| it.due = None);
         for due in due {
             let Some(settings) = known.get(&due.destination) else { continue };
-            let index = *self.indexes.entry(due.destination.clone()).or_insert_with(|| {
-                let (position, bucket) = self.memory.remove(&due.destination).unwrap_or_default();
-                self.all.push(DestinationState::new(Arc::clone(settings), position, bucket));
-                self.all.len() - 1
-            });
+            let index = self.find_or_add(settings);
             self.all[index].scanned(due, at);
             self.all[index].expiry.scanned(due, known.max_age(&due.destination), at);
             if !known.orders_groups(&due.destination) {
                 self.all[index].ignore_group_order();
             }
         }
+    }
+
+    /// Applies a ring of the doorbell.
+    pub(crate) fn rang(&mut self, name: &str, has_group: bool, known: &Destinations) {
+        let Some(settings) = known.get(name) else { return };
+        let index = self.find_or_add(settings);
+        self.all[index].rang(has_group);
+        if !known.orders_groups(name) {
+            self.all[index].ignore_group_order();
+        }
+    }
+
+    fn find_or_add(&mut self, settings: &Arc<Destination>) -> usize {
+        *self.indexes.entry(settings.name.clone()).or_insert_with(|| {
+            let inherited = self.memory.remove(&settings.name).unwrap_or_default();
+            self.all.push(DestinationState::new(Arc::clone(settings), inherited));
+            self.all.len() - 1
+        })
     }
 
     /// Where to look for free groups next, and how many groups of each destination to visit.
@@ -139,7 +153,9 @@ impl DestinationStates {
         let is_full =
             wanted.groups.iter().map(|it| it.n_messages as usize).sum::<usize>() <= n_grouped;
         for quota in &wanted.groups {
-            self.all[self.indexes[&quota.destination]].groups.has_backlog = is_full;
+            let groups = &mut self.all[self.indexes[&quota.destination]].groups;
+            groups.has_backlog = is_full;
+            groups.may_have_more |= is_full || claim.is_cut || n_grouped != 1;
         }
         for quota in &wanted.ungrouped {
             let name = quota.destination.as_str();

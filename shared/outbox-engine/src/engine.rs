@@ -12,9 +12,11 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
+use crate::batch_size::BatchSize;
 use crate::calls::Calls;
 use crate::cutoff::{Times, within};
 use crate::destinations::{DestinationMemory, DestinationStates};
+use crate::doorbell::Doorbell;
 use crate::error::Error;
 use crate::report::{FinishedRun, FullReport};
 use crate::run::Run;
@@ -33,6 +35,8 @@ struct Memory {
     destinations: DestinationMemory,
     /// How many messages it sent, if its time ran out during a backlog.
     n_sent_in_full_run: Option<u64>,
+    /// See [`BatchSize::fitting`].
+    n_fitting: Option<u32>,
 }
 
 /// A [`Relay`](crate::Relay) for any store.
@@ -136,15 +140,27 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         let mut destinations = DestinationStates::new(memory.destinations);
         // The run cancels this token when it fails, which must not stop the caller.
         let stop = stop.child_token();
-        let mut sender = Sender::new(&self.calls, times, &stop, &mut destinations, report);
+        let mut batch_size = BatchSize::new(self.calls.policy.batch_size);
         if let Some(n_sent) = memory.n_sent_in_full_run {
-            sender.batch_size.follow_full_run(n_sent);
+            batch_size.follow_full_run(n_sent);
         }
-        let ended = Run::new(&self.calls, &self.checker, times, sender).drain().await;
+        if let Some(n_fitting) = memory.n_fitting {
+            batch_size.start_with(n_fitting);
+        }
+        let sender =
+            Sender::new(&self.calls, times, &stop, &mut destinations, &mut batch_size, report);
+        let doorbell = Doorbell::default();
+        let run = Run::new(&self.calls, &self.checker, &doorbell, times, sender).drain();
+        let ended = if Instant::now() < times.linger_until {
+            Box::pin(doorbell.listen_during(&self.calls.store, run)).await
+        } else {
+            run.await
+        };
         let was_full = times.is_too_late_to_claim() && !report.counts.drained;
         *self.memory() = Memory {
             destinations: destinations.into_memory(),
             n_sent_in_full_run: was_full.then_some(report.counts.dispatched),
+            n_fitting: Some(batch_size.fitting()),
         };
         ended
     }

@@ -6,8 +6,10 @@
 //! ```text
 //! relay.rs             Relay: the public methods
 //!   engine.rs          starts a run and reports it (targets.rs: records the destinations of the settings)
-//!   run.rs             the loop: scan, find groups, claim or wait (pace.rs: when; batch_size.rs: how many)
-//!     run/scan.rs      starts a round, with a scan or with the result of the last one
+//!   run.rs             the loop: scan, find groups, claim or wait (batch_size.rs: how many; retries.rs: after a failure)
+//!     pace.rs          when the next round starts
+//!     doorbell.rs      hears producers commit while the run lingers
+//!     run/scan.rs      starts a round, with a scan, the result of the last one, or the doorbell's rings
 //!     run/bookmark.rs  when to start and move the bookmark, which keeps queries fast during a long transaction
 //!     run/expire.rs    marks messages dead that are older than their destination's max_age
 //!     run/suspects.rs  the phase for messages whose relays died
@@ -32,6 +34,7 @@ mod calls;
 mod cutoff;
 mod destination;
 mod destinations;
+mod doorbell;
 mod engine;
 mod error;
 mod logs;
@@ -41,6 +44,7 @@ mod pace;
 mod progress;
 mod relay;
 mod report;
+mod retries;
 mod run;
 mod sender;
 mod span;

@@ -1,154 +1,254 @@
-//! When a run scans again: with a backlog, with steady traffic, while it is idle, and after a failed query.
+//! When the next round starts. A round is a scan or a ring of the doorbell, and the claims that follow it.
+//!
+//! [`Pace::next`] is the whole rule. It reads no clock and changes nothing.
+
+mod load;
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::error::Error;
+use crate::doorbell::Hearing;
+use load::Load;
 
-/// A busy run scans this often, to find new destinations and messages that committed late with a lower id.
-const RESCAN: Duration = Duration::from_secs(1);
+/// The result of a scan is used for at most this long.
+const LONGEST_SCAN_LIFETIME: Duration = Duration::from_secs(1);
 
-/// Slow scans, as with thousands of destinations, are spaced out up to this interval.
-const SLOWEST_RESCAN: Duration = Duration::from_secs(4);
-
-/// For a while after finding messages, a run polls this many times as often as the policy says, but no sooner than the gap allows.
+/// A run that can't rely on the doorbell polls this many times as often for a while after it has found messages.
 const EAGER: u32 = 8;
 const EAGER_FOR: Duration = Duration::from_secs(5);
 
-/// With steady traffic, a run waits up to this long between rounds. A round costs the database nearly the same for one message as for ten.
-const LONGEST_GAP: Duration = Duration::from_millis(40);
+/// The gap between rounds lets messages gather, because a round costs the database nearly the same for one message as for ten.
+const GAP: Duration = Duration::from_millis(40);
 
-/// A scan follows each mark anyway, so a poll waits for it. It stops waiting in case somebody has locked a row.
+/// The gap of a busy run that has a doorbell. Its connection is direct, so its rounds are cheap.
+const SHORT_GAP: Duration = Duration::from_millis(25);
+
+/// Every message that enters an empty outbox rings. So its polls are twice as far apart, up to this.
+const LONGEST_DOZE: Duration = Duration::from_secs(1);
+
+/// A poll waits this long for the requests of messages that rang. It would find those messages, and try to claim them again.
+const REQUESTS_BEFORE_POLL: Duration = Duration::from_millis(50);
+
+/// A poll waits this long for a mark. It stops waiting in case somebody has locked a row.
 const MARK_BEFORE_POLL: Duration = Duration::from_millis(500);
 
-const MAX_RETRIES: u32 = 5;
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-
-pub(crate) struct Pace {
-    /// Set at the start and after a failure: the run's next step is a scan at this time.
-    pub(crate) start_at: Option<Instant>,
-    pub(crate) rescan_at: Instant,
-    pub(crate) scan_took: Duration,
-    /// After a query for groups, claims go first for as long as it took. So neither starves the other.
-    pub(crate) claims_first_until: Instant,
-    /// After a sweep for expired messages, other work goes first for as long as it took.
-    pub(crate) sweep_at: Instant,
-    /// Polls are timed from the last step that queried, except for suspects.
-    pub(crate) queried_at: Instant,
-    /// The error that is being retried. The run fails with it if time runs out first.
-    pub(crate) last_error: Option<Error>,
-    /// Set between two rounds: no query starts before this time.
-    pub(crate) gap_until: Option<Instant>,
-    /// Messages that this round has claimed. A round is a scan and the claims that follow it.
-    pub(crate) n_in_round: usize,
-    next_round_at: Option<Instant>,
-    found_at: Option<Instant>,
-    poll: Duration,
-    pause: Duration,
-    has_succeeded: bool,
-    n_failed: u32,
+/// What a run knows when it has nothing to claim.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Situation {
+    pub(crate) hearing: Hearing,
+    pub(crate) has_rung: bool,
+    pub(crate) leftovers: Leftovers,
+    pub(crate) sending: Sending,
 }
 
+/// Whether the run's own work may have left something to claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Leftovers {
+    /// Nothing has happened since the last scan.
+    None,
+    /// Only messages that rang or will ring, and retries.
+    New,
+    /// Messages may have waited behind those of their group.
+    InGroups,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sending {
+    Idle,
+    Requests,
+    /// Only marks are left. The last one started then.
+    Marks(Instant),
+    /// Messages wait for room in a queue.
+    BackedUp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Next {
+    /// Claim what has rung, now and without a scan.
+    Answer,
+    /// Scan at that time.
+    Scan(Instant),
+    Done,
+}
+
+pub(crate) struct Pace {
+    poll: Duration,
+    linger_until: Instant,
+    load: Load,
+    round: Round,
+    scanned_at: Instant,
+    /// Whether the last scan found no unfinished message at all.
+    was_empty: bool,
+    /// The first answer to the doorbell since the last scan.
+    answered_at: Option<Instant>,
+    queried_at: Instant,
+    found_at: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Round {
+    n_messages: usize,
+    is_answer: bool,
+    /// Set if a gap follows this round. It counts from the round's first messages.
+    gap_from: Option<Instant>,
+    has_ended: bool,
+}
+
+/// The rule.
 impl Pace {
-    pub(crate) fn new(poll: Duration, now: Instant) -> Self {
+    pub(crate) fn next(&self, situation: Situation, now: Instant) -> Next {
+        let Situation { hearing, has_rung, leftovers, sending } = situation;
+        let is_busy = self.is_busy(now);
+        let may_sleep = hearing == Hearing::Everybody && !is_busy;
+        let gap = if is_busy && hearing != Hearing::Nobody { self.short_gap() } else { self.gap() };
+        let has_lingered = self.scanned_at >= self.linger_until;
+
+        let poll_at =
+            if may_sleep { self.sleep_until(sending) } else { self.poll_at(sending, gap) };
+        let poll_at = match sending {
+            Sending::Marks(since) => poll_at.max(since + MARK_BEFORE_POLL),
+            Sending::Idle if !has_lingered => poll_at.min(self.linger_until),
+            _ => poll_at,
+        };
+        let must_scan = match leftovers {
+            Leftovers::None => false,
+            Leftovers::New => !may_sleep || has_lingered,
+            Leftovers::InGroups => true,
+        };
+        let after_gap = self.round.gap_from.map_or(now, |from| from + gap);
+
+        if has_rung && !is_busy {
+            if now < poll_at { Next::Answer } else { Next::Scan(now) }
+        } else if sending == Sending::BackedUp {
+            Next::Scan(poll_at)
+        } else if must_scan {
+            Next::Scan(after_gap)
+        } else if sending == Sending::Idle && has_lingered {
+            Next::Done
+        } else {
+            Next::Scan(poll_at.max(after_gap))
+        }
+    }
+
+    /// The next poll of a run that hears of every new message. It finds what has become due in another way, and what a lost ring hid.
+    fn sleep_until(&self, sending: Sending) -> Instant {
+        if !self.was_empty {
+            return self.scanned_at + self.longest_pause(sending);
+        }
+        let Some(answered_at) = self.answered_at else {
+            return self.scanned_at + (self.poll * 2).min(LONGEST_DOZE).max(self.poll);
+        };
+        let patience = if sending == Sending::Idle { Duration::ZERO } else { REQUESTS_BEFORE_POLL };
+        answered_at + self.poll + patience
+    }
+
+    /// The next poll of a run that must look for new messages itself.
+    fn poll_at(&self, sending: Sending, gap: Duration) -> Instant {
+        let is_eager = self.found_at.is_some_and(|at| self.queried_at < at + EAGER_FOR);
+        if is_eager && sending != Sending::BackedUp {
+            self.queried_at + gap.max(self.poll / EAGER)
+        } else {
+            self.queried_at + self.longest_pause(sending)
+        }
+    }
+
+    fn longest_pause(&self, sending: Sending) -> Duration {
+        if sending == Sending::BackedUp { self.scan_lifetime() } else { self.poll }
+    }
+
+    fn gap(&self) -> Duration {
+        GAP.min(self.poll / 5)
+    }
+
+    fn short_gap(&self) -> Duration {
+        SHORT_GAP.min(self.gap())
+    }
+
+    pub(crate) fn scan_lifetime(&self) -> Duration {
+        self.poll.min(LONGEST_SCAN_LIFETIME)
+    }
+
+    /// While messages come faster than rounds should, the run ignores the doorbell and polls.
+    pub(crate) fn busy_until(&self) -> Option<Instant> {
+        self.load.busy_until()
+    }
+
+    pub(crate) fn is_busy(&self, now: Instant) -> bool {
+        self.busy_until().is_some_and(|until| now < until)
+    }
+
+    /// Whether the next round will probably find messages.
+    pub(crate) fn expects_more(&self, now: Instant) -> bool {
+        self.round.n_messages > 1 || self.has_steady_traffic(now)
+    }
+
+    fn has_steady_traffic(&self, now: Instant) -> bool {
+        self.is_busy(now) && now < self.linger_until
+    }
+
+    /// Whether claims must wait for the next round.
+    pub(crate) fn is_between_rounds(&self) -> bool {
+        self.round.has_ended
+    }
+}
+
+/// What the run reports.
+impl Pace {
+    pub(crate) fn new(poll: Duration, linger_until: Instant, now: Instant) -> Self {
         Self {
-            start_at: Some(now),
-            rescan_at: now,
-            scan_took: Duration::ZERO,
-            claims_first_until: now,
-            sweep_at: now,
-            queried_at: now,
-            last_error: None,
-            gap_until: None,
-            n_in_round: 0,
-            next_round_at: None,
-            found_at: None,
             poll,
-            pause: eager_pause(poll),
-            has_succeeded: false,
-            n_failed: 0,
+            linger_until,
+            load: Load::new(now),
+            round: Round::default(),
+            scanned_at: now,
+            was_empty: false,
+            answered_at: None,
+            queried_at: now,
+            found_at: None,
         }
     }
 
     pub(crate) fn start_round(&mut self) {
-        self.n_in_round = 0;
-        self.next_round_at = None;
+        self.round = Round::default();
     }
 
-    /// The round has claimed all that it can. Returns when the gap ends, if one follows.
-    pub(crate) fn end_round(&mut self, now: Instant) -> Option<Instant> {
-        self.gap_until = self.next_round_at.take().filter(|&at| now < at);
-        self.gap_until
+    /// Starts a round for a ring. That counts as one message even if it finds none, so rings can't drive the run faster than messages.
+    pub(crate) fn start_answer(&mut self, now: Instant) {
+        self.round = Round { is_answer: true, ..Round::default() };
+        self.answered_at.get_or_insert(now);
+        self.load.add(1, self.short_gap(), now);
     }
 
-    /// For how long the result of a scan may be used again.
-    pub(crate) fn scan_lifetime(&self) -> Duration {
-        self.poll.min(RESCAN)
-    }
-
-    pub(crate) fn scanned(&mut self, took: Duration, now: Instant) {
-        self.start_at = None;
-        self.scan_took = took;
-        self.queried_at = now;
-        self.rescan_at = now + (took * 4).clamp(RESCAN, SLOWEST_RESCAN);
-    }
-
-    /// When to poll. A run that only waits for room in a queue is not eager.
-    pub(crate) fn poll_at(&self, is_backed_up: bool, marking_since: Option<Instant>) -> Instant {
-        let pause = if is_backed_up { self.scan_lifetime() } else { self.pause };
-        let at = self.queried_at + pause;
-        marking_since.map_or(at, |since| at.max(since + MARK_BEFORE_POLL))
-    }
-
-    pub(crate) fn slow_down(&mut self, now: Instant) {
-        if self.found_at.is_none_or(|at| now >= at + EAGER_FOR) {
-            self.pause = (self.pause * 2).min(self.poll);
+    /// The round has claimed all that it can. If no gap follows, it stays open for the groups that its marks will free.
+    pub(crate) fn end_round(&mut self, now: Instant) {
+        if self.round.n_messages == 0 && self.has_steady_traffic(now) {
+            self.round.gap_from.get_or_insert(now);
         }
+        self.round.has_ended = self.round.gap_from.is_some();
+    }
+
+    pub(crate) fn scanned(&mut self, is_empty: bool, now: Instant) {
+        self.scanned_at = now;
+        self.queried_at = now;
+        self.was_empty = is_empty;
+        self.answered_at = None;
+    }
+
+    pub(crate) fn queried(&mut self, now: Instant) {
+        self.queried_at = now;
     }
 
     /// Counts a claim that got messages. No gap follows a round with `many`, because more are probably waiting. None follows the run's
     /// first messages either, so that a woken run ends at once.
     pub(crate) fn claimed(&mut self, n_messages: usize, many: usize, now: Instant) {
-        self.pause = eager_pause(self.poll);
-        self.n_in_round += n_messages;
-        if self.found_at.replace(now).is_none() || self.n_in_round >= many {
-            self.next_round_at = None;
+        let n_counted = usize::from(self.round.is_answer && self.round.n_messages == 0);
+        self.load.add(n_messages - n_counted, self.short_gap(), now);
+        self.round.n_messages += n_messages;
+        if self.found_at.replace(now).is_none() || self.round.n_messages >= many {
+            self.round.gap_from = None;
         } else {
-            self.next_round_at.get_or_insert(now + gap(self.poll));
+            self.round.gap_from.get_or_insert(now);
         }
     }
-
-    /// The run claimed something, or found that there is nothing. A scan alone proves too little, because the claim after it may fail.
-    pub(crate) fn succeeded(&mut self) {
-        self.has_succeeded = true;
-        self.n_failed = 0;
-        self.last_error = None;
-    }
-
-    /// Schedules another try, or returns the error if the run must end.
-    ///
-    /// A run that has worked retries a few times, because a failover takes seconds. Any other run fails at once, except
-    /// that it replaces a stale connection.
-    pub(crate) fn retry(&mut self, error: Error, now: Instant) -> Result<(), Error> {
-        let Error::Claim(cause) = &error else { return Err(error) };
-        self.n_failed += 1;
-        let was_stale = self.n_failed == 1 && cause.condemns_connection();
-        let may_pass = cause.is_transient() && (self.has_succeeded || was_stale);
-        if !may_pass || self.n_failed > MAX_RETRIES {
-            return Err(error);
-        }
-        tracing::warn!(error.r#type = cause.code(), "claiming failed and is tried again");
-        self.start_at = Some(now + RETRY_PAUSE * self.n_failed);
-        self.last_error = Some(error);
-        Ok(())
-    }
-}
-
-fn gap(poll: Duration) -> Duration {
-    (poll / 5).min(LONGEST_GAP)
-}
-
-fn eager_pause(poll: Duration) -> Duration {
-    (poll / EAGER).max(gap(poll))
 }

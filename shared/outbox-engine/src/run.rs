@@ -4,8 +4,10 @@
 
 mod bookmark;
 mod expire;
-mod scan;
+pub(crate) mod scan;
 pub(crate) mod suspects;
+
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use outbox_publish::Publish;
@@ -15,9 +17,11 @@ use tokio::time::Instant;
 use crate::calls::{Calls, Leased};
 use crate::cutoff::{Times, within};
 use crate::destination::{DestinationState, Level, NOT_SUSPECT};
+use crate::doorbell::Doorbell;
 use crate::error::Error;
-use crate::pace::Pace;
+use crate::pace::{Leftovers, Next, Pace, Sending, Situation};
 use crate::progress::Progress;
+use crate::retries::Retries;
 use crate::sender::Sender;
 use crate::store::{Answer, RelayStore};
 use crate::table_check::TableChecker;
@@ -30,11 +34,22 @@ pub(crate) struct Run<'a, P, S> {
     calls: &'a Calls<P, S>,
     times: Times,
     sender: Sender<'a, P, S>,
+    doorbell: &'a Doorbell,
     pace: Pace,
+    retries: Retries,
     suspects: Suspects,
     bookmark: BookmarkPace,
     checker: &'a TableChecker,
     last_scan: Option<LastScan>,
+    scan_took: Duration,
+    /// Set at the start and after a failure: the next step is a scan at this time.
+    start_at: Option<Instant>,
+    /// A round that lasts until then makes way for a scan.
+    rescan_at: Instant,
+    /// After a query for groups, claims go first for as long as it took. So neither starves the other.
+    claims_first_until: Instant,
+    /// After a sweep for expired messages, other work goes first for as long as it took.
+    sweep_at: Instant,
 }
 
 enum Step {
@@ -42,6 +57,8 @@ enum Step {
     MoveBookmark,
     /// Start a round: list the destinations that have something due (`due.sql`).
     Scan,
+    /// Start a round with the destinations that rang the doorbell.
+    Answer,
     /// List the groups whose first message is free (`groups.sql`).
     FindGroups,
     /// Lease messages and queue them (`claim.sql`, `claim_groups.sql`).
@@ -50,7 +67,7 @@ enum Step {
     Sweep,
     /// Send messages whose relays died, apart from all others.
     Suspects,
-    /// Wait for the sender's next result, or until that time.
+    /// Wait for the sender's next result or the doorbell, or until that time.
     Wait(Option<Instant>),
     Done,
 }
@@ -59,6 +76,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
     pub(crate) fn new(
         calls: &'a Calls<P, S>,
         checker: &'a TableChecker,
+        doorbell: &'a Doorbell,
         times: Times,
         sender: Sender<'a, P, S>,
     ) -> Self {
@@ -67,11 +85,18 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
             calls,
             times,
             sender,
-            pace: Pace::new(calls.policy.poll, now),
+            doorbell,
+            pace: Pace::new(calls.policy.poll, times.linger_until, now),
+            retries: Retries::default(),
             suspects: Suspects::new(now, times.suspects_at),
             bookmark: BookmarkPace::new(now),
             checker,
             last_scan: None,
+            scan_took: Duration::ZERO,
+            start_at: Some(now),
+            rescan_at: now,
+            claims_first_until: now,
+            sweep_at: now,
         }
     }
 
@@ -79,16 +104,17 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
     pub(crate) async fn drain(mut self) -> Result<(), Error> {
         while !self.is_over() {
             self.follow_table_check();
+            self.doorbell.mute_until(self.pace.busy_until());
             let result = match self.next_step(Instant::now()) {
                 Step::MoveBookmark => self.move_bookmark().await,
                 Step::Scan => self.scan().await,
+                Step::Answer => self.answer_rings().await,
                 Step::FindGroups => self.find_groups().await,
                 Step::Claim => self.claim().await,
                 Step::Sweep => self.sweep().await,
                 Step::Suspects => self.send_suspects().await,
                 Step::Wait(until) => {
-                    let until = until.into_iter().chain(self.times.start_until).min();
-                    self.sender.advance(until).await;
+                    self.wait(until).await;
                     Ok(())
                 }
                 Step::Done => {
@@ -98,9 +124,11 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
             };
             if let Err(error) = result
                 && !self.mend_bookmark(&error).await
-                && let Err(error) = self.pace.retry(error, Instant::now())
             {
-                self.sender.fail(error);
+                match self.retries.failed(error, Instant::now()) {
+                    Ok(retry_at) => self.start_at = Some(retry_at),
+                    Err(error) => self.sender.fail(error),
+                }
             }
         }
         self.sender.work_until(Sender::is_idle, None).await;
@@ -108,7 +136,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         for destination in &mut self.sender.destinations.all {
             destination.expiry.log(&destination.settings.name);
         }
-        self.sender.failure.or(self.pace.last_error).map_or(Ok(()), Err)
+        self.sender.failure.or(self.retries.last_error).map_or(Ok(()), Err)
     }
 
     fn is_over(&self) -> bool {
@@ -117,7 +145,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
     }
 
     fn next_step(&mut self, now: Instant) -> Step {
-        if let Some(at) = self.pace.start_at {
+        if let Some(at) = self.start_at {
             return if now < at { Step::Wait(Some(at)) } else { Step::Scan };
         }
         if self.bookmark.is_due(self.sender.report.counts.claimed, now) {
@@ -126,24 +154,19 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         if !self.sender.may_claim() {
             return Step::Wait(None);
         }
-        if let Some(until) = self.pace.gap_until.filter(|&until| now < until) {
-            return Step::Wait(Some(until));
-        }
-        if self.pace.gap_until.take().is_some() && self.sender.is_scan_stale {
-            return Step::Scan;
-        }
         let can_claim = self.sender.destinations.any(DestinationState::wants_claim);
         let can_find = self.sender.destinations.any(DestinationState::wants_groups);
         let can_sweep = self.sender.destinations.any(|it| it.expiry.sweep.is_some());
+        let has_work = can_claim || can_find || can_sweep;
         if now >= self.suspects.check_at {
             Step::Suspects
-        } else if !can_claim && !can_find && !can_sweep {
-            self.next_step_without_work(now)
-        } else if can_claim && now < self.pace.claims_first_until {
+        } else if !has_work || self.pace.is_between_rounds() {
+            self.end_round(has_work, now)
+        } else if can_claim && now < self.claims_first_until {
             Step::Claim
-        } else if now >= self.pace.rescan_at {
+        } else if now >= self.rescan_at {
             Step::Scan
-        } else if can_sweep && (now >= self.pace.sweep_at || !(can_claim || can_find)) {
+        } else if can_sweep && (now >= self.sweep_at || !(can_claim || can_find)) {
             Step::Sweep
         } else if can_find {
             Step::FindGroups
@@ -152,31 +175,57 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         }
     }
 
-    /// All that the last scan found is claimed, or waits for room in its queue. Also notes whether the run is drained.
-    fn next_step_without_work(&mut self, now: Instant) -> Step {
-        let is_backed_up = self.sender.destinations.any(DestinationState::has_claimable);
-        if !is_backed_up && let Some(until) = self.pace.end_round(now) {
-            return Step::Wait(Some(until));
+    /// All that the round found is claimed, or waits for room in its queue. Also notes whether the run is drained.
+    fn end_round(&mut self, has_work: bool, now: Instant) -> Step {
+        let situation = self.situation(has_work);
+        if situation.sending != Sending::BackedUp {
+            self.pace.end_round(now);
         }
-        if self.sender.is_scan_stale && !is_backed_up {
-            return Step::Scan;
-        }
-        let is_idle = self.sender.is_idle();
-        if is_idle && std::mem::take(&mut self.suspects.may_exist) {
+        let is_finished =
+            situation.sending == Sending::Idle && situation.leftovers == Leftovers::None;
+        if is_finished && std::mem::take(&mut self.suspects.may_exist) {
             return Step::Suspects;
         }
-        self.pace.succeeded();
+        self.retries.succeeded();
         let is_any_blocked = self.sender.destinations.any(|it| !it.breaker.allows(false));
         self.sender.report.counts.drained =
-            is_idle && !is_any_blocked && self.bookmark.hides_nothing();
-        let poll_at = self.pace.poll_at(is_backed_up, self.sender.marking_since());
-        if is_idle && self.sender.table_check.is_none() && poll_at >= self.times.linger_until {
-            Step::Done
-        } else if now < poll_at {
-            Step::Wait(Some(poll_at))
+            is_finished && !is_any_blocked && self.bookmark.hides_nothing();
+        match self.pace.next(situation, now) {
+            Next::Answer => Step::Answer,
+            Next::Scan(at) if now < at => Step::Wait(Some(at)),
+            Next::Scan(_) => Step::Scan,
+            Next::Done => Step::Done,
+        }
+    }
+
+    fn situation(&self, has_work: bool) -> Situation {
+        let Sender { destinations, is_scan_stale, table_check, .. } = &self.sender;
+        let leftovers = if !is_scan_stale && !has_work {
+            Leftovers::None
+        } else if destinations.any(DestinationState::may_have_more_in_groups) {
+            Leftovers::InGroups
         } else {
-            self.pace.slow_down(now);
-            Step::Scan
+            Leftovers::New
+        };
+        let sending = if !self.pace.is_between_rounds()
+            && destinations.any(DestinationState::has_claimable)
+        {
+            Sending::BackedUp
+        } else if self.sender.is_idle() && table_check.is_none() {
+            Sending::Idle
+        } else {
+            self.sender.marking_since().map_or(Sending::Requests, Sending::Marks)
+        };
+        let (hearing, has_rung) = (self.doorbell.hearing(), self.doorbell.has_rung());
+        Situation { hearing, has_rung, leftovers, sending }
+    }
+
+    async fn wait(&mut self, until: Option<Instant>) {
+        let until = until.into_iter().chain(self.times.start_until).min();
+        tokio::select! {
+            biased;
+            () = self.sender.advance(until) => {}
+            () = self.doorbell.changed() => {}
         }
     }
 
@@ -185,8 +234,8 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         let (from, limit) = self.sender.destinations.next_group_pages();
         let visited = self.query(self.calls.store.groups(&from, limit)).await?;
         self.sender.destinations.found_groups(&from, limit, visited);
-        self.pace.queried_at = Instant::now();
-        self.pace.claims_first_until = self.pace.queried_at + started.elapsed();
+        self.pace.queried(Instant::now());
+        self.claims_first_until = Instant::now() + started.elapsed();
         Ok(())
     }
 
@@ -199,7 +248,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
                 destination.groups.freed(Vec::new());
             }
         })?;
-        self.pace.queried_at = Instant::now();
+        self.pace.queried(Instant::now());
         let claim = &leased.claim;
         if !claim.messages.is_empty() {
             let many = if claim.is_cut { 1 } else { n_messages as usize / 2 };
@@ -217,7 +266,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         let claim = &leased.claim;
         self.sender.destinations.probed(wanted, claim);
         if !claim.messages.is_empty() {
-            self.pace.succeeded();
+            self.retries.succeeded();
             self.sender.report.counts.claimed += claim.messages.len() as u64;
             self.sender.report.counts.drained = false;
             (self.calls.observer)(Progress::Claimed(claim.messages.len() as u64));

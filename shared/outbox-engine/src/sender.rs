@@ -38,7 +38,7 @@ const MAX_BATCHES_HELD: usize = 8;
 pub(crate) struct Sender<'a, P, S> {
     pub(crate) destinations: &'a mut DestinationStates,
     pub(crate) report: &'a mut FullReport,
-    pub(crate) batch_size: BatchSize,
+    pub(crate) batch_size: &'a mut BatchSize,
     /// Whether a claim ended or a breaker changed since the last scan began. More may be claimable then.
     pub(crate) is_scan_stale: bool,
     pub(crate) failure: Option<Error>,
@@ -88,12 +88,13 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         times: Times,
         stop: &'a CancellationToken,
         destinations: &'a mut DestinationStates,
+        batch_size: &'a mut BatchSize,
         report: &'a mut FullReport,
     ) -> Self {
         Self {
             destinations,
             report,
-            batch_size: BatchSize::new(calls.policy.batch_size),
+            batch_size,
             is_scan_stale: false,
             failure: None,
             table_check: None,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
     Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom,
-    Marks, Store, TableCheck, Tally, Terms, Visited, Wanted,
+    Listener, Marks, Ring, Store, TableCheck, Tally, Terms, Visited, Wanted,
 };
 use uuid::Uuid;
 
@@ -17,6 +17,10 @@ pub(crate) type Answer<T> = Result<T, Error>;
 
 /// Each method is documented at the method of [`Store`] with the same name.
 pub(crate) trait RelayStore: Send + Sync {
+    type Listener: Listen;
+
+    fn open_doorbell(&self) -> impl Future<Output = Answer<Option<Self::Listener>>> + Send;
+
     /// See [`Store::adopt_unless_recent`].
     fn check_version(&self) -> impl Future<Output = Answer<()>> + Send;
 
@@ -89,7 +93,42 @@ pub(crate) trait RelayStore: Send + Sync {
     fn is_lock_timeout(&self, error: &Error) -> bool;
 }
 
+/// Each method is documented at the method of [`Listener`] with the same name.
+pub(crate) trait Listen: Send {
+    fn arm(&mut self) -> impl Future<Output = Answer<bool>> + Send;
+
+    fn disarm(&mut self) -> impl Future<Output = Answer<()>> + Send;
+
+    fn rings(&mut self) -> impl Future<Output = Answer<Vec<Ring>>> + Send;
+
+    fn close(self) -> impl Future<Output = ()> + Send;
+}
+
+impl Listen for Listener {
+    async fn arm(&mut self) -> Answer<bool> {
+        Listener::arm(self).await
+    }
+
+    async fn disarm(&mut self) -> Answer<()> {
+        Listener::disarm(self).await
+    }
+
+    async fn rings(&mut self) -> Answer<Vec<Ring>> {
+        Listener::rings(self).await
+    }
+
+    async fn close(self) {
+        Listener::close(self).await;
+    }
+}
+
 impl RelayStore for Store {
+    type Listener = Listener;
+
+    async fn open_doorbell(&self) -> Answer<Option<Listener>> {
+        Store::open_doorbell(self).await
+    }
+
     async fn check_version(&self) -> Answer<()> {
         self.adopt_unless_recent().await
     }

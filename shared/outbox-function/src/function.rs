@@ -79,7 +79,7 @@ impl Function {
         aws: &SdkConfig,
         stop: CancellationToken,
     ) -> Result<Self, Failure> {
-        let settings::Relay { destinations, policy, enabled, fan_out } = settings.relay.clone();
+        let settings::Relay { destinations, policy, enabled, fan_out, .. } = settings.relay.clone();
         let metrics = Metrics::new(settings, Program::Relay);
         let catalogue = Catalogue::new(Sources::from_env(), settings, Role::Relay)?;
         let wake_ups =

@@ -7,6 +7,7 @@ pub(crate) mod credentials;
 pub(crate) mod database;
 pub(crate) mod describe;
 pub(crate) mod direct;
+pub(crate) mod doorbell;
 pub(crate) mod error;
 pub(crate) mod explain;
 mod failure;

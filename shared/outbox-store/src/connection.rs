@@ -1,6 +1,6 @@
 //! One statement on a pooled connection: bounded in time, under a plan that does not depend on statistics.
 
-mod direct;
+pub(crate) mod direct;
 mod kept;
 pub(crate) mod lent;
 mod route;

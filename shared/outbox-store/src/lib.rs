@@ -98,6 +98,8 @@ pub use producer::{Producer, enqueue, receive};
 pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};
+#[doc(hidden)]
+pub use relay::doorbell::{Connect, Listener, Ring};
 pub use relay::due::{Breaker, DueDestination};
 pub use relay::expire::Candidates;
 pub use relay::figures::Figures;

@@ -82,6 +82,9 @@ queries! {
         claimable(TEXT_ARRAY, INT8, INT8) -> [n_messages];
         claimable_unordered(TEXT_ARRAY, INT8) -> [n_messages];
         needs_writer() -> [];
+        doorbell_obstacle() -> [table_oid, obstacle];
+        doorbell_arm(OID) -> [hears_everybody];
+        doorbell_disarm() -> [pg_advisory_unlock_all];
         unfinished(BOOL) -> [any_unfinished, is_in_use, dead_entries, extra_pages];
         unfinished_destinations() -> [name];
         whole_bounds(TEXT_ARRAY) -> [destination, fresh_from, scheduled_from, since_from, groups, unlisted_from];

@@ -10,6 +10,7 @@ use crate::connection::lent::Canceller;
 use crate::connection::session::Sessions;
 use crate::error::Error;
 use crate::identity::sighting::{ListedSource, Sighting};
+use crate::relay::doorbell::Doorbell;
 use crate::schema::name::Schema;
 
 /// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
@@ -39,6 +40,8 @@ pub struct Store {
     pub(crate) unordered: Arc<BTreeSet<String>>,
     /// See [`Store::cancelling_with`].
     pub(crate) canceller: Option<Canceller>,
+    /// See [`Store::with_doorbell`].
+    pub(crate) doorbell: Option<Arc<Doorbell>>,
 }
 
 impl Store {
@@ -57,6 +60,7 @@ impl Store {
             adopted: Arc::default(),
             unordered: Arc::default(),
             canceller: None,
+            doorbell: None,
         }
     }
 

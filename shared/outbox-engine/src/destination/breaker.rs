@@ -11,7 +11,7 @@ use outbox::{ClaimToken, FAILURES_TO_OPEN, Failure, FailureClass, Outcome, blame
 use outbox_store::{DueDestination, FailedRequests};
 use tokio::time::Instant;
 
-use request_limit::RequestLimit;
+pub(super) use request_limit::RequestLimit;
 
 /// A destination counts as working for this long after it accepted a message.
 const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
@@ -48,6 +48,15 @@ struct Changes {
 impl LocalBreaker {
     /// How many requests at once a destination starts with, once it has accepted one.
     pub(crate) const FIRST_LIMIT: usize = request_limit::LOWEST;
+
+    pub(super) fn with_limit(limit: RequestLimit) -> Self {
+        Self { limit, ..Self::default() }
+    }
+
+    /// The limit for the next run, unless this run was too light to test it.
+    pub(super) fn into_limit(self) -> Option<RequestLimit> {
+        self.limit.into_tested()
+    }
 
     /// Whether requests may be sent at all. Only a probe passes an open breaker.
     pub(crate) fn allows(&self, is_probe: bool) -> bool {

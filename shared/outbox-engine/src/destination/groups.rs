@@ -42,6 +42,8 @@ pub(crate) struct Groups {
     are_few: bool,
     /// Whether the last claim got all that it asked for.
     pub(crate) has_backlog: bool,
+    /// False if the last search and its claim found a single message, so that none can wait behind it.
+    pub(crate) may_have_more: bool,
     paused_until: Option<Instant>,
 }
 
@@ -76,6 +78,7 @@ impl Groups {
             self.wants_round = false;
             self.n_visited = 0;
             self.has_found = false;
+            self.may_have_more = false;
         }
         self.position.clone()
     }
@@ -89,6 +92,7 @@ impl Groups {
         for Visited { message_group, lost_claims, .. } in page {
             self.n_visited += 1;
             self.has_found |= lost_claims.is_some();
+            self.may_have_more |= lost_claims.is_none();
             match lost_claims {
                 Some(lost) if NOT_SUSPECT.contains(&lost) => _ = self.free.insert(message_group),
                 Some(lost) => _ = self.suspects.insert(message_group, lost),

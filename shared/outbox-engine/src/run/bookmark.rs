@@ -171,7 +171,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         let store = &self.calls.store;
         if cause.is_cancelled() {
             // The scan that would have called for a move may be the query that ran out of time.
-            self.pace.scan_took = SLOWEST_SCAN;
+            self.scan_took = SLOWEST_SCAN;
             _ = self.catch_up(true).await;
         } else if table_check::is_bad_value(cause)
             && self.bookmark.n_repairs < MOST_REPAIRS
@@ -203,7 +203,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
     /// Returns whether it is still behind.
     async fn catch_up(&mut self, is_stale: bool) -> Result<bool, Error> {
         let share = (self.bookmark.paused_at.elapsed() / BEHIND_FACTOR).min(LONGEST_SHARE);
-        let until = Instant::now() + share.max(self.pace.scan_took * 2);
+        let until = Instant::now() + share.max(self.scan_took * 2);
         let mut is_behind = self.query(self.calls.store.move_bookmark(is_stale)).await?;
         while is_behind && Instant::now() < until && !self.is_over() {
             is_behind = self.query(self.calls.store.move_bookmark(true)).await?;

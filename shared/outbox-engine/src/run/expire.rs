@@ -45,8 +45,8 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
                 self.sender.destinations.all[index].expiry.swept(now);
             }
         }
-        self.pace.queried_at = now;
-        self.pace.sweep_at = now + (now - started);
+        self.pace.queried(now);
+        self.sweep_at = now + (now - started);
         Ok(())
     }
 
@@ -99,7 +99,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
             self.sender.report.add_expired(name, n_expired);
             (self.calls.observer)(Progress::Expired(n_expired));
             self.sender.is_scan_stale = true;
-            self.pace.succeeded();
+            self.retries.succeeded();
         }
         Ok(expired)
     }

@@ -1,13 +1,21 @@
 //! The start of a round: finding out which destinations have something due, by the cheapest way that fits.
 
+use std::time::Duration;
+
 use outbox_publish::Publish;
-use outbox_store::{Bookmark, Breaker, DueDestination};
+use outbox_store::{Bookmark, Breaker, DueDestination, Ring};
 use tokio::time::Instant;
 
 use super::Run;
 use crate::error::Error;
 use crate::progress::Progress;
 use crate::store::RelayStore;
+
+/// A long round scans this often, to find new destinations and messages that committed late with a lower id.
+const RESCAN: Duration = Duration::from_secs(1);
+
+/// Slow scans, as with thousands of destinations, are spaced out up to this interval.
+const SLOWEST_RESCAN: Duration = Duration::from_secs(4);
 
 pub(super) struct LastScan {
     due: Vec<DueDestination>,
@@ -17,37 +25,67 @@ pub(super) struct LastScan {
 }
 
 impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+    /// Starts a round with the destinations that rang. It scans only if a ring names none, or if claims need the bookmark's bounds.
+    pub(super) async fn answer_rings(&mut self) -> Result<(), Error> {
+        let now = Instant::now();
+        let rings = self.doorbell.take_rings();
+        self.pace.start_answer(now);
+        if rings.contains(&Ring::Anything) || self.bookmark.state != Bookmark::Unneeded {
+            return self.scan_table(true).await;
+        }
+        for ring in rings {
+            if let Ring::Message { destination, has_group } = ring
+                && !self.last_scan.as_ref().is_some_and(|last| last.is_closed(&destination))
+            {
+                self.sender.destinations.rang(&destination, has_group, &self.calls.destinations);
+            }
+        }
+        self.sender.is_scan_stale = true;
+        self.sender.report.is_idle = false;
+        self.rescan_at = self.rescan_at.max(now + RESCAN);
+        Ok(())
+    }
+
+    /// Starts a round with a scan, or with the result of the last one while traffic is steady.
     pub(super) async fn scan(&mut self) -> Result<(), Error> {
-        let started = Instant::now();
-        let is_busy = self.pace.n_in_round > 1;
+        let now = Instant::now();
+        let has_rung = !self.doorbell.take_rings().is_empty() && !self.pace.is_busy(now);
+        let may_reuse = self.pace.expects_more(now) && self.start_at.is_none() && !has_rung;
+        let lifetime = self.pace.scan_lifetime();
         self.pace.start_round();
-        let last = self.last_scan.take();
-        let is_reusable = |last: &LastScan| {
-            is_busy
-                && last.is_steady
-                && self.pace.start_at.is_none()
-                && started < last.started + self.pace.scan_lifetime()
-        };
-        let scan = match last {
-            Some(last) if is_reusable(&last) => {
+        match self.last_scan.take_if(|it| may_reuse && it.is_steady && now < it.started + lifetime)
+        {
+            Some(last) => {
                 // Only a real scan can show that nothing is left.
                 self.sender.is_scan_stale = true;
-                last
+                self.follow(last);
+                Ok(())
             }
-            last => {
-                self.sender.is_scan_stale = false;
-                let due = self.query_due(last.as_ref()).await?;
-                (self.calls.observer)(Progress::Scanned(&due));
-                self.pace.scanned(started.elapsed(), Instant::now());
-                let is_steady = last.is_some_and(|last| is_same_work(&last.due, &due));
-                LastScan { due, started, is_steady }
-            }
-        };
+            None => self.scan_table(!has_rung).await,
+        }
+    }
+
+    async fn scan_table(&mut self, may_be_empty: bool) -> Result<(), Error> {
+        let started = Instant::now();
+        let last = self.last_scan.take();
+        self.sender.is_scan_stale = false;
+        let due = self.query_due(last.as_ref().filter(|_| may_be_empty)).await?;
+        (self.calls.observer)(Progress::Scanned(&due));
+        let now = Instant::now();
+        self.start_at = None;
+        self.scan_took = now - started;
+        self.rescan_at = now + time_to_rescan(self.scan_took);
+        self.pace.scanned(self.sender.report.is_idle, now);
+        let is_steady = last.is_some_and(|last| is_same_work(&last.due, &due));
+        self.follow(LastScan { due, started, is_steady });
+        Ok(())
+    }
+
+    fn follow(&mut self, scan: LastScan) {
         self.sender.destinations.scanned(&scan.due, &self.calls.destinations, scan.started);
         self.last_scan = Some(scan);
         // Another relay may have opened or closed a breaker.
         self.sender.start_calls();
-        Ok(())
     }
 
     /// Tries a cheaper query first if the outbox is probably empty.
@@ -72,6 +110,17 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
             self.sender.report.ages(Vec::new(), &self.calls.destinations);
         }
     }
+}
+
+impl LastScan {
+    /// Whether a claim would get nothing of that destination.
+    fn is_closed(&self, name: &str) -> bool {
+        self.due.iter().any(|it| it.destination == name && (it.paused || it.breaker.is_open()))
+    }
+}
+
+pub(crate) fn time_to_rescan(scan_took: Duration) -> Duration {
+    (scan_took * 4).clamp(RESCAN, SLOWEST_RESCAN)
 }
 
 /// A probe must be made only once, so a scan that calls for one never counts as the same.

@@ -6,15 +6,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks,
+    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Ring,
     TableCheck, Tally, Terms, Visited, Wanted,
 };
 
+use super::memory_doorbell::{MemoryDoorbell, MemoryListener};
 use super::*;
 use crate::FullReport;
 use crate::store::{Answer, RelayStore};
 
-const ROUND_TRIP: Duration = Duration::from_millis(1);
+pub(super) const ROUND_TRIP: Duration = Duration::from_millis(1);
 
 /// A timeout of exactly this length stands for Postgres's lock timeout.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1_999);
@@ -89,6 +90,8 @@ pub(super) struct Tables {
     pub(super) scans_are_quick: bool,
     pub(super) check_takes: Duration,
     pub(super) is_woken: bool,
+    /// `None` as behind a pooler.
+    pub(super) doorbell: Option<MemoryDoorbell>,
     script: Option<Script>,
 }
 
@@ -101,6 +104,10 @@ impl MemoryStore {
     }
 
     pub(super) fn insert(&self, message: Message) {
+        if let Some(doorbell) = &self.tables().doorbell {
+            doorbell
+                .ring(Ring::Message { destination: message.destination.clone(), has_group: false });
+        }
         let row = Row {
             message,
             status: Status::Pending,
@@ -280,6 +287,13 @@ impl Tables {
 }
 
 impl RelayStore for MemoryStore {
+    type Listener = MemoryListener;
+
+    async fn open_doorbell(&self) -> Answer<Option<MemoryListener>> {
+        tokio::time::sleep(ROUND_TRIP).await;
+        Ok(self.tables().doorbell.as_ref().map(MemoryDoorbell::open))
+    }
+
     async fn check_version(&self) -> Answer<()> {
         self.answer(Query::CheckVersion, |_| ()).await
     }

@@ -229,3 +229,15 @@ async fn turns_in_a_backlog_claim_little_more_than_they_can_send_and_stay_as_fas
         assert!(later.claimed <= 2 * later.dispatched, "{later:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_starts_with_the_request_limit_that_the_last_one_reached() {
+    let rig = Rig::default();
+    let engine = rig.engine(&rig.stop);
+    let mut durations = Vec::new();
+    for _ in 0..2 {
+        rig.enqueue_many(2_000, GOOD);
+        durations.push(engine.run(Duration::ZERO, None, &rig.stop).await.report.counts.duration_ms);
+    }
+    assert!(durations[1] < durations[0], "{durations:?}");
+}

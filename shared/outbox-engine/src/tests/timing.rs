@@ -4,12 +4,11 @@ use super::*;
 use crate::Error;
 use crate::batch_size::BatchSize;
 use crate::cutoff::Times;
-use crate::pace::Pace;
-
-const POLL: Duration = Duration::from_millis(200);
+use crate::retries::Retries;
+use crate::run::scan::time_to_rescan;
 
 fn timeout() -> Error {
-    Error::Claim(outbox_store::Error::Timeout(POLL))
+    Error::Claim(outbox_store::Error::Timeout(SECOND))
 }
 
 #[test]
@@ -24,51 +23,30 @@ fn nothing_is_sent_in_the_margin_before_the_end_of_the_lease_or_the_deadline() {
 }
 
 #[test]
-fn polls_come_soon_after_a_find_and_then_slow_down() {
-    let now = Instant::now();
-    let mut pace = Pace::new(POLL, now);
-    for ms in [40, 80, 160, 200, 200] {
-        assert_eq!(pace.poll_at(false, None), now + Duration::from_millis(ms));
-        pace.slow_down(now);
-    }
-    pace.claimed(1, 250, now);
-    pace.slow_down(now + 4 * SECOND);
-    assert_eq!([pace.poll_at(false, None), pace.poll_at(true, None)], [now + POLL / 5, now + POLL]);
-    assert_eq!(pace.poll_at(false, Some(now)), now + SECOND / 2, "a mark is running");
-    pace.slow_down(now + 5 * SECOND);
-    assert_eq!(pace.poll_at(false, None), now + 2 * POLL / 5);
-}
-
-#[test]
 fn slow_scans_are_spaced_out_up_to_four_seconds() {
-    let now = Instant::now();
-    let mut pace = Pace::new(POLL, now);
     for (took_ms, seconds) in [(1, 1), (500, 2), (20_000, 4)] {
-        pace.scanned(Duration::from_millis(took_ms), now);
-        assert_eq!(pace.rescan_at, now + seconds * SECOND);
+        assert_eq!(time_to_rescan(Duration::from_millis(took_ms)), seconds * SECOND);
     }
 }
 
 #[test]
 fn a_run_that_never_worked_retries_only_a_lost_connection_and_only_once() {
     let now = Instant::now();
-    let mut pace = Pace::new(POLL, now);
-    assert!(pace.retry(timeout(), now).is_ok() && pace.retry(timeout(), now).is_err());
+    let mut retries = Retries::default();
+    assert!(retries.failed(timeout(), now).is_ok() && retries.failed(timeout(), now).is_err());
     let no_outbox = Error::Claim(outbox_store::Error::NoOutbox { schema: "outbox".into() });
-    assert!(Pace::new(POLL, now).retry(no_outbox, now).is_err());
+    assert!(Retries::default().failed(no_outbox, now).is_err());
 }
 
 #[test]
 fn a_run_that_has_worked_retries_five_times_with_growing_pauses() {
     let now = Instant::now();
-    let mut pace = Pace::new(POLL, now);
-    pace.succeeded();
+    let mut retries = Retries::default();
+    retries.succeeded();
     for n in 1..=5 {
-        pace.retry(timeout(), now).unwrap();
-        assert_eq!(pace.start_at, Some(now + n * SECOND / 2));
-        pace.scanned(POLL, now);
+        assert_eq!(retries.failed(timeout(), now).unwrap(), now + n * SECOND / 2);
     }
-    assert!(pace.retry(timeout(), now).is_err() && pace.last_error.is_some());
+    assert!(retries.failed(timeout(), now).is_err() && retries.last_error.is_some());
 }
 
 #[test]
@@ -95,4 +73,12 @@ fn a_claim_cut_by_its_bytes_is_followed_by_smaller_ones_that_grow_again() {
         size.claimed(n, is_cut);
         assert_eq!(size.next(None), next);
     }
+}
+
+#[test]
+fn the_next_run_knows_how_many_messages_fit_into_a_claim() {
+    let (mut first, mut next) = (BatchSize::new(500), BatchSize::new(500));
+    first.claimed(8, true);
+    next.start_with(first.fitting());
+    assert_eq!(next.next(None), 8);
 }

@@ -4,6 +4,7 @@
 //! Everything here ends in bounded time, well under the 10 seconds that Lambda gives a cold start,
 //! whatever the network does. Only a database that pauses gets longer, so that it can resume.
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,11 +15,12 @@ use deadpool_postgres::{
     RecyclingMethod, Runtime,
 };
 use outbox_store::{Cancel, Schema, Store};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{CancelToken, Client, Config};
+use tokio_postgres::{AsyncMessage, CancelToken, Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connect::carried::{Unopened, carried};
@@ -167,6 +169,8 @@ pub(super) struct Connector {
     idle_timeout: Option<Duration>,
     /// Whether a pooler has refused the idle timeout.
     is_pooled: AtomicBool,
+    /// It gets the payloads of the connections' notifications.
+    notifications: Option<UnboundedSender<String>>,
 }
 
 pub(super) type Opened = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
@@ -211,7 +215,12 @@ impl Connector {
             time: database.connect_timeout,
             idle_timeout: database.idle_timeout,
             is_pooled: AtomicBool::new(false),
+            notifications: None,
         }
+    }
+
+    pub(super) fn notifying(self, notifications: UnboundedSender<String>) -> Self {
+        Self { notifications: Some(notifications), ..self }
     }
 
     /// How a store cancels a statement on these connections.
@@ -271,7 +280,8 @@ impl Connector {
         let may_retry =
             || self.idle_timeout.is_some() && Instant::now() + 2 * RETRY_PAUSE < deadline;
         loop {
-            match tokio::time::timeout_at(deadline, open(&config, self.tls.clone())).await {
+            let opening = open(&config, self.tls.clone(), self.notifications.clone());
+            match tokio::time::timeout_at(deadline, opening).await {
                 Ok(Err(error)) if may_be_resuming(&error) && may_retry() => {
                     tracing::debug!("waiting for the database to resume");
                     tokio::time::sleep(RETRY_PAUSE).await;
@@ -284,12 +294,22 @@ impl Connector {
 }
 
 /// Opens a connection and starts the task that moves its bytes.
-async fn open(config: &Config, tls: MakeRustlsConnect) -> Opened {
-    let (client, connection) = config.connect(tls).await?;
+async fn open(
+    config: &Config,
+    tls: MakeRustlsConnect,
+    notifications: Option<UnboundedSender<String>>,
+) -> Opened {
+    let (client, mut connection) = config.connect(tls).await?;
     let task = tokio::spawn(async move {
-        // Whoever uses the client learns of the loss too, and is the one to log it.
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "database connection lost");
+        while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
+            match (message, &notifications) {
+                (Ok(AsyncMessage::Notification(it)), Some(to)) => {
+                    _ = to.send(it.payload().to_owned())
+                }
+                (Ok(_), _) => {}
+                // Whoever uses the client learns of the loss too, and is the one to log it.
+                (Err(error), _) => return tracing::debug!(%error, "database connection lost"),
+            }
         }
     });
     Ok((client, task))

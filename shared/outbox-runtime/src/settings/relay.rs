@@ -19,6 +19,8 @@ pub struct Relay {
     pub policy: RunPolicy,
     /// The kill switch: whether runs do anything at all.
     pub enabled: bool,
+    /// Whether a lingering run listens to the doorbell, where that is safe.
+    pub has_doorbell: bool,
     /// When a run of the function invokes helpers; `None`: never.
     pub fan_out: Option<FanOut>,
 }
@@ -38,6 +40,7 @@ impl Relay {
             destinations: destinations(reader, program),
             policy: policy(reader),
             enabled: reader.word(&table::ENABLED) == "true",
+            has_doorbell: reader.word(&table::DOORBELL) == "true",
             fan_out: fan_out(reader),
         }
     }

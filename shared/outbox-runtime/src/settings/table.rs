@@ -146,6 +146,10 @@ pub(super) const POLL: Setting = Setting::whole("OUTBOX_POLL_MS", 10..=60_000)
     .unit("milliseconds")
     .default("200");
 
+pub(super) const DOORBELL: Setting = Setting::one_of("OUTBOX_DOORBELL", &["true", "false"])
+    .about("Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls.")
+    .default("true");
+
 pub(super) const DEADLINE_MARGIN: Setting =
     Setting::whole("OUTBOX_DEADLINE_MARGIN_MS", 500..=60_000)
         .about("A run stops sending this long before its deadline, to record its results.")
@@ -344,6 +348,7 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
             &BACKOFF_MAX,
             &LINGER,
             &POLL,
+            &DOORBELL,
             &DEADLINE_MARGIN,
             &ENABLED,
             &FANOUT_THRESHOLD,

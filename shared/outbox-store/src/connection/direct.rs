@@ -19,7 +19,7 @@ use crate::error::Error;
 /// The protocol's code for a cancel request. The process id follows it.
 const CANCEL_REQUEST: i32 = 80_877_102;
 
-pub(super) async fn is_direct(client: &Client) -> Result<bool, Error> {
+pub(crate) async fn is_direct(client: &Client) -> Result<bool, Error> {
     let rows = client.query_typed(include_str!("../operator/doctor/backend.sql"), &[]).await?;
     let expected = [CANCEL_REQUEST, rows[0].get("pid")].map(i32::to_be_bytes).concat();
     let mut request = Vec::new();

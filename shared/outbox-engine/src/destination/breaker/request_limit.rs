@@ -19,11 +19,13 @@ const TIME_FOR_A_STEP: Duration = Duration::from_millis(500);
 const TIME_TO_RECOVER: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
-pub(super) struct RequestLimit {
+pub(crate) struct RequestLimit {
     above_lowest: usize,
     n_accepted: usize,
     next_step_at: Option<Instant>,
     recovered_at: Option<Instant>,
+    /// Whether this run has used half of it, or was throttled.
+    is_tested: bool,
 }
 
 impl RequestLimit {
@@ -31,9 +33,15 @@ impl RequestLimit {
         LOWEST + self.above_lowest
     }
 
+    pub(super) fn into_tested(self) -> Option<Self> {
+        self.is_tested.then_some(Self { is_tested: false, ..self })
+    }
+
     /// Counts an accepted request. A limit that is mostly unused doesn't rise, because nothing has tested it.
     pub(super) fn raise(&mut self, n_in_flight: usize, now: Instant) {
-        if n_in_flight * 2 < self.get() || self.next_step_at.is_some_and(|at| now < at) {
+        let is_used = n_in_flight * 2 >= self.get();
+        self.is_tested |= is_used;
+        if !is_used || self.next_step_at.is_some_and(|at| now < at) {
             return;
         }
         self.n_accepted += 1;
@@ -45,6 +53,7 @@ impl RequestLimit {
 
     /// Counts a request that was throttled or retried.
     pub(super) fn halve(&mut self, n_in_flight: usize, now: Instant) {
+        self.is_tested = true;
         self.above_lowest = (self.get().min(n_in_flight) / 2).saturating_sub(LOWEST);
         self.next_step_at = Some(now + TIME_FOR_A_STEP);
         if n_in_flight > LOWEST {

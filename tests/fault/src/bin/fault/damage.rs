@@ -3,7 +3,7 @@
 //! The trials run beside a round, with a server, relays and an endpoint of their own. So the damage excuses nothing in that round,
 //! and none of its faults can repair the bookmark by chance.
 
-mod verdict;
+pub(crate) mod verdict;
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};

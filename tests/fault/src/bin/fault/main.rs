@@ -21,6 +21,7 @@ mod catalogue;
 mod cluster;
 mod damage;
 mod destination;
+mod doorbell;
 mod event;
 mod faults;
 mod local;
@@ -167,6 +168,8 @@ async fn main() -> anyhow::Result<ExitCode> {
         let bookmark = tokio::spawn(bookmark::come_and_go(Arc::clone(&world)));
         let damage = (args.is_long() && !round.has_sources)
             .then(|| tokio::spawn(damage::run(world.rng("damage"), world.enough.clone())));
+        let doorbell =
+            (!round.has_sources).then(|| tokio::spawn(doorbell::run(world.enough.clone())));
         run(&world, &args, round, round_began).await?;
         write(&world).await?;
         let n_transactions = world.n_transactions.load(Ordering::Relaxed);
@@ -186,6 +189,13 @@ async fn main() -> anyhow::Result<ExitCode> {
                 }
             }
         }
+        if let Some(doorbell) = doorbell {
+            let tried = doorbell.await?.unwrap_or_else(|error| {
+                println!("a trial of the doorbell failed: {error:#}");
+                json!({ "failed": 1 })
+            });
+            summary::add(&mut counted, json!({ "doorbell": tried }));
+        }
         crashes.append(&mut world.crashes.lock().unwrap_or_else(PoisonError::into_inner));
     }
     // The checker is a program of its own, which knows the files only.
@@ -201,6 +211,9 @@ fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
     summary.ensure_enough(is_long)?;
     if summary.number("rounds_with_sources") > 0 {
         summary.ensure_sources()?;
+    }
+    if summary.number("rounds") > summary.number("rounds_with_sources") {
+        summary.ensure_doorbell()?;
     }
     if args.has_trials() {
         summary.ensure_trials()?;

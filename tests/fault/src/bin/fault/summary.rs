@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cluster::Cluster;
 use crate::faults::Long;
-use crate::{RELAYS, catalogue, destination, round};
+use crate::{RELAYS, catalogue, destination, doorbell, round};
 
 /// What must be 0.
 const VIOLATIONS: [&str; 22] = [
@@ -199,6 +199,16 @@ impl Summary {
         Ok(())
     }
 
+    /// Rings must have been lost, and a sleeping relay frozen and killed, without harm to a message.
+    pub(crate) fn ensure_doorbell(&self) -> anyhow::Result<()> {
+        let tried = self.0.get("doorbell").context("the doorbell had no trials")?;
+        ensure!(tried["failed"].is_null(), "a trial of the doorbell failed");
+        for kind in doorbell::Kind::ALL.map(doorbell::Kind::name) {
+            ensure!(!tried[kind].is_null(), "too few trials of the doorbell: {kind} is 0");
+        }
+        Ok(())
+    }
+
     /// A round with sources proves nothing unless they had equal ids, and came and went.
     pub(crate) fn ensure_sources(&self) -> anyhow::Result<()> {
         ensure!(self.number("shared_ids") > 0, "no message id was committed in several sources");
@@ -254,6 +264,7 @@ impl Summary {
             ("faults by kind", "faults_by_kind"),
             ("messages in each round", "by_round"),
             ("wakes", "wakes"),
+            ("trials of the doorbell", "doorbell"),
             ("the bookmark", BOOKMARKS[0]),
             ("the bookmarks of sources", BOOKMARKS[1]),
             ("damage to the bookmark of another outbox", "damage"),

@@ -1,28 +1,28 @@
-//! Compares what the damaged outbox holds with what the endpoint has accepted.
+//! Compares what the outbox of a trial holds with what the endpoint has accepted.
 
 use std::collections::HashMap;
 
-pub(super) struct Enqueued {
-    pub(super) id: String,
-    pub(super) body: String,
-    pub(super) group: Option<String>,
-    pub(super) was_hidden: bool,
+pub(crate) struct Enqueued {
+    pub(crate) id: String,
+    pub(crate) body: String,
+    pub(crate) group: Option<String>,
+    pub(crate) was_hidden: bool,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Verdict {
+pub(crate) struct Verdict {
     /// Messages that did not arrive as they were enqueued.
-    pub(super) lost: usize,
+    pub(crate) lost: usize,
     /// Copies, and messages that nobody enqueued.
-    pub(super) surplus: usize,
+    pub(crate) surplus: usize,
     /// Messages that a later one of their group overtook, although they were not hidden.
-    pub(super) reordered: usize,
+    pub(crate) reordered: usize,
     /// This is the only thing that damage excuses.
-    pub(super) hidden_and_overtaken: usize,
+    pub(crate) hidden_and_overtaken: usize,
 }
 
 /// `enqueued` is in the table's order. `accepted` has ids and bodies in the order of arrival.
-pub(super) fn judge(enqueued: &[Enqueued], accepted: &[(&str, &str)]) -> Verdict {
+pub(crate) fn judge(enqueued: &[Enqueued], accepted: &[(&str, &str)]) -> Verdict {
     let places: HashMap<_, _> =
         accepted.iter().enumerate().rev().map(|(place, &it)| (it, place)).collect();
     let mut verdict = Verdict { surplus: accepted.len(), ..Verdict::default() };

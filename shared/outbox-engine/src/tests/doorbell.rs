@@ -1,0 +1,147 @@
+//! Whole runs with a doorbell: how long messages wait, and how many queries they cost.
+
+use outbox_store::Ring;
+use tokio::time::sleep;
+
+use super::memory_doorbell::MemoryDoorbell;
+use super::memory_store::Query;
+use super::rig::{GOOD, Rig};
+use super::*;
+
+const MILLISECOND: Duration = Duration::from_millis(1);
+
+fn lingering(seconds: u32) -> (Rig, MemoryDoorbell) {
+    let (mut rig, doorbell) = (Rig::default(), MemoryDoorbell::default());
+    rig.policy.linger = seconds * SECOND;
+    rig.store.tables().doorbell = Some(doorbell.clone());
+    (rig, doorbell)
+}
+
+/// Runs the relay beside `meanwhile`, which starts once the relay has settled. Only queries from then on are counted.
+async fn beside<T>(rig: &Rig, meanwhile: impl Future<Output = T>) -> T {
+    let meanwhile = async {
+        sleep(SECOND).await;
+        rig.store.tables().queries.clear();
+        meanwhile.await
+    };
+    let (run, result) = tokio::join!(rig.run(), meanwhile);
+    assert!(run.error.is_none() && run.report.counts.drained, "{run:?}");
+    result
+}
+
+/// Enqueues at random moments, and returns how long each message waited, shortest first.
+async fn traffic(rig: &Rig, per_second: u32, seconds: u32) -> Vec<Duration> {
+    let mut chance = fastrand::Rng::with_seed(1);
+    let start = Instant::now();
+    let mut moments: Vec<_> = (0..per_second * seconds)
+        .map(|_| start + (seconds * SECOND).mul_f64(chance.f64()))
+        .collect();
+    moments.sort();
+    let mut enqueued = Vec::new();
+    for moment in moments {
+        tokio::time::sleep_until(moment).await;
+        enqueued.push((rig.enqueue("a", GOOD), Instant::now()));
+    }
+    sleep(SECOND).await;
+    let mut waits: Vec<_> = enqueued.into_iter().map(|(id, at)| rig.sent_at(id)[0] - at).collect();
+    waits.sort();
+    waits
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_light_load_a_message_waits_for_one_claim_and_costs_little_more_than_that_and_its_mark()
+{
+    let (rig, doorbell) = lingering(22);
+    let waits = beside(&rig, traffic(&rig, 10, 20)).await;
+    assert!(waits[100] == MILLISECOND && waits[199] <= 3 * MILLISECOND, "{waits:?}");
+    let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
+    assert!(n_claims <= 205 && n_scans <= 90, "{n_claims} claims, {n_scans} scans");
+    assert_eq!(doorbell.state().n_armings, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
+    for (per_second, seconds) in [(100, 5), (800, 2)] {
+        let (rig, doorbell) = lingering(seconds + 2);
+        let waits = beside(&rig, traffic(&rig, per_second, seconds)).await;
+        assert!(waits[waits.len() / 2] <= 15 * MILLISECOND, "{:?}", waits[waits.len() / 2]);
+        let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
+        let [most_claims, most_scans] = [40, 10].map(|n| n * seconds as usize + 25);
+        assert!(
+            n_claims <= most_claims && n_scans <= most_scans,
+            "{n_claims} claims, {n_scans} scans"
+        );
+        assert_eq!(doorbell.state().n_armings, 2, "before the load, and after it");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_outbox_is_polled_half_as_often() {
+    let (rig, _) = lingering(21);
+    beside(&rig, async {}).await;
+    assert!((49..=51).contains(&rig.store.n_queries(Query::Scan)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_ring_delays_a_message_until_the_next_poll() {
+    let (rig, doorbell) = lingering(22);
+    doorbell.state().loses_rings = true;
+    let waits = beside(&rig, traffic(&rig, 2, 20)).await;
+    assert!(waits[39] <= 2 * rig.policy.poll + 5 * MILLISECOND, "{waits:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_a_producer_is_open_the_run_polls_as_if_it_had_no_doorbell() {
+    let (rig, doorbell) = lingering(22);
+    doorbell.state().has_open_producer = true;
+    let waits = beside(&rig, traffic(&rig, 10, 20)).await;
+    assert!(waits[195] <= 45 * MILLISECOND, "{waits:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_a_silent_producer_committed_is_sent_once_the_run_can_sleep() {
+    let (mut rig, doorbell) = lingering(100);
+    rig.policy.poll = 60 * SECOND;
+    doorbell.state().has_open_producer = true;
+    let (id, ended_at) = beside(&rig, async {
+        let id = rig.enqueue("a", GOOD);
+        doorbell.state().has_open_producer = false;
+        (id, Instant::now())
+    })
+    .await;
+    assert!(rig.sent_at(id)[0] <= ended_at + SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
+    let (rig, doorbell) = lingering(12);
+    beside(&rig, async {
+        for _ in 0..10_000 {
+            doorbell.ring(Ring::Anything);
+            sleep(MILLISECOND).await;
+        }
+    })
+    .await;
+    assert!(rig.store.n_queries(Query::Scan) <= 500, "{}", rig.store.n_queries(Query::Scan));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_session_is_replaced_twice_a_minute_and_after_a_loss_and_ends_with_the_run() {
+    let (rig, doorbell) = lingering(70);
+    let waits = beside(&rig, async {
+        doorbell.state().session = None;
+        traffic(&rig, 10, 4).await
+    })
+    .await;
+    assert!(waits[39] <= rig.policy.poll + 5 * MILLISECOND, "{waits:?}");
+    let state = doorbell.state();
+    assert_eq!((state.n_sessions, state.is_armed, state.session.is_some()), (4, false, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_does_not_linger_opens_no_session() {
+    let (rig, doorbell) = lingering(0);
+    rig.enqueue("a", GOOD);
+    assert_eq!(rig.run().await.report.counts.dispatched, 1);
+    assert_eq!(doorbell.state().n_sessions, 0);
+}

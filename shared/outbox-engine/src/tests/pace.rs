@@ -1,0 +1,112 @@
+//! The rule for when the next round starts, case by case. Times are milliseconds after the last scan.
+
+use super::*;
+use crate::doorbell::Hearing;
+use crate::pace::{Leftovers, Next, Pace, Sending, Situation};
+
+const POLL: Duration = Duration::from_millis(200);
+const MANY: usize = 250;
+
+const POLLING: Situation = Situation {
+    hearing: Hearing::Nobody,
+    has_rung: false,
+    leftovers: Leftovers::None,
+    sending: Sending::Idle,
+};
+const ASLEEP: Situation = Situation { hearing: Hearing::Everybody, ..POLLING };
+const RUNG: Situation = Situation { has_rung: true, ..ASLEEP };
+
+/// The clock stands still, so this is the same moment in each call.
+fn at(ms: u64) -> Instant {
+    Instant::now() + Duration::from_millis(ms)
+}
+
+fn lingering() -> Pace {
+    Pace::new(POLL, at(60_000), at(0))
+}
+
+/// A run whose second round has just claimed that many messages.
+fn after_claim(n_messages: usize) -> Pace {
+    let mut pace = lingering();
+    pace.claimed(1, MANY, at(0));
+    pace.start_round();
+    pace.claimed(n_messages, MANY, at(0));
+    pace
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_doorbell_polls_are_eager_for_five_seconds_after_a_find() {
+    assert_eq!(lingering().next(POLLING, at(0)), Next::Scan(at(200)));
+    let mut pace = after_claim(1);
+    for (scanned_at, next_at) in [(100, 140), (4_990, 5_030), (5_030, 5_230)] {
+        pace.scanned(true, at(scanned_at));
+        assert_eq!(pace.next(POLLING, at(scanned_at)), Next::Scan(at(next_at)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gap_follows_a_small_round_and_is_shorter_for_a_busy_run_with_a_doorbell() {
+    let stale = Situation { leftovers: Leftovers::New, ..POLLING };
+    let muted = Situation { hearing: Hearing::Some, has_rung: true, ..stale };
+    assert_eq!(after_claim(30).next(stale, at(5)), Next::Scan(at(40)));
+    assert_eq!(after_claim(30).next(muted, at(5)), Next::Scan(at(25)));
+    assert_eq!(after_claim(MANY).next(stale, at(5)), Next::Scan(at(5)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_poll_waits_for_a_mark_and_is_not_eager_while_a_queue_is_full() {
+    for (sending, ms) in [(Sending::Marks(at(10)), 510), (Sending::BackedUp, 200)] {
+        assert_eq!(
+            after_claim(1).next(Situation { sending, ..POLLING }, at(10)),
+            Next::Scan(at(ms))
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ring_is_answered_at_once_but_never_puts_a_poll_off() {
+    assert_eq!(after_claim(1).next(RUNG, at(1)), Next::Answer);
+    assert_eq!(after_claim(1).next(RUNG, at(200)), Next::Scan(at(200)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sleeping_run_scans_after_its_marks_only_for_groups() {
+    for (leftovers, ms) in [(Leftovers::New, 200), (Leftovers::InGroups, 40)] {
+        assert_eq!(
+            after_claim(1).next(Situation { leftovers, ..ASLEEP }, at(5)),
+            Next::Scan(at(ms))
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sleeping_run_polls_less_often_only_while_no_message_can_become_due() {
+    let mut pace = lingering();
+    pace.scanned(false, at(0));
+    assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(200)));
+    pace.scanned(true, at(0));
+    assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(400)));
+    pace.start_answer(at(50));
+    pace.start_answer(at(150));
+    assert_eq!(pace.next(ASLEEP, at(150)), Next::Scan(at(250)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_is_busy_from_a_full_bucket_until_an_empty_one() {
+    assert!(!after_claim(16).is_busy(at(0)));
+    let mut pace = after_claim(20);
+    pace.claimed(1, MANY, at(400));
+    assert!(pace.is_busy(at(524)) && !pace.is_busy(at(525)));
+    pace.claimed(1, MANY, at(525));
+    assert!(!pace.is_busy(at(525)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_ends_after_a_last_scan_at_the_end_of_its_linger_time() {
+    let mut pace = Pace::new(60 * SECOND, at(55_000), at(0));
+    assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(55_000)));
+    pace.scanned(true, at(55_000));
+    assert_eq!(pace.next(ASLEEP, at(55_000)), Next::Done);
+    let stale = Situation { leftovers: Leftovers::New, ..ASLEEP };
+    assert_eq!(pace.next(stale, at(55_000)), Next::Scan(at(55_000)));
+}

@@ -1,0 +1,238 @@
+//! The doorbell: while a relay sleeps, a producer's commit wakes it with a notification.
+//!
+//! Postgres commits notifying transactions one after the other. So producers notify only while a relay sleeps, and only one at a time.
+//! The trigger `complete_message` and `doorbell_arm.sql` agree on that through three advisory locks. Nobody ever waits for one.
+//!
+//! | First key | The relay | A producer, until its transaction ends |
+//! | --- | --- | --- |
+//! | 715200001 | holds it while it sleeps | shares it, or else knows that a relay sleeps |
+//! | 715200002 | tests it, to learn whether such a producer is open | shares it if a relay sleeps |
+//! | 715200003 | | rings if it gets it |
+//!
+//! The second key, and the end of the channel's name, is the message table's oid. So outboxes, copies and renamed schemas need no setup.
+//!
+//! A producer that shares the first lock keeps the relay from falling asleep. One that misses the third is silent, but overlaps with
+//! one that rings, and the relay tests the second lock after each ring. A ring that is lost or rolled back leaves the message to a poll.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Row, Statement};
+
+use crate::connection::direct::is_direct;
+use crate::error::Error;
+use crate::store::Store;
+
+const OBSTACLE: &str = include_str!("doorbell_obstacle.sql");
+
+/// The server ends the session of a frozen or cut-off relay, which frees its lock and its place in the queue of notifications.
+/// The second setting is for a session that is stuck in writing to the relay.
+const SETTINGS: &str = "SET idle_session_timeout = '5s'; SET tcp_user_timeout = '5s'";
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const CLOSE_WITHIN: Duration = Duration::from_millis(200);
+
+/// Opens a connection outside the pool, in bounded time. Its task passes on the payloads of its notifications.
+#[doc(hidden)]
+pub type Connect = Arc<
+    dyn Fn(UnboundedSender<String>) -> BoxFuture<'static, Result<Opened, tokio_postgres::Error>>
+        + Send
+        + Sync,
+>;
+
+type Opened = (Client, JoinHandle<()>);
+
+/// What a store needs to open the doorbell, and what it remembers about it.
+pub(crate) struct Doorbell {
+    connect: Connect,
+    has_met_pooler: AtomicBool,
+    logged_obstacle: Mutex<Option<String>>,
+}
+
+/// What a ring says. It is only a hint, because any login can send one.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ring {
+    /// A message was enqueued.
+    Message {
+        /// Its destination.
+        destination: String,
+        /// Whether it has a group.
+        has_group: bool,
+    },
+    /// Anything may be due.
+    Anything,
+}
+
+/// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] every second, or the server ends it.
+#[doc(hidden)]
+pub struct Listener {
+    session: Session,
+    table: u32,
+    arm: Statement,
+    disarm: String,
+    payloads: UnboundedReceiver<String>,
+}
+
+struct Session {
+    client: Client,
+    task: Task,
+}
+
+/// Moves a connection's bytes. Dropping it cuts the connection.
+struct Task(JoinHandle<()>);
+
+#[doc(hidden)]
+impl Store {
+    /// Gives the store a doorbell, whose session this opens.
+    #[must_use]
+    pub fn with_doorbell(self, connect: Connect) -> Self {
+        let (has_met_pooler, logged_obstacle) = Default::default();
+        Self {
+            doorbell: Some(Arc::new(Doorbell { connect, has_met_pooler, logged_obstacle })),
+            ..self
+        }
+    }
+
+    /// Opens the doorbell's session. Returns `None` if the store has no doorbell, or if it isn't safe here.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn open_doorbell(&self) -> Result<Option<Listener>, Error> {
+        let Some(doorbell) = &self.doorbell else { return Ok(None) };
+        // The pool checks first, because a further connection may be one too many.
+        if doorbell.has_met_pooler.load(Ordering::Relaxed)
+            || doorbell.table_unless_obstacle(&self.query(OBSTACLE, &[]).await?).is_none()
+        {
+            return Ok(None);
+        }
+        let (sender, payloads) = mpsc::unbounded_channel();
+        let (client, task) = (doorbell.connect)(sender).await?;
+        let session = Session { client, task: Task(task) };
+        let Some((table, arm)) = in_time(self.listen(doorbell, &session.client)).await? else {
+            session.close().await;
+            return Ok(None);
+        };
+        doorbell.log(None);
+        let disarm = self.schema.statement(include_str!("doorbell_disarm.sql"));
+        Ok(Some(Listener { session, table, arm, disarm, payloads }))
+    }
+}
+
+impl Store {
+    /// Sets a new session up. It checks again, because the host name may lead to another server than the pool's.
+    async fn listen(
+        &self,
+        doorbell: &Doorbell,
+        client: &Client,
+    ) -> Result<Option<(u32, Statement)>, Error> {
+        if !is_direct(client).await? {
+            doorbell.has_met_pooler.store(true, Ordering::Relaxed);
+            doorbell.log(Some("the connection leads through a pooler"));
+            return Ok(None);
+        }
+        let rows = client.query_typed(&self.schema.statement(OBSTACLE), &[]).await?;
+        let Some(table) = doorbell.table_unless_obstacle(&rows) else { return Ok(None) };
+        client.batch_execute(&format!("{SETTINGS}; LISTEN outbox_doorbell_{table}")).await?;
+        let arm = self.schema.statement(include_str!("doorbell_arm.sql"));
+        Ok(Some((table, client.prepare_typed(&arm, &[Type::OID]).await?)))
+    }
+}
+
+impl Doorbell {
+    fn table_unless_obstacle(&self, rows: &[Row]) -> Option<u32> {
+        let obstacle: Option<&str> = rows[0].get("obstacle");
+        if obstacle.is_some() {
+            self.log(obstacle);
+            return None;
+        }
+        Some(rows[0].get("table_oid"))
+    }
+
+    /// Logs why the doorbell is off, or that it is on again, once for each change.
+    fn log(&self, obstacle: Option<&str>) {
+        let mut logged = self.logged_obstacle.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.as_deref() == obstacle {
+            return;
+        }
+        *logged = obstacle.map(str::to_owned);
+        if let Some(reason) = obstacle {
+            tracing::info!(reason, "the doorbell is off, so new messages wait for a poll");
+        } else {
+            tracing::info!("the doorbell is on again");
+        }
+    }
+}
+
+impl Listener {
+    /// Has producers ring. Returns whether that holds for all of them: if so, a query that starts now sees every message that won't ring.
+    ///
+    /// # Errors
+    /// See [`Error`]. Close the session then.
+    pub async fn arm(&self) -> Result<bool, Error> {
+        let row =
+            in_time(async { Ok(self.session.client.query_one(&self.arm, &[&self.table]).await?) });
+        Ok(row.await?.get("hears_everybody"))
+    }
+
+    /// Lets producers stop ringing, unless another relay sleeps.
+    ///
+    /// # Errors
+    /// See [`Listener::arm`].
+    pub async fn disarm(&self) -> Result<(), Error> {
+        in_time(async { Ok(self.session.client.batch_execute(&self.disarm).await?) }).await
+    }
+
+    /// Waits for a ring, and returns all that have arrived. Dropping it loses none.
+    ///
+    /// # Errors
+    /// If the connection is lost.
+    pub async fn rings(&mut self) -> Result<Vec<Ring>, Error> {
+        let mut payloads = Vec::new();
+        if self.payloads.recv_many(&mut payloads, usize::MAX).await == 0 {
+            // The connection's task has ended, so any statement fails with the reason.
+            self.disarm().await?;
+        }
+        Ok(payloads.iter().map(|payload| Ring::of(payload)).collect())
+    }
+
+    /// Ends the session, and returns when its socket is closed.
+    pub async fn close(self) {
+        self.session.close().await;
+    }
+}
+
+impl Session {
+    async fn close(self) {
+        let Self { client, mut task } = self;
+        drop(client);
+        _ = timeout(CLOSE_WITHIN, &mut task.0).await;
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Ring {
+    fn of(payload: &str) -> Self {
+        match payload.split_once(' ') {
+            Some((kind @ ("grouped" | "ungrouped"), destination)) => {
+                Self::Message { destination: destination.to_owned(), has_group: kind == "grouped" }
+            }
+            _ => Self::Anything,
+        }
+    }
+}
+
+async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    timeout(ANSWER_WITHIN, work).await.unwrap_or(Err(Error::Timeout(ANSWER_WITHIN)))
+}

@@ -1,0 +1,122 @@
+//! The programs with a doorbell. They poll once a minute, so only a ring gets a message out while a test waits.
+
+use std::time::Duration;
+
+use outbox_tests::endpoint::{Answer, Endpoint, Gate};
+use outbox_tests::proxy::Proxy;
+use outbox_tests::{Database, Function, Process, eventually};
+use serde_json::json;
+use tokio::process::Command;
+use url::Url;
+
+use super::{open_producer, sleepers_reach};
+use crate::function::set_up;
+
+fn seldom_polling(name: &str, url: &str, endpoint: &Endpoint) -> Command {
+    let mut command = set_up(name, url, endpoint);
+    command.env("OUTBOX_POLL_MS", "60000");
+    command
+}
+
+fn service(url: &str, endpoint: &Endpoint) -> Command {
+    let mut command = seldom_polling("outbox", url, endpoint);
+    command.arg("relay");
+    command
+}
+
+/// A way to the database that records its steps, and its URL.
+async fn watched(db: &Database) -> (Proxy, String) {
+    let mut url = Url::parse(&db.url()).unwrap();
+    let proxy = Proxy::to(format!("{}:{}", url.host_str().unwrap(), url.port().unwrap())).await;
+    url.set_port(Some(proxy.port)).unwrap();
+    proxy.record();
+    (proxy, url.into())
+}
+
+async fn all_are_sent(db: &Database) {
+    let waiting = "SELECT count(*) FROM outbox.message WHERE dispatched_at IS NULL";
+    let are_sent = async || (db.value::<i64>(waiting).await == 0).then_some(());
+    eventually("all messages to be sent", are_sent).await;
+}
+
+#[tokio::test]
+async fn a_plain_insert_wakes_the_service_which_claims_without_a_scan() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let (proxy, url) = watched(&db).await;
+    let _relay = Process::start(service(&url, &endpoint));
+    sleepers_reach(&db, 1).await;
+    for (group, expected) in [
+        ("NULL", &["claim", "mark_dispatched"][..]),
+        ("'g'", &["groups", "claim_groups", "mark_dispatched"]),
+    ] {
+        // The relay also scans after it has seen an open producer, so this may take a few messages.
+        let costs_only_that = async || {
+            proxy.record();
+            db.insert(1, "'orders'", group).await;
+            all_are_sent(&db).await;
+            let mut steps = proxy.steps();
+            steps.retain(|it| expected.contains(&&**it) || ["due", "unfinished"].contains(&&**it));
+            steps.dedup();
+            (steps == expected).then_some(())
+        };
+        eventually("a message that needs no scan", costs_only_that).await;
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_rang_behind_one_of_its_group_follows_it() {
+    let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
+    let (proxy, url) = watched(&db).await;
+    let _relay = Process::start(service(&url, &endpoint));
+    sleepers_reach(&db, 1).await;
+    db.pending(1).await;
+    all_are_sent(&db).await;
+    endpoint.answer_next([Answer::Accept.behind(&gate)]);
+    db.insert(1, "'orders'", "'g'").await;
+    endpoint.calls_reached(2).await;
+    proxy.record();
+    db.insert(1, "'orders'", "'g'").await;
+    eventually("a search", async || proxy.steps().contains(&"groups".to_owned()).then_some(()))
+        .await;
+    gate.open();
+    all_are_sent(&db).await;
+}
+
+#[tokio::test]
+async fn a_silent_producers_message_is_sent_once_it_has_committed() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let _relay = Process::start(service(&db.url(), &endpoint));
+    sleepers_reach(&db, 1).await;
+    let (ringing, silent) = (open_producer(&db).await, open_producer(&db).await);
+    for producer in [ringing, silent] {
+        producer.batch_execute("COMMIT").await.unwrap();
+        all_are_sent(&db).await;
+    }
+}
+
+#[tokio::test]
+async fn a_frozen_relay_loses_the_doorbell_and_gets_it_back_when_it_thaws() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let relay = Process::start(service(&db.url(), &endpoint));
+    sleepers_reach(&db, 1).await;
+    relay.freeze();
+    sleepers_reach(&db, 0).await;
+    db.pending(1).await;
+    relay.thaw();
+    sleepers_reach(&db, 1).await;
+    all_are_sent(&db).await;
+}
+
+#[tokio::test]
+async fn a_function_has_the_doorbell_while_it_lingers_unless_it_is_turned_off() {
+    for is_on in [true, false] {
+        let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+        let (proxy, url) = watched(&db).await;
+        let mut command = seldom_polling("relay", &url, &endpoint);
+        command.env("OUTBOX_LINGER_SECONDS", "3").env("OUTBOX_DOORBELL", is_on.to_string());
+        let function = Function::start(command).await;
+        function.invoke(&json!({}), Duration::from_mins(1)).await.unwrap();
+        assert_eq!(proxy.steps().iter().any(|it| it.starts_with("doorbell")), is_on);
+        sleepers_reach(&db, 0).await;
+    }
+}
