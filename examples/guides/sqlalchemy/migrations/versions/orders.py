@@ -1,14 +1,14 @@
 """Creates the shop's table."""
 
-import sqlalchemy as sa
 from alembic import op
+from sqlalchemy import Column, Integer, String
 
 revision = "orders"
 down_revision = None
 
 
 def upgrade() -> None:
-    op.create_table("shop_order", sa.Column("id", sa.Integer, primary_key=True), sa.Column("customer", sa.String, nullable=False))
+    op.create_table("shop_order", Column("id", Integer, primary_key=True), Column("customer", String, nullable=False))
 
 
 def downgrade() -> None:
