@@ -44,19 +44,22 @@ tracks_statements() {
     "$1" --version | awk -F '[ .]' 'NR == 1 { is_new = $2 > 1 || $3 >= 21 } END { exit !is_new }'
 }
 
-# Debian 12 has PgBouncer 1.18. As root there, this builds that of Debian 13 as .local/pgbouncer/pgbouncer, where the tests look for it.
+# tests/src/local.rs looks here too. It is outside the checkout, because root's tests run it as nobody.
+built_pgbouncer=/usr/local/libexec/outbox/pgbouncer
+
+# Debian 12 has PgBouncer 1.18. As root there, this builds that of Debian 13.
 build_pgbouncer() {
-    [[ ! -x $state/pgbouncer/pgbouncer ]] || return 0
+    [[ ! -x $built_pgbouncer ]] || return 0
     ((EUID == 0)) && grep -qs '^ID=debian$' /etc/os-release || return 1
-    say "PgBouncer: building a newer one from Debian's source (once)."
-    patiently pgbouncer-build "Building PgBouncer" make_pgbouncer "$state/pgbouncer" && return
+    say "PgBouncer: building a newer one from Debian's source, as $built_pgbouncer (once)."
+    patiently pgbouncer-build "Building PgBouncer" make_pgbouncer && return
     say "PgBouncer: the build failed (see .local/log/pgbouncer-build.log)."
     return 1
 }
 
 # apt gets its own list of sources, so that the machine's stays as it is.
 make_pgbouncer() {
-    local folder=$1 work=$1/work mirror
+    local work=$state/pgbouncer-build mirror
     local apt=(apt-get -o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$work/lists"
         -o "Dir::Cache=$work")
     export DEBIAN_FRONTEND=noninteractive
@@ -70,5 +73,5 @@ make_pgbouncer() {
         "${apt[@]}" source --download-only pgbouncer &&
         tar --extract --file pgbouncer_*.orig.tar.* --strip-components 1 &&
         ./configure --without-cares CFLAGS=-O1 && make -j 2 pgbouncer &&
-        mv pgbouncer "$folder" && rm -rf "$work"
+        install -D pgbouncer "$built_pgbouncer" && rm -rf "$work"
 }

@@ -24,7 +24,7 @@ pub fn pgbouncer() -> PathBuf {
 
 /// The program of a `PgBouncer` that can track prepared statements. `make up` builds one if the machine's own is older than 1.21.
 pub fn tracking_pgbouncer() -> PathBuf {
-    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.local/pgbouncer/pgbouncer");
+    let built = PathBuf::from("/usr/local/libexec/outbox/pgbouncer");
     let given = find("TRACKING_PGBOUNCER").map(PathBuf::from);
     given.or_else(|| built.exists().then_some(built)).unwrap_or_else(pgbouncer)
 }
