@@ -21,6 +21,7 @@ use crate::queries::BEGIN_GUARDED;
 use crate::store::Store;
 
 use lent::{IfAbandoned, Lent};
+use route::Route;
 
 /// A parameter and its type: with types given, a statement needs no name and no preparing, so that it goes
 /// through a transaction pooler.
@@ -89,7 +90,7 @@ impl Store {
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
         reset_settings(connection).await?;
-        let texts = self.render(statements);
+        let texts = self.render(connection, statements);
         let queries: Vec<_> = std::iter::zip(&texts, statements)
             .map(|(sql, (_, params))| connection.query_typed(sql, params))
             .collect();
@@ -100,10 +101,12 @@ impl Store {
         rows
     }
 
-    fn render(&self, statements: &[(&str, &[Param<'_>])]) -> Vec<String> {
-        let has_no_bookmark = self.has_no_bookmark.load(Ordering::Relaxed);
+    fn render(&self, connection: &Lent<'_>, statements: &[(&str, &[Param<'_>])]) -> Vec<String> {
+        // Where each statement is planned again, `outbox.bounds` is cheaper, because the pooler's sessions keep that function's plans.
+        let is_worth_inlining = connection.session.route != Some(Route::OtherPooler);
+        let inlines = is_worth_inlining && self.has_no_bookmark.load(Ordering::Relaxed);
         let render = |file: &str| {
-            let inlined = if has_no_bookmark { whole_bounds::inlined(file) } else { None };
+            let inlined = if inlines { whole_bounds::inlined(file) } else { None };
             self.schema.statement(inlined.as_deref().unwrap_or(file))
         };
         statements.iter().map(|(file, _)| render(file)).collect()

@@ -80,7 +80,7 @@ impl Store {
         connection: &Lent<'_>,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let texts = self.render(statements);
+        let texts = self.render(connection, statements);
         let params: Vec<(Vec<_>, Vec<_>)> = std::iter::zip(&texts, statements)
             .map(|(sql, (_, params))| match connection.session.route {
                 Some(Route::Direct) => params.iter().cloned().unzip(),
