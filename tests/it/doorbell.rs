@@ -18,8 +18,7 @@ const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', '1')";
 fn store_with(url: &str, schema: Schema, more: &[(&str, &str)]) -> Store {
     let vars = [&[("OUTBOX_DATABASE_URL", url)], more].concat();
     let database = Settings::from_vars(Program::Admin, vars).unwrap().database;
-    let store = outbox_runtime::store(&database, schema).unwrap();
-    outbox_runtime::with_doorbell(store, &database).unwrap()
+    outbox_runtime::store_with_doorbell(&database, schema).unwrap()
 }
 
 async fn open(url: &str) -> Option<Listener> {

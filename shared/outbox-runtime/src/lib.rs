@@ -36,7 +36,7 @@ pub use connect::credentials::{Asked, Credentials, CredentialsError, Login};
 pub use connect::database::{cancel_statement, connect, pool, pool_with, store};
 pub use connect::describe::{Cause, describe};
 pub use connect::direct::connect_directly;
-pub use connect::doorbell::with_doorbell;
+pub use connect::doorbell::store_with_doorbell;
 pub use connect::error::Error;
 pub use connect::explain::explain;
 pub use connect::hashed_login::HashedLogin;

@@ -97,10 +97,11 @@ impl Catalogue {
     ) -> Result<Self, Failure> {
         let database = settings.database.clone();
         let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
-        let mut store = outbox_runtime::store(&database, schema.clone())?;
-        if settings.relay.has_doorbell && role == Role::Relay && listed.is_none() {
-            store = outbox_runtime::with_doorbell(store, &database)?;
-        }
+        let store = if settings.relay.has_doorbell && role == Role::Relay && listed.is_none() {
+            outbox_runtime::store_with_doorbell(&database, schema.clone())?
+        } else {
+            outbox_runtime::store(&database, schema.clone())?
+        };
         let kept = Some(store.for_source(listed.clone()));
         let (source, resembles) = (Source::default(), Resembles::default());
         let outbox = Arc::new(Outbox { source, database, schema, listed, resembles, kept });

@@ -72,9 +72,12 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
-    let connector = Connector::new(database, credentials::source(database))?;
+    Ok(store_on(database, schema, Connector::new(database, credentials::source(database))?))
+}
+
+pub(super) fn store_on(database: &Database, schema: Schema, connector: Connector) -> Store {
     let cancel = connector.cancel();
-    Ok(Store::new(pool_on(database, connector), schema).owning_its_pool().cancelling_with(cancel))
+    Store::new(pool_on(database, connector), schema).owning_its_pool().cancelling_with(cancel)
 }
 
 pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) -> Pool {

@@ -1,21 +1,23 @@
-//! The connection on which a relay listens to the doorbell. It signs in like those of the pool.
+//! The connection on which a relay listens to the doorbell. It shares the pool's credentials and certificates.
 
 use std::sync::Arc;
 
-use outbox_store::Store;
+use outbox_store::{Schema, Store};
 
 use crate::connect::credentials;
-use crate::connect::database::Connector;
+use crate::connect::database::{Connector, store_on};
 use crate::connect::error::Error;
 use crate::connect::tls;
 use crate::settings::Database;
 
-/// The same store with a doorbell. A relay opens its connection only while it lingers.
+/// Like [`store`](crate::store), with a doorbell. A relay opens its connection only while it lingers.
 ///
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
-pub fn with_doorbell(store: Store, database: &Database) -> Result<Store, Error> {
+pub fn store_with_doorbell(database: &Database, schema: Schema) -> Result<Store, Error> {
     let (credentials, tls) = (credentials::source(database), tls::connector(&database.security)?);
+    let of_pool = Connector::with_tls(database, Arc::clone(&credentials), tls.clone());
+    let store = store_on(database, schema, of_pool);
     let database = database.clone();
     Ok(store.with_doorbell(Arc::new(move |payloads| {
         let connector = Connector::with_tls(&database, Arc::clone(&credentials), tls.clone());
