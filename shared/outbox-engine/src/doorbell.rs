@@ -39,6 +39,7 @@ pub(crate) enum Hearing {
 pub(crate) struct Doorbell {
     state: Mutex<State>,
     changed: Notify,
+    is_awaited: Notify,
 }
 
 #[derive(Default)]
@@ -70,6 +71,7 @@ impl Doorbell {
 
     /// Waits for a ring, or for a change of [`Hearing`].
     pub(crate) async fn changed(&self) {
+        self.is_awaited.notify_one();
         self.changed.notified().await;
     }
 
@@ -103,6 +105,8 @@ impl Doorbell {
         store: &S,
         session: &mut Option<S::Listener>,
     ) -> Infallible {
+        // Opening needs a query on the pool. Beside the first scan, that would cost a second connection.
+        self.is_awaited.notified().await;
         loop {
             let pause = match store.open_doorbell().await {
                 Ok(Some(opened)) => {

@@ -77,7 +77,9 @@ async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
     let count = |name: &str| scene.proxy.steps().iter().filter(|step| *step == name).count();
     scene.db.store().adopt().await.unwrap(); // Only the first use of an outbox records its identity.
     scene.proxy.record();
-    let host = scene.start(scene.command()).await;
+    let mut command = scene.command();
+    command.env("OUTBOX_DOORBELL", "false"); // It has a connection and statements of its own.
+    let host = scene.start(command).await;
     let started = Instant::now();
     // Both hosts make two idle runs. The service polls during its second one.
     let (n_scans, n_polls) = match &host {
