@@ -30,10 +30,10 @@ pub(crate) async fn begun(db: &Database, sql: &str) -> Client {
     producer
 }
 
-/// The advisory locks that all sessions of the database hold.
+/// The advisory locks with one key that all sessions of the database hold. The doorbell's have two keys.
 pub(crate) async fn n_locks(db: &Database) -> i64 {
     db.value(
-        "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND granted
+        "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 1 AND granted
          AND database = (SELECT oid FROM pg_database WHERE datname = current_database())",
     )
     .await
