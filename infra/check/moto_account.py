@@ -77,6 +77,9 @@ class Account:
         self.outputs: dict[str, str] = {}
         self.events: list[Json] = []
         self.migration_error = ""
+        self.resource_error = ""
+        # Each layer's zip, by its ARN.
+        self.layers: dict[str, str] = {}
         self.denied: set[str] = set()
         self.calls: list[str] = []
         self.requests: list[tuple[str, Json]] = []
@@ -149,7 +152,8 @@ class Account:
         self.ids[f"acl-{tier}"] = self.ec2("CreateNetworkAcl", VpcId="vpc-1")["NetworkAcl"]["NetworkAclId"]
         for number, entry in enumerate(entries, 1):
             direction, action, addresses, first, last = re.split("[ -]", entry)
-            what = {"Protocol": "6", "CidrBlock": addresses, "PortRange": {"From": int(first), "To": int(last)}}
+            kind = "Ipv6CidrBlock" if ":" in addresses else "CidrBlock"
+            what = {"Protocol": "6", kind: addresses, "PortRange": {"From": int(first), "To": int(last)}}
             how = {"RuleNumber": number, "RuleAction": action, "Egress": direction == "out"}
             self.ec2("CreateNetworkAclEntry", NetworkAclId=f"acl-{tier}", **what, **how)
         for acl in self.ec2("DescribeNetworkAcls")["NetworkAcls"]:
@@ -235,6 +239,10 @@ class Account:
                 return {"ServiceDetails": [{"AvailabilityZones": self.endpoint_zones}]}
             case "DescribeDBProxyEndpoints":
                 return {"DBProxyEndpoints": self.proxy_endpoints}
+            case "GetLayerVersionByArn" if request["Arn"] in self.layers:
+                return {"Content": {"Location": self.layers[request["Arn"]]}}
+            case "GetLayerVersionByArn":
+                raise refusal(operation, "ResourceNotFoundException", "The resource you requested does not exist.")
             case "GetQueueUrl" if request["QueueName"] == "hidden":
                 raise refusal(operation, "QueueDoesNotExist", "The specified queue does not exist or you do not have access to it.")
             case "DescribeStacks" if name not in self.stacks:
@@ -247,6 +255,8 @@ class Account:
                 return {"StackEvents": [event for event in reversed(self.events) if event["StackId"] == name]}
             case "CreateStack" | "UpdateStack":
                 assert (name in self.stacks) == (operation == "UpdateStack")
+                if self.stacks.get(name, {}).get("StackStatus", "").endswith("_FAILED") and not request.get("DisableRollback"):
+                    raise refusal(operation, "ValidationError", "This stack is currently in a non-terminal state")
                 self.deploy(name, request)
                 return {"StackId": name}
         return None
@@ -269,6 +279,10 @@ class Account:
             return
         self.templates[name] = template or self.read(request["TemplateURL"].split("/", 3)[3])
         state = {"StackStatus": "UPDATE_COMPLETE" if name in self.stacks else "CREATE_COMPLETE", "CreationTime": NOW, "Outputs": outputs}
+        if self.resource_error and not template:
+            assert request["DisableRollback"] and "OnFailure" not in request
+            self.add_event(name, "RelayLogGroup", "CREATE_FAILED", ResourceStatusReason=self.resource_error)
+            state["StackStatus"] = "UPDATE_FAILED" if name in self.stacks else "CREATE_FAILED"
         self.stacks[name] = state | {key: request[key] for key in ("StackName", "Parameters", "Tags", "RoleARN") if key in request}
 
     def create(self, name: str, kind: str, properties: Json) -> str:

@@ -1,5 +1,6 @@
 """The network and the proxy that `deploy --database` finds in an account."""
 
+import json
 import re
 
 from cfnlint.api import lint
@@ -10,6 +11,7 @@ from test_deploy_database import AGREED, FOUR, SET, Case
 VPC, ANYWHERE = "10.0.0.0/16", "0.0.0.0/0"
 ONLY_POSTGRES = (f"in allow {VPC} 5432-5432", f"out allow {VPC} 1024-65535")
 OPEN = (f"in allow {ANYWHERE} 0-65535", f"out allow {ANYWHERE} 0-65535")
+OPEN_FOR_IPV6 = ("in allow ::/0 0-65535", "out allow ::/0 0-65535")
 PROXY = f"shop.proxy-abc.{REGION}.rds.amazonaws.com"
 THROUGH = f"{AGREED} {SET} DatabaseHost={PROXY}"
 
@@ -37,6 +39,26 @@ class Routes(Case):
     def test_an_internet_gateway_is_no_route(self) -> None:
         self.aws.make_app_public()
         self.stops(f"{FOUR} --yes", "no route to sqs", "add an endpoint", "aws:SourceIp")
+
+    def test_no_endpoint_is_added_if_a_security_group_allows_only_the_internet(self) -> None:
+        self.aws.make_app_public()
+        everything = {"IpProtocol": "-1", "IpRanges": [{"CidrIp": ANYWHERE}]}
+        self.aws.ec2("RevokeSecurityGroupEgress", GroupId="sg-app", IpPermissions=[everything])
+        self.aws.ec2("AuthorizeSecurityGroupEgress", GroupId="sg-app", IpPermissions=[rule(443, "52.0.0.0/8")])
+        self.stops(AGREED, "outbound rules of sg-app", "Add an outbound rule for port 443", "--decline endpoints")
+        self.aws.ec2("AuthorizeSecurityGroupEgress", GroupId="sg-app", IpPermissions=[rule(443, VPC)])
+        self.deploys()
+
+    def test_no_endpoint_is_added_if_a_target_expects_the_public_address(self) -> None:
+        def deny_unless(**conditions: object) -> None:
+            statement = {"Effect": "Deny", "Principal": "*", "Action": "sqs:*", "Resource": QUEUE, "Condition": conditions}
+            self.aws.set_queue("orders", Policy=json.dumps({"Statement": [statement]}))
+
+        self.aws.make_app_public()
+        deny_unless(NotIpAddress={"aws:SourceIp": "203.0.113.7"})
+        self.stops(AGREED, "The policy of orders expects aws:SourceIp", "aws:SourceVpc vpc-1")
+        deny_unless(NotIpAddress={"aws:SourceIp": "203.0.113.7"}, StringNotEquals={"aws:SourceVpc": "vpc-1"})
+        self.deploys()
 
     def test_a_transit_gateway_is_a_note(self) -> None:
         self.aws.remove_nat()
@@ -107,6 +129,26 @@ class Acls(Case):
         # Ports that the application can't use today don't count.
         self.aws.add_acl("app", f"in deny {ANYWHERE} 3389-3389", *OPEN)
         self.deploys(f"{AGREED} {SET} SubnetIds=subnet-dba,subnet-dbb")
+
+    def test_no_endpoint_is_added_if_the_application_reaches_aws_only_with_ipv6(self) -> None:
+        self.with_only_ipv6_out()
+        self.aws.add_acl("app", *OPEN_FOR_IPV6)
+        self.stops(f"{AGREED} {SET} SubnetIds=subnet-dba", "a network ACL (acl-app) would cut your application")
+
+    def test_functions_with_ipv6_follow_the_rules_for_ipv6(self) -> None:
+        self.with_only_ipv6_out()
+        line = f"{AGREED} {SET} Ipv6DualStack=on SubnetIds=subnet-appa"
+        self.aws.add_acl("app", *OPEN)
+        self.stops(line, "(acl-app) blocks the way from subnet-appa to AWS's services")
+        self.aws.add_acl("app", *OPEN, *OPEN_FOR_IPV6)
+        self.assertNotIn("ACL", self.deploys(line))
+
+    def with_only_ipv6_out(self) -> None:
+        self.aws.remove_nat()
+        gateway = self.aws.ec2("CreateEgressOnlyInternetGateway", VpcId="vpc-1")["EgressOnlyInternetGateway"]["EgressOnlyInternetGatewayId"]
+        self.aws.ec2("CreateRoute", RouteTableId="rtb-app", DestinationIpv6CidrBlock="::/0", EgressOnlyInternetGatewayId=gateway)
+        for name in ("subnet-appa", "subnet-appb"):
+            self.aws.changed[name] = {"Ipv6CidrBlockAssociationSet": [{"Ipv6CidrBlockState": {"State": "associated"}}]}
 
     def test_no_endpoint_is_added_if_the_acls_cannot_be_read(self) -> None:
         self.aws.make_app_public()

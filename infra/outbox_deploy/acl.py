@@ -1,13 +1,14 @@
-"""Evaluates network ACLs for TCP over IPv4. They keep no state, so a reply needs a rule of its own."""
+"""Evaluates network ACLs for TCP. They keep no state, so a reply needs a rule of its own."""
 
 from dataclasses import dataclass
 from functools import reduce
-from ipaddress import IPv4Network
+from ipaddress import ip_network
 from operator import and_, or_
 
 from .common import Json
 
 INTERNET = "0.0.0.0/0"
+IPV6_INTERNET = "::/0"
 
 
 def ports(first: int, last: int) -> int:
@@ -29,8 +30,9 @@ class Gate:
 
 
 def gate(acl: Json, addresses: str, is_egress: bool) -> Gate:
-    entries = [one for one in acl["Entries"] if one["Egress"] == is_egress and one.get("CidrBlock") and one["Protocol"] in ("-1", "6")]
-    rules = [(span(entry["CidrBlock"]), entry) for entry in sorted(entries, key=lambda entry: entry["RuleNumber"])]
+    key = "Ipv6CidrBlock" if ":" in addresses else "CidrBlock"
+    entries = [one for one in acl["Entries"] if one["Egress"] == is_egress and one.get(key) and one["Protocol"] in ("-1", "6")]
+    rules = [(span(entry[key]), entry) for entry in sorted(entries, key=lambda entry: entry["RuleNumber"])]
     # The verdict can only change where a rule's range starts or ends.
     whole = span(addresses)
     edges = {whole.start} | {edge for covered, _ in rules for edge in (covered.start, covered.stop) if edge in whole}
@@ -39,7 +41,7 @@ def gate(acl: Json, addresses: str, is_egress: bool) -> Gate:
 
 
 def span(addresses: str) -> range:
-    network = IPv4Network(addresses, strict=False)
+    network = ip_network(addresses, strict=False)
     return range(int(network.network_address), int(network.broadcast_address) + 1)
 
 
@@ -74,6 +76,10 @@ class Passage:
         return acls + [one.acl for one in self.replies if reply_ports & ~one.always]
 
 
+def has_ipv6(subnet: Json) -> bool:
+    return any(block.get("Ipv6CidrBlockState", {}).get("State") == "associated" for block in subnet.get("Ipv6CidrBlockAssociationSet", []))
+
+
 class Acls:
     def __init__(self, acls: list[Json]) -> None:
         self.default = next((acl for acl in acls if acl.get("IsDefault")), {})
@@ -96,7 +102,6 @@ class Acls:
 
     def would_cut_off(self, client: Json, server: Json, port: int) -> list[str]:
         """The ACLs that would stop a connection which works today, if it went to the server's subnet instead of the internet."""
-        today = self.leaving(client, port)
-        if today.closed_by():
-            return []
-        return self.between(client, server, port).narrowed_by(today.replies[0].sometimes & REPLY_PORTS)
+        ways = [self.leaving(client, port, internet) for internet in ([INTERNET, IPV6_INTERNET] if has_ipv6(client) else [INTERNET])]
+        today = [way.replies[0].sometimes & REPLY_PORTS for way in ways if not way.closed_by()]
+        return self.between(client, server, port).narrowed_by(reduce(or_, today)) if today else []

@@ -76,6 +76,9 @@ class Endpoint:
                 self.stop(f"{vpc.id} needs endpoints, but its DNS settings are off", f"Turn on its DNS resolution and hostnames, or {NAT}")
         if not (places := self.places(functions)):
             return
+        has_callers = any(vpc.has_route_out(subnet) for subnet in vpc.subnets)
+        if has_callers:
+            self.check_callers(places)
         if "EndpointGroup" not in plan.setup.resources:
             plan.setup.add("EndpointGroup", setup.endpoint_group(vpc.id, vpc.ranges))
         endpoint = self.resource(
@@ -85,9 +88,18 @@ class Endpoint:
             SecurityGroupIds=[{"Ref": "EndpointGroup"}],
         )
         action = f"add an endpoint in {ids(places)}, which all of {vpc.id} will then use for {self.service}"
-        if any(vpc.has_route_out(subnet) for subnet in vpc.subnets):
+        if has_callers:
             action += "\nDecline it if a policy of yours expects aws:SourceIp or another endpoint, or a connected VPC provides one"
         plan.change_network(f"{self.service.title()}Endpoint", endpoint, self.cause, action)
+
+    def check_callers(self, places: list[Json]) -> None:
+        """Through an endpoint, a call goes to a private address and comes from one."""
+        if groups := self.vpc.groups_cut_off_from(places):
+            cause = f"{self.cause}. The outbound rules of {', '.join(groups)} allow the internet, but wouldn't allow an endpoint"
+            self.stop(cause, f"Add an outbound rule for port {HTTPS} to {', '.join(place['CidrBlock'] for place in places)}, or {NAT}")
+        if names := self.plan.expects_public_address.get(self.service):
+            cause = f"{self.cause}. The policy of {', '.join(names)} expects aws:SourceIp, which calls through an endpoint lack"
+            self.stop(cause, f"Let that policy also accept aws:SourceVpc {self.vpc.id}, or {NAT}")
 
     def places(self, functions: list[Json]) -> list[Json]:
         """Subnets that the functions and all present callers can reach. The functions' own come first."""

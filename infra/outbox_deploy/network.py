@@ -3,13 +3,14 @@
 from contextlib import suppress
 
 from . import setup
+from .acl import has_ipv6
 from .aws import Denied
 from .common import Json, split
 from .database import Database
 from .destinations import GRANTS, target_arns
 from .paths import Paths
 from .plan import Plan, overrides
-from .vpc import HTTPS, MIN_FREE_ADDRESSES, ZONES, Peer, Vpc, describe, has_ipv6, ids, one_per_zone
+from .vpc import HTTPS, MIN_FREE_ADDRESSES, ZONES, Peer, Vpc, describe, ids, one_per_zone
 
 
 def look_up(plan: Plan, database: Database | None, proxy: Peer | None) -> None:
@@ -93,7 +94,7 @@ def choose_subnets(plan: Plan, peer: Peer) -> list[Json]:
     def is_blocked(subnet: Json) -> bool:
         # The checks of the chosen subnets report a denial.
         with suppress(Denied):
-            passages = [vpc.acls.leaving(subnet, HTTPS), *(vpc.acls.between(subnet, place, peer.port) for place in own)]
+            passages = [vpc.passage_out(subnet, HTTPS, uses_ipv6), *(vpc.acls.between(subnet, place, peer.port) for place in own)]
             return any(passage.closed_by() for passage in passages)
         return False
 

@@ -104,12 +104,9 @@ class Paths:
             self.plan.stop(f"A new security group may not reach {peer}", cure)
 
     def check_acls_out(self, peer: str, port: int) -> None:
-        if self.uses_ipv6:
-            self.plan.notes.append("Not checked: the network ACLs' rules for IPv6")
-            return
         with self.plan.checking("the network ACLs"):
             for subnet in self.subnets:
-                self.check_acls(peer, subnet, [self.vpc.acls.leaving(subnet, port)])
+                self.check_acls(peer, subnet, [self.vpc.passage_out(subnet, port, self.uses_ipv6)])
 
     def check_acls(self, peer: str, subnet: Json, passages: list[Passage]) -> None:
         """The peer may be at the end of any of the passages."""

@@ -30,6 +30,9 @@ class Plan:
     declined: set[str] = field(default_factory=set)
     can_probe: bool = True
     is_database_public: bool = False
+    has_checked_rights: bool = False
+    # By service, the destinations whose policy expects a caller's public address.
+    expects_public_address: dict[str, list[str]] = field(default_factory=dict)
     # What a pooler needs after the name of each login.
     login_suffix: str = ""
     # Calls to make between the two stacks, each with its line for the plan.

@@ -37,6 +37,9 @@ def look_up(plan: Plan) -> None:
                     if service in DEFAULT_MAX_BYTES:
                         default = DEFAULT_MAX_BYTES[service]
                         fit_size(plan, name, default, int(attributes.get("MaximumMessageSize", default)))
+                    policy = attributes.get("Policy", "").lower()
+                    if "aws:sourceip" in policy and '"aws:sourcevpc"' not in policy:
+                        plan.expects_public_address.setdefault(service, []).append(name)
                     if key := customer_key(plan.aws, attributes.get("KmsMasterKeyId", ""), region):
                         plan.parameters["DestinationKmsKeyArns"] = merge(plan["DestinationKmsKeyArns"], [key])
             except Missing:
@@ -62,8 +65,7 @@ def fit_size(plan: Plan, name: str, default: int, limit: int) -> None:
 def attributes_of(aws: Aws, arn: str) -> Json:
     _, _, service, region, _, name = arn.split(":", 5)
     if service == "events":
-        aws.call("events", "describe_event_bus", region, Name=arn)
-        return {}
+        return aws.call("events", "describe_event_bus", region, Name=arn)
     if service == "sqs":
         url = aws.call("sqs", "get_queue_url", region, QueueName=name)["QueueUrl"]
         reply = aws.call("sqs", "get_queue_attributes", region, QueueUrl=url, AttributeNames=["All"])

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 from functools import cached_property
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, ip_network
 
-from .acl import Acls
+from .acl import INTERNET, IPV6_INTERNET, Acls, Passage
 from .aws import Aws, Denied
 from .common import Json
 
@@ -107,6 +107,20 @@ class Vpc:
                 return target
         return ""
 
+    def passage_out(self, subnet: Json, port: int, uses_ipv6: bool) -> Passage:
+        """A function with both kinds of address falls back to the one that gets through."""
+        has_ipv4 = not uses_ipv6 or self.way_out(subnet, uses_ipv6=False)
+        has_ipv6 = uses_ipv6 and any(route.get("DestinationIpv6CidrBlock") == IPV6_INTERNET for route in self.routes(subnet))
+        ranges = [IPV6_INTERNET, *([INTERNET] if has_ipv4 else [])] if has_ipv6 else [INTERNET]
+        ways = [self.acls.leaving(subnet, port, one) for one in ranges]
+        return min(ways, key=lambda way: (bool(way.closed_by()), len(way.narrowed_by())))
+
+    def groups_cut_off_from(self, subnets: list[Json]) -> list[str]:
+        """The security groups that let HTTPS out to the internet today, but not to these subnets."""
+        outbound = {group: self.rules([group], "IpPermissionsEgress", HTTPS) for group in self.groups}
+        ranges = [subnet["CidrBlock"] for subnet in subnets]
+        return sorted(group for group, rules in outbound.items() if reaches_internet(rules) and not includes_all(rules, ranges))
+
     def has_route_out(self, subnet: Json) -> bool:
         """Whether an application in this subnet might reach AWS's services today."""
         return not self.table(subnet) or any(leads_out(route) for route in self.routes(subnet))
@@ -132,10 +146,6 @@ def ids(subnets: list[Json]) -> str:
     return ", ".join(subnet["SubnetId"] for subnet in subnets)
 
 
-def has_ipv6(subnet: Json) -> bool:
-    return any(block.get("Ipv6CidrBlockState", {}).get("State") == "associated" for block in subnet.get("Ipv6CidrBlockAssociationSet", []))
-
-
 def one_per_zone(subnets: list[Json]) -> list[Json]:
     first: dict[str, Json] = {}
     for subnet in subnets:
@@ -149,6 +159,14 @@ def covers(rule: Json, port: int) -> bool:
 
 def names_any(rules: list[Json], groups: list[str]) -> bool:
     return any(pair.get("GroupId") in groups for rule in rules for pair in rule.get("UserIdGroupPairs", []))
+
+
+def reaches_internet(rules: list[Json]) -> bool:
+    """A single address is some partner's, because AWS's services have many."""
+    ranges = [item["CidrIp"] for rule in rules for item in rule.get("IpRanges", [])]
+    ranges += [item["CidrIpv6"] for rule in rules for item in rule.get("Ipv6Ranges", [])]
+    networks = [ip_network(one, strict=False) for one in ranges]
+    return any(one.prefixlen == 0 or (one.is_global and one.num_addresses > 1) for one in networks)
 
 
 def includes_all(rules: list[Json], ranges: list[str]) -> bool:
