@@ -120,6 +120,12 @@ Groups:
       Add: Use disable only with a local emulator.
       Default: verify-full
       AllowedValues: [verify-full, disable]
+      Terraform:
+        Validations:
+          - Condition: var.database_ssl_mode != "disable" || var.database_ca_file == null
+            Message: database_ca_file needs TLS, so remove it or database_ssl_mode.
+          - Condition: var.database_ssl_mode != "disable" || var.database_auth != "iam" || can(regex("^(localhost|::1|127[.0-9]+)$", var.database_host))
+            Message: database_auth "iam" needs TLS to protect its token, so remove database_ssl_mode.
     DatabaseTrust:
       Setting: OUTBOX_DATABASE_TRUST
     DatabaseCaFile:
@@ -191,14 +197,15 @@ Groups:
       Terraform:
         Replace:
           'For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}.':
-            The relay gets permission to send to every target. docs/destinations.md describes the options.
-        # The type and the other validations come from destinations.yaml.
+            Each is an object with a target. The relay gets permission to send to every target. docs/destinations.md describes the options.
+        # The options and the other validations come from destinations.yaml.
+        Type: any
         Default: "{}"
         Validations:
           - Condition: |-
               alltrue([
-                for arn in values(var.destinations)[*].target :
-                can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus(v2/[A-Za-z0-9_.-]+)?/)[A-Za-z0-9_.-]+$", replace(arn, "{source}", "SOURCE")))
+                for it in values(var.destinations) :
+                can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus(v2/[A-Za-z0-9_.-]+)?/)[A-Za-z0-9_.-]+$", replace(it.target, "{source}", "SOURCE")))
               ])
             Message: Each target must be the ARN of one queue, topic or event bus, such as aws_sqs_queue.orders.arn.
     DestinationsFile:
@@ -265,7 +272,7 @@ Groups:
         Validations:
           - Condition: |-
               alltrue([
-                for place in compact(values(var.destinations)[*].claim_check) :
+                for place in compact([for it in values(var.destinations) : try(tostring(it.claim_check), null)]) :
                 var.claim_check_location == null ? false : startswith("${place}/", "${var.claim_check_location}/")
               ])
             Message: Set claim_check_location to a location that contains every destination's claim_check.

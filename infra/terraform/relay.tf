@@ -8,7 +8,7 @@ locals {
 
   # Lambda's environment holds 4 KB, so a destination without options is written as its ARN.
   destination_options = {
-    for name, destination in var.destinations :
+    for name, destination in local.destinations :
     name => { for option, value in destination : option => value if value != null }
   }
   destinations_json = jsonencode(merge(
@@ -18,7 +18,7 @@ locals {
 
   target_arns = {
     for service in ["sqs", "sns", "events"] :
-    service => [for arn in values(var.destinations)[*].target : replace(arn, "{source}", "*") if split(":", arn)[2] == service]
+    service => [for arn in values(local.destinations)[*].target : replace(arn, "{source}", "*") if split(":", arn)[2] == service]
   }
 }
 

@@ -218,6 +218,16 @@ variable "database_ssl_mode" {
     condition     = contains(["verify-full", "disable"], var.database_ssl_mode)
     error_message = "database_ssl_mode must be verify-full or disable."
   }
+
+  validation {
+    condition     = var.database_ssl_mode != "disable" || var.database_ca_file == null
+    error_message = "database_ca_file needs TLS, so remove it or database_ssl_mode."
+  }
+
+  validation {
+    condition     = var.database_ssl_mode != "disable" || var.database_auth != "iam" || can(regex("^(localhost|::1|127[.0-9]+)$", var.database_host))
+    error_message = "database_auth \"iam\" needs TLS to protect its token, so remove database_ssl_mode."
+  }
 }
 
 variable "database_trust" {
@@ -316,41 +326,112 @@ variable "consumer_database_users" {
 # --- Destinations ---------------------------------------------------------------------------------
 
 variable "destinations" {
-  description = "The queue, topic or event bus of each destination. The relay gets permission to send to every target. docs/destinations.md describes the options. Lambda limits the whole environment to 4 KB."
-  type = map(object({
-    target            = string
-    max_bytes         = optional(number)
-    fair              = optional(bool)
-    envelope          = optional(string)
-    source            = optional(string)
-    detail_type       = optional(string)
-    claim_check       = optional(string)
-    claim_check_above = optional(number)
-    batch_groups      = optional(bool)
-    max_age           = optional(string)
-    on_dead           = optional(string)
-    detail            = optional(string)
-    type_attribute    = optional(string)
-    subject_from      = optional(string)
-    ordered_groups    = optional(bool)
-    binary_headers    = optional(list(string))
-  }))
-  default  = {}
-  nullable = false
+  description = "The queue, topic or event bus of each destination. Each is an object with a target. The relay gets permission to send to every target. docs/destinations.md describes the options. Lambda limits the whole environment to 4 KB."
+  type        = any
+  default     = {}
+  nullable    = false
 
   validation {
     condition = alltrue([
-      for arn in values(var.destinations)[*].target :
-      can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus(v2/[A-Za-z0-9_.-]+)?/)[A-Za-z0-9_.-]+$", replace(arn, "{source}", "SOURCE")))
+      for it in values(var.destinations) :
+      can(regex("^arn:[a-z-]+:((sqs|sns):[a-z0-9-]+:[0-9]{12}:|events:[a-z0-9-]+:[0-9]{12}:event-bus(v2/[A-Za-z0-9_.-]+)?/)[A-Za-z0-9_.-]+$", replace(it.target, "{source}", "SOURCE")))
     ])
     error_message = "Each target must be the ARN of one queue, topic or event bus, such as aws_sqs_queue.orders.arn."
   }
 
   validation {
     condition = alltrue([
+      for it in values(var.destinations) :
+      try(length(setsubtract(keys(it), ["target", "max_bytes", "fair", "envelope", "source", "detail_type", "claim_check", "claim_check_above", "batch_groups", "max_age", "on_dead", "detail", "type_attribute", "subject_from", "ordered_groups", "binary_headers"])) == 0, false)
+    ])
+    error_message = "A destination is an object, and accepts only target, max_bytes, fair, envelope, source, detail_type, claim_check, claim_check_above, batch_groups, max_age, on_dead, detail, type_attribute, subject_from, ordered_groups, binary_headers."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.target, null) == null || can(tostring(it.target))])
+    error_message = "A destination's target must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.max_bytes, null) == null || can(tonumber(it.max_bytes))])
+    error_message = "A destination's max_bytes must be a number."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.fair, null) == null || can(tobool(it.fair))])
+    error_message = "A destination's fair must be true or false."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.envelope, null) == null || can(tostring(it.envelope))])
+    error_message = "A destination's envelope must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.source, null) == null || can(tostring(it.source))])
+    error_message = "A destination's source must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.detail_type, null) == null || can(tostring(it.detail_type))])
+    error_message = "A destination's detail_type must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.claim_check, null) == null || can(tostring(it.claim_check))])
+    error_message = "A destination's claim_check must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.claim_check_above, null) == null || can(tonumber(it.claim_check_above))])
+    error_message = "A destination's claim_check_above must be a number."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.batch_groups, null) == null || can(tobool(it.batch_groups))])
+    error_message = "A destination's batch_groups must be true or false."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.max_age, null) == null || can(tostring(it.max_age))])
+    error_message = "A destination's max_age must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.on_dead, null) == null || can(tostring(it.on_dead))])
+    error_message = "A destination's on_dead must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.detail, null) == null || can(tostring(it.detail))])
+    error_message = "A destination's detail must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.type_attribute, null) == null || can(tostring(it.type_attribute))])
+    error_message = "A destination's type_attribute must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.subject_from, null) == null || can(tostring(it.subject_from))])
+    error_message = "A destination's subject_from must be a text."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.ordered_groups, null) == null || can(tobool(it.ordered_groups))])
+    error_message = "A destination's ordered_groups must be true or false."
+  }
+
+  validation {
+    condition     = alltrue([for it in values(var.destinations) : try(it.binary_headers, null) == null || can([for item in tolist(it.binary_headers) : tostring(item)])])
+    error_message = "A destination's binary_headers must be a list of texts."
+  }
+
+  validation {
+    condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.ordered_groups != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.ordered_groups == false
+      if try(tobool(it.ordered_groups), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && try(tobool(it.ordered_groups), null) == false
     ])
     error_message = "A destination's ordered_groups is refused, because its target is an event bus, so ordered_groups can't be false; allowed: false only for a standard queue or topic, for example with \"fair\": true."
   }
@@ -359,7 +440,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.ordered_groups != null && can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && it.ordered_groups == false
+      if try(tobool(it.ordered_groups), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && try(tobool(it.ordered_groups), null) == false
     ])
     error_message = "A destination's ordered_groups is refused, because its target is FIFO, so ordered_groups can't be false; allowed: false only for a standard queue or topic, for example with \"fair\": true."
   }
@@ -368,7 +449,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.ordered_groups != null && (it.fair == null || it.fair == false) && it.ordered_groups == false
+      if try(tobool(it.ordered_groups), null) != null && (try(tobool(it.fair), null) == null || try(tobool(it.fair), null) == false) && try(tobool(it.ordered_groups), null) == false
     ])
     error_message = "A destination's ordered_groups is refused, because its target is not set to be fair, so ordered_groups can't be false; allowed: false only together with fair, for example \"fair\": true, \"ordered_groups\": false."
   }
@@ -377,7 +458,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.ordered_groups != null && it.on_dead == "hold" && it.ordered_groups == false
+      if try(tobool(it.ordered_groups), null) != null && try(tostring(it.on_dead), null) == "hold" && try(tobool(it.ordered_groups), null) == false
     ])
     error_message = "A destination's ordered_groups is refused, because its target is set to hold a group at a dead message, so ordered_groups can't be false; allowed: only one of the two, for example \"on_dead\": \"hold\" without ordered_groups."
   }
@@ -386,7 +467,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.batch_groups != null && it.batch_groups == true && it.on_dead == "hold"
+      if try(tobool(it.batch_groups), null) != null && try(tobool(it.batch_groups), null) == true && try(tostring(it.on_dead), null) == "hold"
     ])
     error_message = "A destination's batch_groups is refused, because its target is set to hold a group at a dead message, but batch_groups would let later messages pass it; allowed: only one of the two, for example \"on_dead\": \"hold\" without batch_groups."
   }
@@ -395,7 +476,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.batch_groups != null && it.batch_groups == false && !can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && (it.on_dead == null || it.on_dead == "continue")
+      if try(tobool(it.batch_groups), null) != null && try(tobool(it.batch_groups), null) == false && !can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && (try(tostring(it.on_dead), null) == null || try(tostring(it.on_dead), null) == "continue")
     ])
     error_message = "A destination's batch_groups is refused, because its target is not FIFO, so its groups are batched and batch_groups can't turn that off; allowed: no batch_groups, or for example \"on_dead\": \"hold\", which sends one message of a group at a time."
   }
@@ -404,7 +485,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.detail_type != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      if try(tostring(it.detail_type), null) != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's detail_type is refused, because its target is not an event bus, so it takes no detail_type; allowed: detail_type only for an event bus, for example \"detail_type\": \"Order Changed\"."
   }
@@ -413,7 +494,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.detail != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      if try(tostring(it.detail), null) != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's detail is refused, because its target is not an event bus, so it takes no detail; allowed: detail only for an event bus, for example \"detail\": \"payload\"."
   }
@@ -422,7 +503,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.subject_from != null && !can(regex("(?s)^(arn:[^:]*:sns:.*)$", it.target))
+      if try(tostring(it.subject_from), null) != null && !can(regex("(?s)^(arn:[^:]*:sns:.*)$", it.target))
     ])
     error_message = "A destination's subject_from is refused, because its target is not a topic, so it takes no subject_from; allowed: subject_from only for a topic, for example \"subject_from\": \"header:subject\"."
   }
@@ -431,7 +512,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.fair != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.fair == true
+      if try(tobool(it.fair), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && try(tobool(it.fair), null) == true
     ])
     error_message = "A destination's fair is refused, because its target is an event bus, which can't be fair; allowed: fair only for a queue or topic, for example \"fair\": true."
   }
@@ -440,7 +521,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.envelope != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.envelope == "cloudevents"
+      if try(tostring(it.envelope), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && try(tostring(it.envelope), null) == "cloudevents"
     ])
     error_message = "A destination's envelope is refused, because its target is an event bus, which has its own envelope; allowed: an envelope only for a queue or topic, for example \"envelope\": \"cloudevents\"."
   }
@@ -449,7 +530,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.claim_check != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      if try(tostring(it.claim_check), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's claim_check is refused, because its target is an event bus, which takes no claim_check; allowed: claim_check only for a queue or topic, for example \"claim_check\": \"s3://my-bucket/outbox\"."
   }
@@ -458,7 +539,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.claim_check_above != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      if try(tonumber(it.claim_check_above), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's claim_check_above is refused, because its target is an event bus, which takes no claim_check_above; allowed: claim_check_above only for a queue or topic, for example \"claim_check_above\": 262144."
   }
@@ -467,7 +548,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.type_attribute != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      if try(tostring(it.type_attribute), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's type_attribute is refused, because its target is an event bus, which has a detail-type and takes no type_attribute; allowed: type_attribute only for a queue or topic, for example \"type_attribute\": \"eventType\"."
   }
@@ -476,7 +557,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.binary_headers != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      if try([for item in tolist(it.binary_headers) : tostring(item)], null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's binary_headers is refused, because its target is an event bus, which has no attributes and takes no binary_headers; allowed: binary_headers only for a queue or topic, for example \"binary_headers\": [\"_datadog\"]."
   }
@@ -493,8 +574,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(arn:([A-Za-z0-9_.-]+):s[nq]s:([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|arn:([A-Za-z0-9_.-]+):events:([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+):event-bus/([A-Za-z0-9_.-]+)|arn:([A-Za-z0-9_.-]+):events:([A-Za-z0-9_.-]+):[0-9]{12}:event-busv2/[A-Za-z0-9][A-Za-z0-9_.-]{0,255}/[a-z0-9]{25}|https?://[A-Za-z0-9_.:\\[\\]-]+/([A-Za-z0-9_./-]*/)?([A-Za-z0-9_.-]+)/([A-Za-z0-9_.-]+)/*)$", replace(it.target, "{source}", "source")))
-      if it.target != null
+      can(regex("(?s)^(arn:([A-Za-z0-9_.-]+):s[nq]s:([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|arn:([A-Za-z0-9_.-]+):events:([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+):event-bus/([A-Za-z0-9_.-]+)|arn:([A-Za-z0-9_.-]+):events:([A-Za-z0-9_.-]+):[0-9]{12}:event-busv2/[A-Za-z0-9][A-Za-z0-9_.-]{0,255}/[a-z0-9]{25}|https?://[A-Za-z0-9_.:\\[\\]-]+/([A-Za-z0-9_./-]*/)?([A-Za-z0-9_.-]+)/([A-Za-z0-9_.-]+)/*)$", replace(try(tostring(it.target), null), "{source}", "source")))
+      if try(tostring(it.target), null) != null
     ])
     error_message = "A destination's target must be a queue's URL, or the ARN of one queue, topic or event bus; for example: arn:aws:sqs:eu-west-1:123456789012:orders."
   }
@@ -502,8 +583,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(continue|hold)$", replace(it.on_dead, "{source}", "source")))
-      if it.on_dead != null
+      can(regex("(?s)^(continue|hold)$", replace(try(tostring(it.on_dead), null), "{source}", "source")))
+      if try(tostring(it.on_dead), null) != null
     ])
     error_message = "A destination's on_dead must be continue or hold; for example: hold."
   }
@@ -511,8 +592,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(raw|cloudevents)$", replace(it.envelope, "{source}", "source")))
-      if it.envelope != null
+      can(regex("(?s)^(raw|cloudevents)$", replace(try(tostring(it.envelope), null), "{source}", "source")))
+      if try(tostring(it.envelope), null) != null
     ])
     error_message = "A destination's envelope must be raw or cloudevents; for example: cloudevents."
   }
@@ -520,8 +601,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(wrapped|payload|payload_with_id)$", replace(it.detail, "{source}", "source")))
-      if it.detail != null
+      can(regex("(?s)^(wrapped|payload|payload_with_id)$", replace(try(tostring(it.detail), null), "{source}", "source")))
+      if try(tostring(it.detail), null) != null
     ])
     error_message = "A destination's detail must be wrapped, payload or payload_with_id; for example: payload."
   }
@@ -529,8 +610,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      it.max_bytes >= 1024 && it.max_bytes <= 1048576 && it.max_bytes % 1 == 0
-      if it.max_bytes != null
+      try(tonumber(it.max_bytes), null) >= 1024 && try(tonumber(it.max_bytes), null) <= 1048576 && try(tonumber(it.max_bytes), null) % 1 == 0
+      if try(tonumber(it.max_bytes), null) != null
     ])
     error_message = "A destination's max_bytes must be 1024 to 1048576; for example: 262144."
   }
@@ -538,8 +619,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^( *([0-9]{1,15}(\\.[0-9]{1,3})? *[a-z]+ *)+)$", replace(it.max_age, "{source}", "source"))) && !can(regex("(?s)^(.*[0-9 ](y|yr|yrs) *[0-9.]+ *m([0-9 ].*)?)$", replace(it.max_age, "{source}", "source"))) && try([for parts in [[for term in regexall("([0-9.]+) *([a-z]+)", it.max_age) : floor(term[0] * 1000 + 0.5) * { d = 86400000, day = 86400000, days = 86400000, h = 3600000, hour = 3600000, hours = 3600000, hr = 3600000, hrs = 3600000, m = 60000, millis = 1, min = 60000, mins = 60000, minute = 60000, minutes = 60000, month = 2630016000, months = 2630016000, ms = 1, msec = 1, s = 1000, sec = 1000, second = 1000, seconds = 1000, secs = 1000, w = 604800000, week = 604800000, weeks = 604800000, wk = 604800000, wks = 604800000, y = 31557600000, year = 31557600000, years = 31557600000, yr = 31557600000, yrs = 31557600000 }[term[1]] / 1000000]] : alltrue([for part in parts : floor(part) == part]) && sum(parts) >= 1 && sum(parts) <= 315360000][0], false)
-      if it.max_age != null
+      can(regex("(?s)^( *([0-9]{1,15}(\\.[0-9]{1,3})? *[a-z]+ *)+)$", replace(try(tostring(it.max_age), null), "{source}", "source"))) && !can(regex("(?s)^(.*[0-9 ](y|yr|yrs) *[0-9.]+ *m([0-9 ].*)?)$", replace(try(tostring(it.max_age), null), "{source}", "source"))) && try([for parts in [[for term in regexall("([0-9.]+) *([a-z]+)", try(tostring(it.max_age), null)) : floor(term[0] * 1000 + 0.5) * { d = 86400000, day = 86400000, days = 86400000, h = 3600000, hour = 3600000, hours = 3600000, hr = 3600000, hrs = 3600000, m = 60000, millis = 1, min = 60000, mins = 60000, minute = 60000, minutes = 60000, month = 2630016000, months = 2630016000, ms = 1, msec = 1, s = 1000, sec = 1000, second = 1000, seconds = 1000, secs = 1000, w = 604800000, week = 604800000, weeks = 604800000, wk = 604800000, wks = 604800000, y = 31557600000, year = 31557600000, years = 31557600000, yr = 31557600000, yrs = 31557600000 }[term[1]] / 1000000]] : alltrue([for part in parts : floor(part) == part]) && sum(parts) >= 1 && sum(parts) <= 315360000][0], false)
+      if try(tostring(it.max_age), null) != null
     ])
     error_message = "A destination's max_age must be whole seconds from 1s to 3650d; for example: 10m."
   }
@@ -547,8 +628,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(it.type_attribute, "{source}", "source"))) && !can(regex("(?s)^((.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(it.type_attribute, "{source}", "source")))
-      if it.type_attribute != null
+      can(regex("(?s)^(([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(try(tostring(it.type_attribute), null), "{source}", "source"))) && !can(regex("(?s)^((.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(try(tostring(it.type_attribute), null), "{source}", "source")))
+      if try(tostring(it.type_attribute), null) != null
     ])
     error_message = "A destination's type_attribute must be an attribute name that AWS allows and the relay doesn't use; for example: eventType."
   }
@@ -556,8 +637,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      alltrue([for item in it.binary_headers : can(regex("(?s)^(([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(item, "{source}", "source"))) && !can(regex("(?s)^((.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(item, "{source}", "source")))])
-      if it.binary_headers != null
+      alltrue([for item in try([for item in tolist(it.binary_headers) : tostring(item)], null) : can(regex("(?s)^(([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(item, "{source}", "source"))) && !can(regex("(?s)^((.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(item, "{source}", "source")))])
+      if try([for item in tolist(it.binary_headers) : tostring(item)], null) != null
     ])
     error_message = "A destination's binary_headers must be a list of attribute names that AWS allows and the relay doesn't use; for example: [\"_datadog\"]."
   }
@@ -565,8 +646,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(type|header:([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(it.subject_from, "{source}", "source"))) && !can(regex("(?s)^(header:(.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(it.subject_from, "{source}", "source")))
-      if it.subject_from != null
+      can(regex("(?s)^(type|header:([A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*))$", replace(try(tostring(it.subject_from), null), "{source}", "source"))) && !can(regex("(?s)^(header:(.{257,}|([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])\\..*|message_id|message_type|content_type|correlation_id|traceparent|tracestate|outbox_source|content_transfer_encoding|ExtendedPayloadSize|SQSLargePayloadSize))$", replace(try(tostring(it.subject_from), null), "{source}", "source")))
+      if try(tostring(it.subject_from), null) != null
     ])
     error_message = "A destination's subject_from must be type, or header:NAME with an attribute name that AWS allows and the relay doesn't use; for example: header:subject."
   }
@@ -574,8 +655,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/([A-Za-z0-9_.-]+))*/?)$", replace(it.claim_check, "{source}", "source"))) && !can(regex("(?s)^(s3://[^/]*\\.\\..*|.*/\\.\\.?(/.*)?|s3://[^/]*/.{512}([^/]|..+))$", replace(it.claim_check, "{source}", "source")))
-      if it.claim_check != null
+      can(regex("(?s)^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/([A-Za-z0-9_.-]+))*/?)$", replace(try(tostring(it.claim_check), null), "{source}", "source"))) && !can(regex("(?s)^(s3://[^/]*\\.\\..*|.*/\\.\\.?(/.*)?|s3://[^/]*/.{512}([^/]|..+))$", replace(try(tostring(it.claim_check), null), "{source}", "source")))
+      if try(tostring(it.claim_check), null) != null
     ])
     error_message = "A destination's claim_check must be s3://BUCKET or s3://BUCKET/PREFIX, with up to 512 letters, digits and . _ - / in the prefix; for example: s3://my-bucket/outbox."
   }
@@ -584,7 +665,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.claim_check_above != null && it.claim_check == null
+      if try(tonumber(it.claim_check_above), null) != null && try(tostring(it.claim_check), null) == null
     ])
     error_message = "A destination's claim_check_above must be used only together with claim_check; for example: 262144."
   }
@@ -592,8 +673,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      it.claim_check_above >= 0 && it.claim_check_above <= it.max_bytes && it.claim_check_above % 1 == 0
-      if it.claim_check_above != null && it.max_bytes != null
+      try(tonumber(it.claim_check_above), null) >= 0 && try(tonumber(it.claim_check_above), null) <= try(tonumber(it.max_bytes), null) && try(tonumber(it.claim_check_above), null) % 1 == 0
+      if try(tonumber(it.claim_check_above), null) != null && try(tonumber(it.max_bytes), null) != null
     ])
     error_message = "A destination's claim_check_above must be 0 to max_bytes; for example: 262144."
   }
@@ -601,8 +682,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      it.claim_check_above >= 0 && it.claim_check_above <= 1048576 && it.claim_check_above % 1 == 0
-      if it.claim_check_above != null && it.max_bytes == null
+      try(tonumber(it.claim_check_above), null) >= 0 && try(tonumber(it.claim_check_above), null) <= 1048576 && try(tonumber(it.claim_check_above), null) % 1 == 0
+      if try(tonumber(it.claim_check_above), null) != null && try(tonumber(it.max_bytes), null) == null
     ])
     error_message = "A destination's claim_check_above must be 0 to 1048576; for example: 262144."
   }
@@ -610,8 +691,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      it.claim_check_above >= 0 && it.claim_check_above <= 262144 && it.claim_check_above % 1 == 0
-      if it.claim_check_above != null && it.max_bytes == null && can(regex("(?s)^(arn:[^:]*:sns:.*)$", it.target))
+      try(tonumber(it.claim_check_above), null) >= 0 && try(tonumber(it.claim_check_above), null) <= 262144 && try(tonumber(it.claim_check_above), null) % 1 == 0
+      if try(tonumber(it.claim_check_above), null) != null && try(tonumber(it.max_bytes), null) == null && can(regex("(?s)^(arn:[^:]*:sns:.*)$", it.target))
     ])
     error_message = "A destination's claim_check_above must be 0 to 262144 for a topic, unless you raise max_bytes; for example: 262144."
   }
@@ -620,7 +701,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if it.source != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && (it.envelope == null || it.envelope == "raw")
+      if try(tostring(it.source), null) != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && (try(tostring(it.envelope), null) == null || try(tostring(it.envelope), null) == "raw")
     ])
     error_message = "A destination's source must be used only for an event bus, or with the envelope cloudevents; for example: /shop/orders."
   }
@@ -628,8 +709,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^(([A-Za-z0-9._~:/?#\\[\\]@!$&'()*+,;=-]|%[0-9A-Fa-f]{2})+)$", replace(it.source, "{source}", "source"))) && !can(regex("(?s)^(.{1000}.{25,})$", replace(it.source, "{source}", "source")))
-      if it.source != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      can(regex("(?s)^(([A-Za-z0-9._~:/?#\\[\\]@!$&'()*+,;=-]|%[0-9A-Fa-f]{2})+)$", replace(try(tostring(it.source), null), "{source}", "source"))) && !can(regex("(?s)^(.{1000}.{25,})$", replace(try(tostring(it.source), null), "{source}", "source")))
+      if try(tostring(it.source), null) != null && !can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's source must be a URI or a path of up to 1024 characters; for example: /shop/orders."
   }
@@ -637,8 +718,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^([!-~]{1,256})$", replace(it.source, "{source}", "source"))) && !can(regex("(?s)^(aws\\..*)$", replace(it.source, "{source}", "source")))
-      if it.source != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
+      can(regex("(?s)^([!-~]{1,256})$", replace(try(tostring(it.source), null), "{source}", "source"))) && !can(regex("(?s)^(aws\\..*)$", replace(try(tostring(it.source), null), "{source}", "source")))
+      if try(tostring(it.source), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target))
     ])
     error_message = "A destination's source must be 1 to 256 ASCII characters without spaces on an event bus, not starting with \"aws.\"; for example: /shop/orders."
   }
@@ -647,7 +728,7 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       !can(regex("(?s)^(aws\\..*)$", replace(name, "{source}", "source")))
-      if name != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && it.source == null
+      if name != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && try(tostring(it.source), null) == null
     ])
     error_message = "A destination's name must be without \"aws.\" at its start on an event bus, unless you set source; for example: orders."
   }
@@ -655,8 +736,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      can(regex("(?s)^([^\\x00-\\x1f\\x7f-\\x9f]{1,128})$", replace(it.detail_type, "{source}", "source"))) && !can(regex("(?s)^([ \\xa0\\x{1680}\\x{2000}-\\x{200a}\\x{2028}\\x{2029}\\x{202f}\\x{205f}\\x{3000}]+)$", replace(it.detail_type, "{source}", "source")))
-      if it.detail_type != null
+      can(regex("(?s)^([^\\x00-\\x1f\\x7f-\\x9f]{1,128})$", replace(try(tostring(it.detail_type), null), "{source}", "source"))) && !can(regex("(?s)^([ \\xa0\\x{1680}\\x{2000}-\\x{200a}\\x{2028}\\x{2029}\\x{202f}\\x{205f}\\x{3000}]+)$", replace(try(tostring(it.detail_type), null), "{source}", "source")))
+      if try(tostring(it.detail_type), null) != null
     ])
     error_message = "A destination's detail_type must be 1 to 128 printable characters; for example: Order Changed."
   }
@@ -664,8 +745,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      !can(regex("(?s)^(.*[$%]\\{source\\}.*)$", it.source))
-      if it.source != null
+      !can(regex("(?s)^(.*[$%]\\{source\\}.*)$", try(tostring(it.source), null)))
+      if try(tostring(it.source), null) != null
     ])
     error_message = "A destination's source must be without a $ or % before {source}; for example: /shop/orders."
   }
@@ -673,8 +754,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      !can(regex("(?s)^(.*[$%]\\{source\\}.*)$", it.detail_type))
-      if it.detail_type != null
+      !can(regex("(?s)^(.*[$%]\\{source\\}.*)$", try(tostring(it.detail_type), null)))
+      if try(tostring(it.detail_type), null) != null
     ])
     error_message = "A destination's detail_type must be without a $ or % before {source}; for example: Order Changed."
   }
@@ -682,8 +763,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      !can(regex("(?s)^(.*[{}](([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])([^A-Za-z].*)?|(.*[^A-Za-z])?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])(([^A-Za-z ./:=-])([^ ./:=-]*))?[{}].*|(.*([ ./:=-]))?[$<]((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))([^A-Za-z].*)?|(.*([ ./:=-]))?%((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))(([^A-Za-z ./:=-])([^ ./:=-]*))?%(([ ./:=-]).*)?)$", replace(it.source, "{source}", "source")))
-      if it.source != null
+      !can(regex("(?s)^(.*[{}](([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])([^A-Za-z].*)?|(.*[^A-Za-z])?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])(([^A-Za-z ./:=-])([^ ./:=-]*))?[{}].*|(.*([ ./:=-]))?[$<]((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))([^A-Za-z].*)?|(.*([ ./:=-]))?%((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))(([^A-Za-z ./:=-])([^ ./:=-]*))?%(([ ./:=-]).*)?)$", replace(try(tostring(it.source), null), "{source}", "source")))
+      if try(tostring(it.source), null) != null
     ])
     error_message = "A destination's source must be without a placeholder that nothing replaces. Only {source} is replaced; for example: /shop/orders."
   }
@@ -691,8 +772,8 @@ variable "destinations" {
   validation {
     condition = alltrue([
       for name, it in var.destinations :
-      !can(regex("(?s)^(.*[{}](([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])([^A-Za-z].*)?|(.*[^A-Za-z])?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])(([^A-Za-z ./:=-])([^ ./:=-]*))?[{}].*|(.*([ ./:=-]))?[$<]((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))([^A-Za-z].*)?|(.*([ ./:=-]))?%((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))(([^A-Za-z ./:=-])([^ ./:=-]*))?%(([ ./:=-]).*)?)$", replace(it.detail_type, "{source}", "source")))
-      if it.detail_type != null
+      !can(regex("(?s)^(.*[{}](([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])([^A-Za-z].*)?|(.*[^A-Za-z])?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt])(([^A-Za-z ./:=-])([^ ./:=-]*))?[{}].*|(.*([ ./:=-]))?[$<]((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))([^A-Za-z].*)?|(.*([ ./:=-]))?%((\\(|[A-Za-z(]([^ ./:=-]*)([^A-Za-z ./:=-]))?([Ss][Oo][Uu][Rr][Cc][Ee]|[Tt][Ee][Nn][Aa][Nn][Tt]))(([^A-Za-z ./:=-])([^ ./:=-]*))?%(([ ./:=-]).*)?)$", replace(try(tostring(it.detail_type), null), "{source}", "source")))
+      if try(tostring(it.detail_type), null) != null
     ])
     error_message = "A destination's detail_type must be without a placeholder that nothing replaces. Only {source} is replaced; for example: Order Changed."
   }
@@ -776,7 +857,7 @@ variable "claim_check_location" {
 
   validation {
     condition = alltrue([
-      for place in compact(values(var.destinations)[*].claim_check) :
+      for place in compact([for it in values(var.destinations) : try(tostring(it.claim_check), null)]) :
       var.claim_check_location == null ? false : startswith("${place}/", "${var.claim_check_location}/")
     ])
     error_message = "Set claim_check_location to a location that contains every destination's claim_check."

@@ -55,6 +55,7 @@ fn main() -> anyhow::Result<()> {
         (TEMPLATE, template::updated(&read(TEMPLATE)?, &parameters).context(TEMPLATE)?),
         ("infra/cdk/lib/props.ts", cdk::props(&parameters).context(SOURCE)?),
         ("infra/terraform/variables.tf", terraform::variables(&parameters).context(SOURCE)?),
+        ("infra/terraform/destinations.tf", destinations::terraform::locals(&rules)),
         ("infra/cdk/lib/destination-rules.json", rules.json()?),
         ("infra/outbox_deploy/destination_rules.json", rules.json()?),
         (

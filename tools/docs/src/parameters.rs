@@ -160,7 +160,6 @@ impl Parameter {
 }
 
 fn add_rules(options: &mut TerraformOptions, rules: &Rules) {
-    options.kind = Some(destinations::terraform::variable_type(rules));
     let validations = destinations::terraform::validations(rules);
     options
         .validations

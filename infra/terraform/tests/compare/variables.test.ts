@@ -69,7 +69,8 @@ test("each variable has its parameter's limits", () => {
   // To save time, trial N tries the Nth sample of every variable.
   const trials: Trial[] = [];
   for (const [parameter, limits] of parameters) {
-    if (parameter === 'Sources' || parameter === 'BackoffMaxMs') continue; // They depend on other variables, so they have their own tests.
+    // These depend on other variables, so they have their own tests.
+    if (['Sources', 'BackoffMaxMs', 'DatabaseSslMode'].includes(parameter)) continue;
     for (const [index, [value, isValid]] of samples(parameter, limits).entries()) {
       trials[index] ??= [{ relay_secret_arn: SECRET, admin_secret_arn: SECRET, backoff_max_ms: 86_400_000 }];
       const trial = trials[index];
@@ -88,6 +89,16 @@ test("the longest backoff has its parameter's limits, and is at least the first"
   plan([...limits, [{ backoff_base_ms: 600_000 }, 'backoff_max_ms']]);
 });
 
+test('TLS may be off only where the relay accepts that', () => {
+  plan([
+    [{ database_ssl_mode: 'require' }, 'database_ssl_mode'],
+    [{ database_ssl_mode: 'disable', database_auth: 'secret', relay_secret_arn: SECRET, admin_secret_arn: SECRET }],
+    [{ database_ssl_mode: 'disable' }, 'database_ssl_mode'],
+    [{ database_ssl_mode: 'disable', database_host: 'localhost' }],
+    [{ database_ssl_mode: 'disable', database_host: 'localhost', database_ca_file: '/opt/ca.pem' }, 'database_ssl_mode'],
+  ]);
+});
+
 test("the module covers the template's rules", () => {
   assert.deepEqual(Object.keys(RULES).sort(), Object.keys(template.Rules ?? {}).sort());
   plan(Object.values(RULES).flat());
@@ -102,6 +113,10 @@ test('mistakes in zips, destinations and the host are refused', () => {
     [orders({ target: `${QUEUE}*` }), 'destinations'],
     [orders({ target: 'arn:aws:events:eu-west-1:123456789012:event-busv2/shop' }), 'destinations'],
     [orders({ on_dead: 'stop' }), 'destinations'],
+    [orders({ max_byte: 262144 }), 'destinations'],
+    [orders({ max_bytes: 'many' }), 'destinations'],
+    [orders({ max_bytes: '262144', fair: 'true' })],
+    [{ destinations: { orders: QUEUE } }, 'destinations'],
     [orders({ envelope: 'xml' }), 'destinations'],
     [orders({ claim_check: 's3://bodies' }), 'claim_check_location'],
     [{ ...orders({ claim_check: 's3://bodies-2' }), claim_check_location: 's3://bodies' }, 'claim_check_location'],
@@ -118,13 +133,12 @@ test("a destination's options are checked as the relay checks them", () => {
 test("generated destinations get the relay's verdict", () => {
   const source = fs.readFileSync(`${MODULE}/variables.tf`, 'utf8');
   const variable = /^variable "destinations" \{$.*?^\}$/ms.exec(source)?.[0] ?? '';
-  const type = /^ {2}type += (.*?)\n {2}default/ms.exec(variable)?.[1];
   const conditions = [...variable.matchAll(/^ {4}condition += (.*?)\n {4}error_message/gms)].map(([, condition]) => condition);
   const isAccepted = `alltrue([${conditions.join(',\n').replaceAll('var.destinations', 'destinations')}])`;
 
   const cases = verdicts();
   const workspace = new Workspace();
-  workspace.write('variables.tf', `variable "cases" {\ntype = list(${type})\n}`);
+  workspace.write('variables.tf', 'variable "cases" {\ntype = any\n}');
   workspace.write('outputs.tf', `output "verdicts" {\nvalue = [for destinations in var.cases : ${isAccepted}]\n}`);
   workspace.write('terraform.tfvars.json', JSON.stringify({ cases: cases.map(({ name, destination }) => ({ [name]: destination })) }));
   workspace.run('apply', '-auto-approve');
