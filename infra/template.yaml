@@ -625,6 +625,7 @@ Conditions:
   HasTopics: !Not [!Equals [!Join ["", !Ref TopicArns], ""]]
   HasBuses: !Not [!Equals [!Join ["", !Ref EventBusArns], ""]]
   ChecksReceivers: !Equals [!Ref CheckReceivers, "true"]
+  AdminReadsDestinationsFile: !Or [!Condition ChecksReceivers, !Condition MigratesInDeploy]
   ChecksTopics: !And [!Condition ChecksReceivers, !Condition HasTopics]
   ChecksBuses: !And [!Condition ChecksReceivers, !Condition HasBuses]
   HasDestinationKeys: !Not [!Equals [!Join ["", !Ref DestinationKmsKeyArns], ""]]
@@ -1224,7 +1225,7 @@ Resources:
           OUTBOX_DATABASE_SECRET_ARN: !If [UsesSecret, !Ref AdminSecretArn, ""]
           OUTBOX_WAKE_QUEUE_URL: !If [WakesUp, !Ref WakeQueue, !Ref AWS::NoValue]
           OUTBOX_DESTINATIONS: !If [ChecksReceivers, !Ref Destinations, !Ref AWS::NoValue]
-          OUTBOX_DESTINATIONS_FILE: !If [ChecksReceivers, !Ref DestinationsFile, !Ref AWS::NoValue]
+          OUTBOX_DESTINATIONS_FILE: !If [AdminReadsDestinationsFile, !Ref DestinationsFile, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_SECRET_ARN: !If [Migrates, !Ref MigrationSecretArn, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_HOST: !If [Migrates, !Ref MigrationDatabaseHost, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_PRODUCERS: !If [Migrates, !Join [",", !Ref ProducerDatabaseUsers], !Ref AWS::NoValue]
@@ -1421,6 +1422,12 @@ Resources:
         - !Join [",", !Ref ProducerDatabaseUsers]
         - !Join [",", !Ref ConsumerDatabaseUsers]
         - !Ref Sources
+        # The admin function tries these first, so the relay never gets values that would stop it.
+        - !Ref DatabaseSslMode
+        - !Ref DatabaseTrust
+        - !Ref DatabaseCaFile
+        - !Ref DestinationsFile
+        - !Join [",", !Ref Layers]
 
   # The admin function can't answer CloudFormation itself. The answer goes to S3, which its subnets may not reach, and a
   # rollback may bring back code that doesn't know the protocol. This function has no name, because a ServiceToken must

@@ -60,6 +60,14 @@ class Deploy(unittest.TestCase):
         self.assert_refused("only TOML")
         self.assertFalse(self.config.exists())
 
+    def test_the_program_outbox_is_asked_about_the_settings(self) -> None:
+        self.config.write_text(filled({"a": QUEUE}))
+        (self.folder / "outbox").write_text("""#!/bin/sh\necho '{"problems": ["OUTBOX_DATABASE_SSLMODE: turns TLS off"]}'""")
+        (self.folder / "outbox").chmod(0o755)
+        self.assert_refused("turns TLS off. Correct DatabaseSslMode")
+        (self.folder / "outbox").unlink()
+        self.assertIn("Not checked: whether the functions accept their settings", self.run_script().stdout)
+
     def test_batch_groups_is_passed_on(self) -> None:
         destinations = {"a": {"target": f"{QUEUE}.fifo", "batch_groups": True}}
         self.config.write_text(filled(destinations))

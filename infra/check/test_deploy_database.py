@@ -11,9 +11,10 @@ import tarfile
 import tempfile
 import tomllib
 import unittest
+import zipfile
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from moto_account import HOST, MASTER, NOW, SESSION, Account, Json, arn, client, rule
 from outbox_deploy import command_line
@@ -29,6 +30,19 @@ BY_HAND = (
     " SubnetIds=subnet-appa,subnet-appb SecurityGroupIds=sg-app"
 )
 
+# It refuses a setting or a destinations file with the word "wrong". infra/e2e runs the real program.
+OUTBOX = """#!/bin/sh
+cd "FOLDER"
+if [ "$1" = settings ]; then
+    name=$(/usr/bin/env | /bin/sed -n 's/^\\(OUTBOX_[A-Z_]*\\)=.*wrong.*/\\1/p')
+    ! /bin/grep -qs wrong "$OUTBOX_DESTINATIONS_FILE" || name=OUTBOX_DESTINATIONS_FILE
+    echo "{\\"problems\\": [${name:+\\"$name: refused\\"}]}"
+    exit
+fi
+echo "$AWS_REGION $*$OUTBOX_VIA" >verified
+test ! -e fails
+"""
+
 
 class Case(unittest.TestCase):
     def setUp(self) -> None:
@@ -39,9 +53,9 @@ class Case(unittest.TestCase):
         for name in FUNCTIONS:
             (self.folder / f"{name}-arm64.zip").write_text(name)
         self.outbox = self.folder / "outbox"
-        self.outbox.write_text(f'#!/bin/sh\ncd "{self.folder}"\necho "$AWS_REGION $*$OUTBOX_VIA" >verified\ntest ! -e fails\n')
+        self.outbox.write_text(OUTBOX.replace("FOLDER", str(self.folder)))
         self.outbox.chmod(0o755)
-        for module in ("from_database", "config", "programs"):
+        for module in ("from_database", "config", "programs", "outbox"):
             self.enterContext(patch(f"outbox_deploy.{module}.HERE", self.folder))
         self.enterContext(patch.dict(os.environ, PATH=str(self.folder), OUTBOX_VIA="another-admin"))
         self.enterContext(patch("boto3.Session", return_value=SESSION))
@@ -92,6 +106,13 @@ class Case(unittest.TestCase):
 
     def has(self, **expected: str) -> None:
         self.assertEqual({name: self.parameters()[name] for name in expected}, expected)
+
+    def layer(self, name: str, content: str) -> str:
+        layer, path = arn("lambda", f"layer:files:{len(self.aws.layers) + 1}"), self.folder / f"layer{len(self.aws.layers)}.zip"
+        with zipfile.ZipFile(path, "w") as archive:
+            archive.writestr(name, content)
+        self.aws.layers[layer] = path.as_uri()
+        return layer
 
     def prerequisites(self) -> Json:
         return {name: one["Properties"] for name, one in json.loads(self.aws.templates["outbox-setup"])["Resources"].items()}
@@ -188,6 +209,30 @@ class Deploying(Case):
         self.has(ProducerDatabaseUsers="shop", ScheduleState="ENABLED", MigrateInDeploy="true")
         self.changes_nothing()
 
+    def test_a_stack_that_cannot_be_created_stays_and_the_cured_command_finishes_it(self) -> None:
+        for migrates in ("true", "false"):
+            self.aws.stacks.pop("outbox", None)
+            self.config.unlink(missing_ok=True)
+            line = f"{AGREED} {SET} MigrateInDeploy={migrates}"
+            self.aws.resource_error = "it already exists"
+            for status in ("CREATE_FAILED", "UPDATE_FAILED", "UPDATE_FAILED"):
+                self.fails(line, f"is now {status}. RelayLogGroup: it already exists", "The stack outbox stays")
+            self.aws.resource_error = "Replacement type updates not supported on stack with disable-rollback"
+            self.fails(line, "delete the stack first")
+            self.aws.resource_error = ""
+            self.assertIn("Finish the stack outbox", self.deploys(line))
+            self.has(ScheduleState="ENABLED", MigrateInDeploy=migrates)
+            self.assertNotIn("DisableRollback", [request for call, request in self.aws.requests if call == "UpdateStack"][-1])
+            self.changes_nothing()
+
+    def test_a_working_stack_is_never_updated_without_a_rollback(self) -> None:
+        self.deploys()
+        self.aws.stacks["outbox"]["StackStatus"] = "UPDATE_FAILED"
+        self.stops(AGREED, "Finish its rollback")
+
+    def test_the_plan_says_what_the_master_needs(self) -> None:
+        self.stops(FOUR, "Yours must exist", "needs CREATEROLE", "the stack stays")
+
     def test_a_failed_later_migration_shows_its_own_reason_and_is_not_saved(self) -> None:
         self.deploys()
         for login in ("first", "second"):
@@ -205,7 +250,8 @@ class Deploying(Case):
         self.deploys()
         self.aws.stacks["outbox"] |= {"StackStatus": "DELETE_IN_PROGRESS", "StackId": "outbox"}
         self.aws.add_event("outbox", "AdminFunction", "DELETE_IN_PROGRESS", ResourceType="AWS::Lambda::Function")
-        with patch("outbox_deploy.progress.SILENCE_SECONDS", 0), patch("time.sleep", lambda _: self.aws.stacks.pop("outbox")):
+        deleted = patch("outbox_deploy.stack.time", sleep=lambda _: self.aws.stacks.pop("outbox"))
+        with patch("outbox_deploy.progress.SILENCE_SECONDS", 0), deleted:
             output = self.deploys(typed="")
         self.assertRegex(output, "(?s)Waiting for AdminFunction .delete in progress.*network interfaces.*Create the stack outbox")
 
@@ -217,9 +263,9 @@ class Deploying(Case):
         self.aws.confirms = False
         self.aws.call("sns", "Subscribe", TopicArn=arn("sns", "events"), Protocol="email", Endpoint="other@example.com")
         self.fails(f"{AGREED} {SET} AlarmTopicArn={arn('sns', 'events')}", "don't reach ops@example.com", "Open the link")
-        with patch("time.sleep", side_effect=KeyboardInterrupt):
+        with patch("outbox_deploy.alarms.time", monotonic=lambda: 0, sleep=Mock(side_effect=KeyboardInterrupt)):
             self.stops(FOUR, "Waiting", "not verified", typed="")
-        with patch("time.sleep", lambda _: setattr(self.aws, "confirms", True)):
+        with patch("outbox_deploy.alarms.time", monotonic=lambda: 0, sleep=lambda _: setattr(self.aws, "confirms", True)):
             self.deploys(FOUR, typed="")
 
     def test_an_expired_subscription_is_requested_again(self) -> None:
@@ -260,11 +306,30 @@ class Saving(Case):
         self.assertIn("Nothing to change", self.deploys())
 
     def test_moving_the_destinations_to_a_file_keeps_the_permissions(self) -> None:
-        move = f"--database shop-db --yes {SET} Destinations= DestinationsFile=/opt/destinations.json"
+        move = f"--database shop-db --yes {SET} Destinations= DestinationsFile=/opt/d.json Layers={self.layer('d.json', '{}')}"
         self.stops(move, "may not send", "QueueArns")
         self.deploys()
         self.deploys(move)
         self.has(QueueArns=QUEUE)
+
+    def test_a_destinations_file_is_read_from_the_last_layer_that_has_it(self) -> None:
+        self.deploys()
+        good, bad, nested = self.layer("./d.json", "{}"), self.layer("d.json", "wrong"), self.layer("opt/d.json", "{}")
+        move = f"--database shop-db --yes {SET} Destinations= DestinationsFile=/opt/d.json"
+        self.stops(f"{move} Layers={good},{bad},{nested}", "relay function would refuse to start", "Correct DestinationsFile")
+        self.stops(f"{move} Layers={nested}", "No layer has", "the file as d.json")
+        self.stops(move, "No layer has")
+        self.stops(f"{move} Layers={good}0", "doesn't exist", "Correct Layers")
+        self.stops(f"{move} DestinationsFile=./d.json", "The functions have no ./d.json", "Lambda layer")
+        self.assertNotIn("Not checked", self.deploys(f"{move} Layers={bad},{good}"))
+        self.aws.denied = {"GetLayerVersionByArn"}
+        self.assertIn("Not checked: DestinationsFile", self.deploys("--database shop-db"))
+
+    def test_a_setting_that_a_function_refuses_changes_nothing(self) -> None:
+        self.deploys()
+        self.stops(f"{AGREED} {SET} AdminDatabaseUser=wrong", "purge function would refuse to start", "Correct AdminDatabaseUser")
+        self.outbox.write_text("#!/bin/sh\ntest $1 = verify || echo unexpected argument >&2")
+        self.assertRegex(self.deploys(), "Not checked: whether the functions accept their settings, because .* older release")
 
     def test_the_plan_names_a_destination_that_an_older_file_would_remove(self) -> None:
         self.deploys()

@@ -5,6 +5,7 @@ infra/e2e runs the real program against a real Postgres and pooler.
 
 import json
 import os
+import shlex
 import socket
 import ssl
 from pathlib import Path
@@ -23,7 +24,10 @@ ON_SUPABASE = f"--database 'postgresql://postgres.abcdef:[YOUR-PASSWORD]@{SUPABA
 AUTHORITIES = (INFRA.parent / "shared/outbox-runtime/roots/amazon.pem").read_text()
 TRIAL = """#!/bin/sh
 case $1 in
-    migrate) /usr/bin/env >"$0.settings"; test ! -e "$0.refuses" && echo '{"pending": []}' || /bin/cat "$0.refuses" >&2; exit 1;;
+    migrate)
+        OUTBOX_WORDS=$* /usr/bin/env >"$0.settings"
+        case $* in *shpo*) echo '{"obstacles": ["the login shpo does not exist"]}'; exit 1;; esac
+        test ! -e "$0.refuses" && echo '{"obstacles": []}' || /bin/cat "$0.refuses" >&2; exit 1;;
     doctor) echo '{"findings": [{"subject": "database", "severity": "ok", "advice": "PostgreSQL 17.5"}]}'; exit 1;;
 esac
 """
@@ -93,6 +97,7 @@ class Urls(Case):
         self.stops(ON_SUPABASE, "needs the certificate authority on this machine")
         del os.environ["OUTBOX_DATABASE_PASSWORD"]
         self.changes_nothing(ON_SUPABASE)
+        self.stops(f"{ON_SUPABASE} {SET} Layers={self.layer('other', '')}", "No layer has the DatabaseCaFile", "Or pass --ca-file")
 
     def test_an_authority_is_read_as_people_save_it_and_a_new_one_replaces_the_layer(self) -> None:
         line = f"{ON_SUPABASE} {self.with_ca}"
@@ -138,6 +143,28 @@ class Urls(Case):
     def test_a_failed_trial_creates_nothing(self) -> None:
         Path(f"{self.outbox}.refuses").write_text("outbox: Tenant or user not found")
         self.stops(f"{ON_SUPABASE} {self.with_ca}", "A trial from this machine failed: Tenant or user not found", "isn't paused")
+
+    def test_the_logins_and_rights_are_checked_before_anything_is_created(self) -> None:
+        self.stops(f"{ON_NEON} --producer shpo", "The migration would fail", "The login shpo does not exist")
+        self.assertNotIn("Only the migration can see", self.deploys(f"{ON_NEON} --consumer billing"))
+        self.assertIn("--for-deploy --new-logins --producer=shop --consumer=billing", self.tried("WORDS"))
+        self.changes_nothing(ON_NEON)
+        self.assertNotIn("--new-logins", self.tried("WORDS"))
+
+    def test_a_url_and_a_password_are_taken_as_people_paste_them(self) -> None:
+        os.environ["OUTBOX_DATABASE_PASSWORD"] = f"{PASSWORD}\r\n"
+        self.deploys(ON_NEON)
+        self.assertEqual(self.aws.secret("OwnerSecret")["password"], PASSWORD)
+        url = f"postgresql://owner@{NEON}/neondb?sslmode=require"
+        for pasted in (f"psql '{url}'", f'"{url}"\n', f"DATABASE_URL={url}", f"export DIRECT_URL='{url}'"):
+            with self.subTest(pasted):
+                self.changes_nothing(f"--database {shlex.quote(pasted)}")
+
+    def test_a_stray_argument_is_not_shown(self) -> None:
+        for words in ("--password=s3cret", "-ps3cret", "PGPASSWORD=s3cret", "s3cret"):
+            with self.subTest(words):
+                self.stops(f"{ON_NEON} {words}", "option")
+                self.assertNotIn("s3cret", self.run_command(f"{ON_NEON} {words}")[1])
 
     def test_a_private_address_is_named(self) -> None:
         self.stops(f"--database postgres://owner@db.internal/shop {REST.removesuffix('--yes')}", "has the private address 10.0.0.9")

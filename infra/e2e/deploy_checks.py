@@ -54,6 +54,9 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
         step("From a release folder, one command with four values asks, deploys, migrates and verifies")
 
         before = state(release, "outbox")
+        with release.python(*command_line(shop), "DatabaseSslMode=disable", "--yes") as command:
+            output = command.finish(1)
+        expect("would refuse to start" in output and "Correct DatabaseSslMode" in output, f"deploy lets TLS go off:\n{output}")
         with release.python(*command_line(shop)) as command:
             command.wait_for("Nothing to change")
             check_verified(command)

@@ -25,6 +25,10 @@ def check_direct(emulator: Emulator, build: Build) -> None:
         with_authority = [*args, "--ca-file", str(shop.database.ca_file)]
         check_stops(release, name, args, shop.password, "Pass --ca-file")
         check_stops(release, name, with_authority, "wrong", "password authentication failed")
+        check_stops(release, name, [*with_authority, "--producer", "misspelt"], shop.password, "login misspelt does not exist")
+        shop.execute(f"ALTER ROLE {NAME}_owner NOCREATEROLE")
+        check_stops(release, name, with_authority, shop.password, f"ALTER ROLE {NAME}_owner CREATEROLE")
+        shop.execute(f"ALTER ROLE {NAME}_owner CREATEROLE")
         check_deploys(release, name, with_authority)
         step("With a URL and its authority, one command tries the connection, migrates the lived-in database and verifies")
 
@@ -51,7 +55,7 @@ def check_stops(release: ReleaseFolder, name: str, args: list[str], password: st
     before = state(release, name)
     with release.python(*args, OUTBOX_DATABASE_PASSWORD=password) as command:
         output = command.finish(1)
-    expect("A trial from this machine failed" in output and cure in output, f"deploy doesn't say {cure!r}:\n{output}")
+    expect("nothing was changed" in output and cure in output, f"deploy doesn't say {cure!r}:\n{output}")
     check_unchanged(before, state(release, name), "although its trial failed")
 
 

@@ -71,7 +71,10 @@ def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
     if {"--guided", "-g", "--save-params"} & set(for_sam):
         parser.error("--guided and --save-params are not supported; edit samconfig.toml instead")
     if arguments.database and for_sam:
-        parser.error(f"{for_sam[0]} is not an option with --database")
+        # Only an option's name is shown, because anything else may be a password.
+        if option := re.match(r"--[\w-]+|-\w", for_sam[0]):
+            parser.error(f"{option[0]} is not an option with --database")
+        parser.error("an argument belongs to no option. Give --database only the name or the URL, and repeat an option for each value")
     # An unset variable of the shell must not choose the default stack or account.
     for name in ("stack_name", "region", "profile", "config_env"):
         if arguments.database and getattr(arguments, name) == "":

@@ -30,8 +30,11 @@ def size_problem(values: dict[str, str], stack: str, region: str) -> tuple[str, 
 def environment(function: str, values: dict[str, str], stack: str, region: str) -> dict[str, str]:
     queues = f"https://sqs.{region}.amazonaws.com/123456789012/{values['NamePrefix'] or stack}"
     known = values | {"WakeQueue": f"{queues}-wake", "ProbeQueue": f"{queues}-probe"}
-    variables = expanded()["Resources"][f"{function.title()}Function"]["Properties"]["Environment"]["Variables"]
-    return {name: value for name, node in variables.items() if (value := evaluate(node, known)) is not None}
+    return {name: value for name, node in variables(function).items() if (value := evaluate(node, known)) is not None}
+
+
+def variables(function: str) -> dict[str, Any]:
+    return expanded()["Resources"][f"{function.title()}Function"]["Properties"]["Environment"]["Variables"]
 
 
 def evaluate(node: Any, known: dict[str, str]) -> Any:

@@ -9,15 +9,33 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, NoCredentialsError
 
-from . import alarms, authority, blue_green, database, logins, network, programs, proxy, public_database, quota, setup, summary, targets
+from . import (
+    alarms,
+    authority,
+    blue_green,
+    database,
+    layers,
+    logins,
+    network,
+    programs,
+    proxy,
+    public_database,
+    quota,
+    setup,
+    summary,
+    targets,
+)
 from .aws import Aws, Denied
 from .common import HERE, Error, merge, read_text, split
 from .config import read_overrides
 from .destinations import grants
 from .environment import broken_rules, size_problem
+from .outbox import Failed
+from .outbox import find as find_outbox
 from .parameters import check_parameters
 from .plan import Plan
 from .saved import Saved, add_options, kept
+from .settings import problems
 from .stack import BEFORE_MIGRATION, UNFINISHED, Stack
 from .template import template_defaults, value_problem
 from .url import Url
@@ -26,7 +44,7 @@ from .url import Url
 def deploy(arguments: argparse.Namespace) -> None:
     try:
         with tempfile.TemporaryDirectory() as folder:
-            run(arguments, programs.find_outbox(Path(folder)))
+            run(arguments, find_outbox(Path(folder)))
     except NoCredentialsError:
         raise Error("found no AWS credentials. Sign in, or pass --profile") from None
     except BotoCoreError as error:
@@ -73,17 +91,22 @@ def run(arguments: argparse.Namespace, outbox: str | None) -> None:
 
 
 def deploy_stack(plan: Plan, values: dict[str, str], code: programs.Code, bucket: str) -> None:
-    """A new stack migrates in an update. A failed creation would delete its logs, and wait half an hour for Lambda to leave the VPC."""
+    """A new stack migrates in an update, because the rollback of an update keeps the functions and their logs."""
     stack, aws, is_new = plan.stack, plan.aws, not plan.stack.is_live
     code.upload(aws, bucket)
     try:
-        if not stack.found and plan["MigrateInDeploy"] == "true":
-            stack.deploy(values | BEFORE_MIGRATION, TemplateURL=code.upload_template(aws, bucket, UNFINISHED))
-            print("The functions are in place. An update now migrates, and starts their schedules.")
+        if not stack.found or stack.is_half_created:
+            # A second step must change a parameter, or CloudFormation would skip it.
+            has_second_step = values != values | BEFORE_MIGRATION
+            template = code.upload_template(aws, bucket, UNFINISHED if has_second_step else "")
+            stack.deploy(values | BEFORE_MIGRATION, rolls_back=False, TemplateURL=template)
+            if not has_second_step:
+                return
+            print("The functions are in place. An update now finishes the stack.")
         stack.deploy(values, TemplateURL=code.upload_template(aws, bucket))
     except Error:
         if is_new and stack.found:
-            print(f"The stack {stack.name} stays with its schedules off, and so do its logs: /aws/lambda/{plan.prefix}-admin")
+            print(f"The stack {stack.name} stays with its schedules off, and so do any logs: /aws/lambda/{plan.prefix}-admin")
         if is_new and plan.setup.stack.found:
             print(f"The stack {plan.setup.stack.name} stays for your next attempt. If you give up, delete what stays to end its charges.")
         print("Remove the cause, then run this command again. It goes on from here.")
@@ -124,6 +147,8 @@ def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
     url = arguments.database if isinstance(arguments.database, Url) else None
     ca_file = arguments.ca_file or (url and url.ca_file)
     certificates = authority.look_up(plan, Path(ca_file).expanduser()) if ca_file else ""
+    if not ca_file:
+        layers.require_ca_file(plan)
     found = through = None
     if url:
         public_database.look_up(plan, url, certificates, outbox)
@@ -144,11 +169,23 @@ def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
     if not plan.obstacles:
         for advice in broken_rules(plan.values):
             plan.stop("The parameters don't fit together", advice)
+    check_settings(plan, outbox)
     if not plan["ProducerDatabaseUsers"]:
         plan.notes.append("This deploy lets no login enqueue. Pass --producer LOGIN, or grant outbox_producer yourself")
     if plan.obstacles:
         summary.show_obstacles(plan)
         raise Error("nothing was changed. Remove the obstacles above, then run this command again")
+
+
+def check_settings(plan: Plan, outbox: str) -> None:
+    destinations_file = layers.destinations_file(plan)
+    if plan.obstacles:
+        return
+    try:
+        for problem in problems(outbox, plan.values, plan.stack.name, plan.aws.region, destinations_file):
+            plan.stop(*problem)
+    except Failed as failed:
+        plan.notes.append(f"Not checked: whether the functions accept their settings, because {failed}")
 
 
 def get_consent(plan: Plan, arguments: argparse.Namespace) -> str | None:

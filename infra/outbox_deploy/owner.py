@@ -51,7 +51,8 @@ def look_up(plan: Plan, user: str) -> Login | None:
 
 
 def given_password() -> str:
-    return next(filter(None, map(os.environ.get, VARIABLES)), "")
+    """A line end comes from the file that held it. The trial would ignore it, so the secret must not have it either."""
+    return next(filter(None, map(os.environ.get, VARIABLES)), "").rstrip("\r\n")
 
 
 def from_given_secret(plan: Plan) -> Login | None:

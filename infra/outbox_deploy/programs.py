@@ -1,11 +1,8 @@
-"""The functions' code, and the program outbox."""
+"""The functions' code, and the last step: outbox verify."""
 
 import hashlib
 import os
-import platform
-import shutil
 import subprocess
-import tarfile
 from pathlib import Path
 
 from .aws import Aws
@@ -44,22 +41,6 @@ def build(architecture: str) -> Path:
     if subprocess.call([HERE / "package/package"], env=os.environ | {"ARCH": architecture}):
         raise Error("the functions could not be built. A release folder has them ready (docs/install.md)")
     return HERE.parent / os.environ.get("CARGO_TARGET_DIR", "target") / "package"
-
-
-def find_outbox(folder: Path) -> str | None:
-    """Prefers the release's own program, because an installed one may be older. It is unpacked into the folder."""
-    system = platform.system().lower().replace("darwin", "macos")
-    archives = list(HERE.glob(f"outbox-*-{system}-{platform.machine().replace('aarch64', 'arm64')}.tar.gz"))
-    if len(archives) != 1:
-        return shutil.which("outbox")
-    try:
-        with tarfile.open(archives[0]) as archive:
-            if member := archive.extractfile("outbox"):
-                (folder / "outbox").write_bytes(member.read())
-    except (tarfile.TarError, KeyError, EOFError):
-        raise Error(f"{archives[0]} is damaged. Download it again") from None
-    (folder / "outbox").chmod(0o700)
-    return str(folder / "outbox")
 
 
 def verify(program: str, aws: Aws, prefix: str) -> bool:

@@ -45,9 +45,15 @@ class Stack:
     @property
     def is_live(self) -> bool:
         """Whether a deploy has ever finished it."""
-        if not self.found:
+        if not self.found or self.found["StackStatus"] == "CREATE_FAILED":
             return False
         return not (BEFORE_MIGRATION.items() <= self.parameters.items() and UNFINISHED in self.template)
+
+    @property
+    def is_half_created(self) -> bool:
+        """Its creation has failed without a rollback, perhaps more than once. An update can go on from there."""
+        has_failed = self.found.get("StackStatus") in ("CREATE_FAILED", "UPDATE_FAILED")
+        return has_failed and BEFORE_MIGRATION.items() <= self.parameters.items() and not self.is_live
 
     @property
     def live_parameters(self) -> dict[str, str]:
@@ -72,7 +78,7 @@ class Stack:
             self.wait(stack_id, Progress(self.name, self.events(stack_id)))
 
     def require_usable(self) -> None:
-        if not self.found or (status := self.found["StackStatus"]) in USABLE:
+        if not self.found or (status := self.found["StackStatus"]) in USABLE or self.is_half_created:
             return
         if status in ("ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "CREATE_FAILED", "DELETE_FAILED", "REVIEW_IN_PROGRESS"):
             cure = "Delete it in CloudFormation, which leaves your data alone"
@@ -83,29 +89,31 @@ class Stack:
         raise Error(f"the stack {self.name} is {status}. {cure}, then run this command again")
 
     def has(self, template: str, parameters: dict[str, str]) -> bool:
-        if not self.found or self.tags != self.old_tags or self.role not in (None, self.found.get("RoleARN")):
+        if not self.is_live or self.tags != self.old_tags or self.role not in (None, self.found.get("RoleARN")):
             return False
         return self.parameters == parameters and self.template.strip() == template.strip()
 
-    def deploy(self, parameters: dict[str, str], **template: str) -> None:
+    def deploy(self, parameters: dict[str, str], *, rolls_back: bool = True, **template: str) -> None:
         request: Json = {
             "StackName": self.name,
             "Parameters": [{"ParameterKey": name, "ParameterValue": value} for name, value in parameters.items()],
             "Capabilities": ["CAPABILITY_IAM", "CAPABILITY_AUTO_EXPAND"],
             "Tags": [{"Key": name, "Value": value} for name, value in self.tags.items()],
             **({"RoleARN": self.role} if self.role else {}),
+            **({} if rolls_back else {"DisableRollback": True}),
             **template,
         }
         print(f"{'Updating' if self.found else 'Creating'} the stack {self.name}. CloudFormation continues if you stop this.", flush=True)
         if not self.found:
             # A first attempt that was only rolled back would block the next one.
-            self.finish(self.aws.call("cloudformation", "create_stack", OnFailure="DELETE", **request)["StackId"], [])
+            request |= {"OnFailure": "DELETE"} if rolls_back else {}
+            self.finish(self.aws.call("cloudformation", "create_stack", **request)["StackId"], [])
             return
         earlier = self.events(self.name)
         try:
             started = self.aws.call("cloudformation", "update_stack", **request)
         except Error as error:
-            if "No updates are to be performed" in str(error):
+            if "No updates are to be performed" in str(error) and not self.is_half_created:
                 return
             raise
         self.finish(started["StackId"], earlier)
@@ -125,6 +133,8 @@ class Stack:
         vars(self).pop("template", None)
         if status not in DEPLOYED:
             cause = progress.failures[0] if progress.failures else "Its events in CloudFormation say why"
+            if any("Replacement type updates" in failure for failure in progress.failures):
+                cause += ". CloudFormation can't replace a resource of a half-created stack, so delete the stack first"
             raise Error(f"the stack {self.name} failed to deploy, and is now {status}. {cause}")
 
     def wait(self, stack_id: str, progress: Progress) -> str:

@@ -50,7 +50,18 @@ def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
     migration.append("let the admin function read that secret from now on, for upgrades")
     migration += [f"let {login} enqueue" for login in split(plan["ProducerDatabaseUsers"])]
     migration += [f"let {login} use the inbox" for login in split(plan["ConsumerDatabaseUsers"])]
+    if not plan.has_checked_rights:
+        migration += untried(plan)
     return ["\n".join(lines), "\n".join(migration)]
+
+
+def untried(plan: Plan) -> list[str]:
+    failure = "the old relay keeps running" if plan.stack.is_live else "the stack stays"
+    return [
+        "Only the migration can see the logins. Yours must exist. The one that signs in needs CREATEROLE for new logins,",
+        "and must own the database or be able to join its owner, as a master can with the roles that it has created.",
+        f"Otherwise the migration names the cure, {failure}, and this command goes on from there",
+    ]
 
 
 def show_changes(plan: Plan, steps: list[str]) -> None:

@@ -1,30 +1,18 @@
 """Tries the migration's connection from this machine. It runs the program outbox, which connects as the functions do, and only reads."""
 
-import json
-import os
 import re
-import subprocess
 import tempfile
 from pathlib import Path
 
 from . import providers
-from .common import Json
+from .common import Json, split
 from .database import OLDEST_POSTGRES
+from .outbox import Failed, ask
 from .owner import VARIABLES, Login
 from .plan import Plan
 
 CONNECT_SECONDS = 30
-TOTAL_SECONDS = 120
 POOLED = "behind a transaction pooler"
-CURES = {
-    POOLED: "Use the database's own host, or the pooler's port for session mode",
-    "OUTBOX_DATABASE_CA_FILE": "Pass --ca-file with the certificate authority that has signed the database's certificate",
-    "password": f"Check the URL's user, and give its password in {VARIABLES[0]}",
-}
-
-
-class Failed(Exception):
-    """Its text is the program's own message."""
 
 
 def run(plan: Plan, outbox: str, login: Login, authority: str) -> None:
@@ -48,8 +36,21 @@ def run(plan: Plan, outbox: str, login: Login, authority: str) -> None:
             check_migration(plan, outbox, settings)
             check_server(plan, outbox, settings)
         except Failed as failed:
-            cure = next((cure for words, cure in CURES.items() if words in str(failed)), "Check the URL and the database")
-            plan.stop(f"A trial from this machine failed: {failed}", cure + providers.after_failure(host))
+            failure = str(failed).replace(str(Path(folder, "ca.pem")), "the given file")
+            plan.stop(f"A trial from this machine failed: {failure}", cure(plan, login, failure) + providers.after_failure(host))
+
+
+def cure(plan: Plan, login: Login, failure: str) -> str:
+    database, user = ('"' + name.replace('"', '""') + '"' for name in (plan["DatabaseName"], login.user.removesuffix(plan.login_suffix)))
+    cures = {
+        POOLED: "Use the database's own host, or the pooler's port for session mode",
+        "turns TLS off": "Pass --parameter-overrides DatabaseSslMode=verify-full",
+        "OUTBOX_DATABASE_CA_FILE": "Pass --ca-file with the certificate authority that has signed the database's certificate",
+        "permission denied for database": f"As the database's owner, run: GRANT CONNECT ON DATABASE {database} TO {user}",
+        "password": f"Check the URL's user, and give its password in {VARIABLES[0]}, without a URL's escapes such as %40",
+        "older release": "Install this release's outbox",
+    }
+    return next((cure for words, cure in cures.items() if words in failure), "Check the URL and the database")
 
 
 def check_migration(plan: Plan, outbox: str, settings: dict[str, str]) -> None:
@@ -57,7 +58,7 @@ def check_migration(plan: Plan, outbox: str, settings: dict[str, str]) -> None:
         return
 
     def check(is_pooler: str) -> Json:
-        return ask(outbox, settings | {"OUTBOX_MIGRATION_SESSION_POOLER": is_pooler}, "migrate", "--check")
+        return ask(outbox, settings | {"OUTBOX_MIGRATION_SESSION_POOLER": is_pooler}, "migrate", "--check", *wishes(plan))
 
     try:
         report = check(plan["MigrationSessionPooler"])
@@ -67,8 +68,20 @@ def check_migration(plan: Plan, outbox: str, settings: dict[str, str]) -> None:
         report = check("true")
         plan.parameters["MigrationSessionPooler"] = "true"
         plan.notes.append("The host seems to be a pooler in session mode. Make sure, because a busy pooler can pass that test by chance")
-    for problem in report.get("unrepaired", []):
-        plan.stop("The migration can't repair the outbox", problem)
+    for obstacle in report.get("obstacles", []):
+        plan.stop("The migration would fail", obstacle[0].upper() + obstacle[1:])
+    plan.has_checked_rights = not plan["Sources"]
+
+
+def wishes(plan: Plan) -> list[str]:
+    """What the migration must be able to do. With sources, it migrates other schemas than this one."""
+    if plan["Sources"]:
+        return []
+    words = ["--for-deploy"]
+    if plan["DatabaseAuth"] == "secret" and not (plan["RelaySecretArn"] and plan["AdminSecretArn"]):
+        words.append("--new-logins")
+    words += [f"--producer={login}" for login in split(plan["ProducerDatabaseUsers"])]
+    return words + [f"--consumer={login}" for login in split(plan["ConsumerDatabaseUsers"])]
 
 
 def check_server(plan: Plan, outbox: str, settings: dict[str, str]) -> None:
@@ -80,16 +93,3 @@ def check_server(plan: Plan, outbox: str, settings: dict[str, str]) -> None:
             plan.facts.append(("Database", finding["advice"]))
             if int(version[1]) < OLDEST_POSTGRES:
                 plan.stop(f"The database runs Postgres {version[1]}", f"Upgrade it to {OLDEST_POSTGRES} or newer")
-
-
-def ask(outbox: str, settings: dict[str, str], *words: str) -> Json:
-    """A report counts whatever the exit code is, because a database without an outbox has problems."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith(("OUTBOX_", "PG"))} | settings
-    command = [outbox, *words, "--output", "json"]
-    try:
-        done = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TOTAL_SECONDS)
-        return json.loads(done.stdout)
-    except subprocess.TimeoutExpired:
-        raise Failed(f"the database has not answered within {TOTAL_SECONDS} seconds") from None
-    except json.JSONDecodeError:
-        raise Failed(done.stderr.strip().removeprefix("outbox: ") or f"outbox ended with {done.returncode}") from None

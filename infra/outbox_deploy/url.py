@@ -8,6 +8,8 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 # Supabase's dashboard shows this in place of the password.
 PLACEHOLDER = ":[YOUR-PASSWORD]@"
 PASSWORD = re.compile(r"postgres[\w+]*://(?:[^/:@]*:(?!@).*@|.*[?&]password=)", re.IGNORECASE | re.DOTALL)
+# Dashboards also offer the URL as a psql command, and as a line of a .env file.
+PASTED = re.compile(r"""(?:psql\s+|(?:export\s+)?\w+\s*=\s*)?(['"]?)(.*)\1""", re.DOTALL)
 HAS_PASSWORD = (
     "leave the password out of the URL, because other users and your shell's history can see arguments. "
     "The command asks for it, or reads OUTBOX_DATABASE_PASSWORD"
@@ -35,7 +37,7 @@ def has_password(word: str) -> bool:
 
 def parse(text: str) -> Url:
     try:
-        parts = urlsplit(text.strip().replace(PLACEHOLDER, "@"))
+        parts = urlsplit(PASTED.sub(r"\2", text.strip(), count=1).replace(PLACEHOLDER, "@"))
         port = 5432 if parts.port is None else parts.port
     except ValueError:
         raise ArgumentTypeError(FORM) from None

@@ -10,11 +10,13 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+from . import outbox
 from .common import HERE, Error, read_text
 from .config import PLACEHOLDER, default_config, deploy_settings, read_overrides
 from .destinations import grants
 from .environment import size_problem
 from .parameters import check_parameters
+from .settings import problems
 from .template import find_zips, is_release, template_defaults, with_code
 
 
@@ -36,8 +38,7 @@ def deploy(arguments: argparse.Namespace, for_sam: list[str]) -> None:
         raise Error(f"replace {PLACEHOLDER} in {path}: {', '.join(unfilled)}")
     check_parameters(parameters, defaults, settings.get("stack_name", ""))
     parameters |= grants(parameters, settings.get("region"))
-    if problem := size_problem(defaults | parameters, settings.get("stack_name", ""), settings.get("region", "us-east-1")):
-        raise Error(". ".join(problem))
+    check_settings(defaults | parameters, settings.get("stack_name", ""), settings.get("region", "us-east-1"))
 
     with tempfile.TemporaryDirectory() as folder:
         # SAM can't read a file with a byte order mark.
@@ -54,6 +55,19 @@ def deploy(arguments: argparse.Namespace, for_sam: list[str]) -> None:
             sam("build", "--beta-features", *common)
         sam("deploy", "--no-fail-on-empty-changeset", *for_sam, *common)
     print_next_steps(parameters, settings)
+
+
+def check_settings(values: dict[str, str], stack: str, region: str) -> None:
+    if problem := size_problem(values, stack, region):
+        raise Error(". ".join(problem))
+    with tempfile.TemporaryDirectory() as folder:
+        try:
+            found = problems(outbox.find(Path(folder)) or "outbox", values, stack, region)
+        except outbox.Failed as failed:
+            print(f"Not checked: whether the functions accept their settings, because {failed}")
+            return
+    if found:
+        raise Error("\n".join(f"{cause}. {cure}" for cause, cure in found))
 
 
 def quote(name: str, value: str) -> str:

@@ -30,6 +30,12 @@ resource "aws_lambda_invocation" "migration" {
       join(",", var.producer_database_users),
       join(",", var.consumer_database_users),
       var.sources,
+      # The admin function tries these first, so the relay never gets values that would stop it.
+      var.database_ssl_mode,
+      var.database_trust,
+      var.database_ca_file,
+      var.destinations_file,
+      join(",", var.layers),
     ])
   }
 

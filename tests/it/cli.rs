@@ -153,6 +153,16 @@ async fn wrong_usage_and_bad_settings_end_with_2_before_anything_is_done() {
 }
 
 #[tokio::test]
+async fn the_deploy_command_gets_the_problems_of_settings_without_a_connection() {
+    let args = ["settings", "--for-deploy", "--output", "json"];
+    for (options, n_problems) in [("", 0), ("?sslmode=disable&sslrootcert=/opt/ca.pem", 1)] {
+        let ended = outbox(&format!("postgres://relay@127.0.0.1:1/shop{options}"), &args).await;
+        let report: Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
+        assert_eq!(report["problems"].as_array().unwrap().len(), n_problems, "{report}");
+    }
+}
+
+#[tokio::test]
 async fn migrate_says_what_is_missing_applies_it_and_is_then_up_to_date() {
     let db = Database::empty().await;
     let all = outbox_store::migrations(&outbox_store::Schema::default());

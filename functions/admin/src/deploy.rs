@@ -10,6 +10,12 @@ use crate::log;
 use crate::migrate::{Job, Mode};
 use crate::sources::Sources;
 
+/// Only a function can read a file in a layer. Failing here keeps the working relay.
+pub(crate) fn require_destinations(error: Option<&str>) -> Result<(), Failure> {
+    error
+        .map_or(Ok(()), |error| Err(not_ready(format!("the relay would refuse to start: {error}"))))
+}
+
 pub(crate) async fn single(job: Job<'_>) -> Result<Reply, Failure> {
     let report = job.run(Mode::Deploy).await.and_then(require_ready)?;
     Ok(reply(1, has_changed(&report).into()))

@@ -35,7 +35,9 @@ const REPLY_MARGIN: Duration = Duration::from_millis(200);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let (settings, receivers) = settings::read()?;
+    let (settings, destinations_error) = settings::read()?;
+    let receivers =
+        destinations_error.clone().map(ReceiverCheck::with_settings_error).unwrap_or_default();
     logs::init(&settings.logs, logs::Stream::Stdout);
     let pool = outbox_runtime::pool(&settings.database)?;
     let schema = Schema::new(&settings.schema)?;
@@ -48,8 +50,17 @@ async fn main() -> anyhow::Result<()> {
     let metrics = Metrics::new(&settings, Program::Admin);
     let migration = Migration::from_env(&settings.database);
     let sources = Sources::from_env(&settings, migration.as_ref());
-    let function =
-        Function { settings, migration, sources, schema, store, queue, receivers, metrics };
+    let function = Function {
+        settings,
+        destinations_error,
+        migration,
+        sources,
+        schema,
+        store,
+        queue,
+        receivers,
+        metrics,
+    };
     let handler = service_fn(|event| function.invoke(event));
     lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed)
 }
@@ -57,6 +68,7 @@ async fn main() -> anyhow::Result<()> {
 /// What invocations share.
 struct Function {
     settings: Settings,
+    destinations_error: Option<String>,
     migration: Option<Migration>,
     sources: Option<Sources>,
     schema: Schema,
@@ -106,6 +118,9 @@ impl Function {
             queue: self.queue.as_ref().filter(|_| !invoked.ends_with(READ_ONLY)),
             deadline,
         };
+        if is_deploy {
+            deploy::require_destinations(self.destinations_error.as_deref())?;
+        }
         let reply = match (&self.sources, call.source, &request) {
             (None, _, _) if is_deploy => Box::pin(deploy::single(self.job(&call))).await?,
             (Some(sources), _, _) if is_deploy => {

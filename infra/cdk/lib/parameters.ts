@@ -57,6 +57,7 @@ const EXAMPLES: Record<string, string> = {
   databaseResourceId: 'cluster-ABCDEFGHIJ',
   relaySecretArn: `arn:aws:secretsmanager:${ACCOUNT}:secret:relay-AbCdEf`,
   adminSecretArn: `arn:aws:secretsmanager:${ACCOUNT}:secret:admin-AbCdEf`,
+  migrationSecretArn: `arn:aws:secretsmanager:${ACCOUNT}:secret:owner-AbCdEf`,
   vpcId: 'vpc-0123456789abcdef0',
   claimCheckLocation: 's3://my-bucket/outbox',
   archiveLocation: 's3://my-archive/outbox',

@@ -30,6 +30,8 @@ export function validate(props: OutboxRelayProps, stack: Stack): void {
   checkBackoff(props);
   checkDestinations(props);
   checkAuth(props);
+  checkSecrets(props);
+  checkTls(props);
   checkResourceIds(props);
   checkMigration(props);
   checkWakeUp(props);
@@ -114,6 +116,25 @@ function checkAuth(props: OutboxRelayProps): void {
       throw refusal(prop, props[prop] ?? '', needs, exampleOf(prop));
     }
   }
+}
+
+/** A function would refuse to start. The value isn't shown, because it may be the password itself. */
+function checkSecrets(props: OutboxRelayProps): void {
+  for (const prop of ['relaySecretArn', 'adminSecretArn', 'migrationSecretArn'] as const) {
+    const arn = props[prop];
+    const isUsed = prop === 'migrationSecretArn' || props.databaseAuth === 'secret';
+    if (!arn || !isUsed || isUnknown(arn) || /^arn:[^:]*:secretsmanager:[^:]*:[^:]*:secret:./.test(arn)) continue;
+    throw refusal(prop, '(not shown)', "a secret's ARN", 'secret.secretArn');
+  }
+}
+
+/** The relay would refuse to start. */
+function checkTls({ databaseSslMode, databaseCaFile, databaseAuth, databaseHost }: OutboxRelayProps): void {
+  if (databaseSslMode !== 'disable') return;
+  const sendsToken = databaseAuth !== 'secret' && !/^(localhost|::1|127[.0-9]+)$/.test(databaseHost);
+  if (!databaseCaFile && !sendsToken) return;
+  const allowed = `verify-full, which ${databaseCaFile ? 'databaseCaFile' : 'databaseAuth iam'} needs`;
+  throw refusal('databaseSslMode', databaseSslMode, allowed, "'verify-full'");
 }
 
 /** A list with a token in it escapes the pattern, and the template would drop a fifth id. */

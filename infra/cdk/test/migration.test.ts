@@ -24,7 +24,7 @@ test('the migration comes after the admin function, and before the relay and the
 
 test('another database or login migrates again, but stopping the relay needs no database', () => {
   const deciding = Object.keys(included.Parameters).filter((name) => /Database(Host|Port|Name|Auth|Users?)$|SecretArn$/.test(name));
-  for (const name of [...deciding, 'Schema', 'Sources']) {
+  for (const name of [...deciding, 'Schema', 'Sources', 'DatabaseSslMode', 'DatabaseTrust', 'DatabaseCaFile', 'DestinationsFile', 'Layers']) {
     assert.notEqual(properties('Migration', { [name]: 'other' }), properties('Migration'), name);
   }
   assert.equal(properties('Migration', { RelayEnabled: 'false', ScheduleState: 'DISABLED' }), properties('Migration'));

@@ -95,6 +95,15 @@ test('secret needs both secrets', () => {
   assert.throws(() => stackOf(secret), /OutboxRelay: adminSecretArn is "".*what databaseAuth secret needs/);
 });
 
+test('a secret or a TLS mode that would stop the relay is refused', () => {
+  const arn = 'arn:aws:secretsmanager:eu-west-1:123456789012:secret:login-AbCdEf';
+  const secret = { ...LEAST, databaseAuth: 'secret', relaySecretArn: arn, adminSecretArn: arn } as const;
+  assert.throws(() => stackOf({ ...secret, relaySecretArn: 'shop/relay' }), /relaySecretArn is "\(not shown\)"/);
+  assert.throws(() => stackOf({ ...LEAST, databaseSslMode: 'disable' }), /which databaseAuth iam needs/);
+  assert.throws(() => stackOf({ ...secret, databaseSslMode: 'disable', databaseCaFile: '/opt/ca.pem' }), /which databaseCaFile needs/);
+  assert.doesNotThrow(() => stackOf({ ...secret, databaseSslMode: 'disable' }));
+});
+
 test('a value that only CloudFormation knows is left to it', () => {
   const stack = new Stack(new App(), 'outbox');
   const host = new CfnParameter(stack, 'Host').valueAsString;

@@ -21,7 +21,7 @@ pub(crate) use doctor::{Doctor, Verify};
 pub use groups::VERB_GROUPS;
 pub(crate) use groups::with_grouped_help;
 pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
-pub(crate) use migrate::{Layout, Migrate};
+pub(crate) use migrate::{ForDeploy, Layout, Migrate};
 pub(crate) use replay::{Erase, Replay};
 pub(crate) use ui::Ui;
 
@@ -222,7 +222,11 @@ pub(crate) enum Verb {
     /// Print every setting with its meaning, default and an example
     ///
     /// The output is a commented .env file.
-    Settings,
+    Settings {
+        /// For the deploy command: list the problems of the settings that are set
+        #[arg(long, hide = true)]
+        for_deploy: bool,
+    },
     /// Print a shell completion script
     Completions(Completions),
     /// Print the man page, or write one per command

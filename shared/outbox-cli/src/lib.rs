@@ -93,7 +93,8 @@ async fn carry_out(
         Verb::CommitOrder(args) => commit_order::run(args, via, output).await,
         Verb::Ui(args) => console::run(args, via).await,
         Verb::Bench(args) => bench::run(&args, output).await,
-        Verb::Settings => settings::run(output),
+        Verb::Settings { for_deploy: false } => settings::run(output),
+        Verb::Settings { for_deploy: true } => settings::check(output),
         Verb::Completions(args) => manual::completions(&args),
         Verb::Man(args) => manual::pages(&args),
     }

@@ -15,7 +15,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
     let uses_no_database = matches!(
         verb,
         Verb::Health(_)
-            | Verb::Settings
+            | Verb::Settings { .. }
             | Verb::Completions(_)
             | Verb::Man(_)
             | Verb::Migrate(Migrate { print_sql: true, .. })

@@ -30,7 +30,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>
         )),
         Verb::Verify(_)
         | Verb::Health(_)
-        | Verb::Settings
+        | Verb::Settings { .. }
         | Verb::Completions(_)
         | Verb::Man(_)
         | Verb::Migrate(Migrate { print_sql: true, .. }) => {

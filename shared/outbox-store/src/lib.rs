@@ -122,6 +122,10 @@ pub use schema::script::{Migration, install_sql, migrations, roles_sql, upgrade_
 pub use schema::set_up::access::{
     Access, AccessStep, become_owner, ensure_access, missing_access, who_may_grant,
 };
+#[doc(hidden)]
+pub use schema::set_up::obstacles::{
+    obstacle_to_grant, obstacles_to_new_logins, obstacles_to_schema,
+};
 pub use schema::set_up::{
     IfMissing, LoginStep, end_session_when_idle, ensure_login, is_schema_newer, set_up_login,
     stop_with_client,

@@ -83,14 +83,15 @@ fn a_stack_with_one_outbox_has_no_setting_for_sources() {
     }
 }
 
-/// An existing stack may have no room for them in Lambda's 4 KB.
+/// An existing stack may have no room for them in Lambda's 4 KB. A file's path is short.
 #[test]
-fn the_admin_function_gets_the_destinations_only_if_it_checks_receivers() {
+fn the_admin_function_gets_the_destinations_only_if_it_checks_them() {
     let variables = &functions(&template())["AdminFunction"]["Environment"]["Variables"];
-    for (name, parameter) in
-        [("OUTBOX_DESTINATIONS", "Destinations"), ("OUTBOX_DESTINATIONS_FILE", "DestinationsFile")]
-    {
-        let choice = json!(["ChecksReceivers", { "Ref": parameter }, { "Ref": "AWS::NoValue" }]);
+    for (name, condition, parameter) in [
+        ("OUTBOX_DESTINATIONS", "ChecksReceivers", "Destinations"),
+        ("OUTBOX_DESTINATIONS_FILE", "AdminReadsDestinationsFile", "DestinationsFile"),
+    ] {
+        let choice = json!([condition, { "Ref": parameter }, { "Ref": "AWS::NoValue" }]);
         assert_eq!(variables[name]["Fn::If"], choice);
     }
 }

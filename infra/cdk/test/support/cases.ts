@@ -167,9 +167,9 @@ const FEATURES: Record<string, OutboxRelayProps> = {
     destinationsFile: '/opt/destinations.json',
     checkReceivers: true,
     databaseCaFile: '/opt/ca.pem',
-    databaseSslMode: 'disable',
     layers: [`arn:aws:lambda:${ACCOUNT}:layer:files:1`],
   },
+  'an emulator without TLS': { ...LEAST, databaseHost: 'localhost', databaseSslMode: 'disable' },
 };
 
 /** Values other than the default. `samplesBesides` picks them for the remaining ranges and choices. */

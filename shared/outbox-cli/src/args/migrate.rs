@@ -26,6 +26,25 @@ pub(crate) struct Migrate {
     /// Only list pending migrations and repairs; exit 1 if there are any
     #[arg(long, conflicts_with_all = ["from", "roles", "into"])]
     pub(crate) check: bool,
+    #[command(flatten)]
+    pub(crate) deploy: ForDeploy,
+}
+
+// These are hidden, because only the deploy command of the same release passes them.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ForDeploy {
+    /// Only list what would stop a deploy's migration
+    #[arg(long, hide = true, requires = "check")]
+    pub(crate) for_deploy: bool,
+    /// The deploy would create the functions' logins
+    #[arg(long, hide = true, requires = "for_deploy")]
+    pub(crate) new_logins: bool,
+    /// The deploy would let this login enqueue
+    #[arg(long, hide = true, requires = "for_deploy")]
+    pub(crate) producer: Vec<String>,
+    /// The deploy would let this login use the inbox
+    #[arg(long, hide = true, requires = "for_deploy")]
+    pub(crate) consumer: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -1,6 +1,7 @@
 //! `outbox migrate`
 
 mod files;
+mod for_deploy;
 mod print;
 
 use std::time::Duration;
@@ -41,6 +42,9 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     if args.print_sql {
         return print::run(args, output);
+    }
+    if args.deploy.for_deploy {
+        return Box::pin(for_deploy::run(&args.deploy, output)).await;
     }
     let mut command = outbox_ops::Migrate::default();
     command.check = args.check;

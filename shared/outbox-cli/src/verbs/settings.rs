@@ -1,7 +1,8 @@
 //! `outbox settings`
 
 use outbox_ops::Failure;
-use outbox_runtime::settings::all;
+use outbox_runtime::settings::{SettingsError, all};
+use outbox_runtime::{Program, Settings};
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
@@ -26,4 +27,12 @@ pub(crate) fn run(output: Output) -> Result<Exit, Failure> {
         .collect();
     output.show_list(&settings, &settings, || ENV_EXAMPLE.to_owned())?;
     Ok(Exit::Ok)
+}
+
+/// Lists why a function with these settings would refuse to start. It connects to nothing.
+pub(crate) fn check(output: Output) -> Result<Exit, Failure> {
+    let refused = Settings::from_env(Program::CommandLine).err();
+    let problems = refused.as_ref().map_or(&[][..], SettingsError::problems);
+    output.show(&json!({ "problems": problems }), || problems.join("\n"))?;
+    Ok(if problems.is_empty() { Exit::Ok } else { Exit::Problem })
 }

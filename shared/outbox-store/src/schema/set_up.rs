@@ -1,6 +1,7 @@
 //! What a program needs to set up a database without psql: logins, and a session that ends by itself.
 
 pub(crate) mod access;
+pub(crate) mod obstacles;
 
 use tokio_postgres::Client;
 

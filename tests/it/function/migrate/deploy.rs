@@ -34,6 +34,19 @@ async fn a_deploy_upgrades_and_grants_once_and_fails_on_any_problem() {
 }
 
 #[tokio::test]
+async fn a_deploy_fails_on_a_destinations_file_that_would_stop_the_relay() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_admin").await;
+    let not_json = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    for file in ["/opt/nonesuch.json", not_json] {
+        let (function, _secret) =
+            admin(&url, &db.url(), &[("OUTBOX_DESTINATIONS_FILE", file)]).await;
+        assert_refused(deploy(&function).await, "not_ready", "OUTBOX_DESTINATIONS_FILE");
+        assert_eq!(migrate(&function).await.unwrap()["ready"], true);
+    }
+}
+
+#[tokio::test]
 async fn a_deploy_waits_for_a_login_that_is_refused_at_first() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;

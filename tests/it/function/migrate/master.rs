@@ -8,6 +8,7 @@ use tokio_postgres::NoTls;
 
 use super::logins::Rds;
 use super::{admin, assert_refused, deploy};
+use crate::cli::outbox;
 use crate::function::{MINUTE, PASSWORD, with_password};
 
 const MEMBERS: &str =
@@ -75,6 +76,56 @@ async fn a_master_migrates_the_closed_database_of_an_application_and_stays_no_me
                   FROM pg_database, aclexplode(datacl) WHERE datname = 'shop' AND grantee <> datdba";
     let expected = "master CONNECT, master CREATE, relay CONNECT, operator CONNECT";
     assert_eq!(rds.text(rights).await, expected);
+}
+
+/// What the deploy command asks before it creates anything.
+async fn obstacles(url: &str, producer: &str) -> Vec<String> {
+    let check = ["migrate", "--check", "--for-deploy", "--new-logins", "--output", "json"];
+    let args = [&check[..], &["--producer", producer]].concat();
+    let ended = outbox(&with_password(url, PASSWORD), &args).await;
+    let report: serde_json::Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
+    serde_json::from_value(report["obstacles"].clone()).unwrap()
+}
+
+#[tokio::test]
+async fn the_check_before_a_deploy_names_a_cure_exactly_if_the_migration_would_fail() {
+    const OWNS: &str = "ALTER DATABASE shop OWNER TO master";
+    const CLOSED: &str =
+        "REVOKE ALL ON DATABASE shop FROM PUBLIC; GRANT CONNECT ON DATABASE shop TO master";
+    const ROLES: &str = "CREATE ROLE outbox_producer; CREATE ROLE outbox_consumer;
+                         CREATE ROLE outbox_relay; CREATE ROLE outbox_admin";
+    let rds = with_master().await;
+    let url = rds.url_as("master");
+    let superuser = rds.owner_url.username();
+    for (layout, has_obstacles) in [
+        (&[OWNS][..], false),
+        (&[CLOSED, r#"ALTER DATABASE shop OWNER TO "The shop""#], false),
+        (&[r#"CREATE SCHEMA outbox AUTHORIZATION "The shop""#], false),
+        (&[CLOSED], true),
+        (&[OWNS, "ALTER ROLE master NOCREATEROLE"], true),
+        (&[OWNS, ROLES, "ALTER ROLE master NOCREATEROLE"], true),
+    ] {
+        run_in_shop(&rds, &layout.join("; ")).await;
+        let (function, _secrets) = function(&url).await;
+        let mut found = obstacles(&url, "The shop").await;
+        assert_eq!(!found.is_empty(), has_obstacles, "{layout:?}: {found:#?}");
+        assert_eq!(deploy(&function).await.is_err(), has_obstacles, "{layout:?}");
+        while let Some(first) = obstacles(&url, "The shop").await.into_iter().next() {
+            run_in_shop(&rds, first.rsplit_once("run: ").expect(&first).1).await;
+            found.push(first);
+            assert!(found.len() < 20, "the advice has not helped: {found:#?}");
+        }
+        deploy(&function).await.unwrap();
+        assert_eq!(obstacles(&url, "the shop").await.len(), 1, "a misspelt producer");
+
+        let ours = "relay, operator, outbox_producer, outbox_consumer, outbox_relay, outbox_admin";
+        let reset = format!(
+            r#"DROP SCHEMA outbox CASCADE; ALTER DATABASE shop OWNER TO {superuser};
+               REVOKE ALL ON DATABASE shop FROM master, "The shop" CASCADE;
+               GRANT CONNECT ON DATABASE shop TO PUBLIC; DROP OWNED BY {ours}; DROP ROLE {ours}"#
+        );
+        run_in_shop(&rds, &reset).await;
+    }
 }
 
 #[tokio::test]

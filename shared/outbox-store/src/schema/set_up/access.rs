@@ -38,34 +38,50 @@ pub async fn ensure_access(
     access: Access<'_>,
     dry_run: bool,
 ) -> Result<AccessStep, Error> {
+    let Some(facts) = database_right(client, access).await? else {
+        return Ok(AccessStep::Nothing);
+    };
+    if dry_run {
+        return Ok(AccessStep::Run(grant(&facts)));
+    }
+    let sql = with_right_to_grant(&grant(&facts), &facts);
+    match client.batch_execute(&sql).await {
+        Ok(()) => Ok(AccessStep::Run(sql)),
+        Err(error) if is_refusal(&error) => Ok(AccessStep::Refused(refusal(&facts))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The row of `database_right.sql`, if the right is missing.
+pub(super) async fn database_right(
+    client: &Client,
+    access: Access<'_>,
+) -> Result<Option<Row>, Error> {
     let (right, login, database) = match access {
-        Access::CreateSchema(schema) if exists(client, schema).await? => {
-            return Ok(AccessStep::Nothing);
-        }
+        Access::CreateSchema(schema) if exists(client, schema).await? => return Ok(None),
         Access::CreateSchema(_) => ("CREATE", None, None),
         Access::LoginConnects(login) => ("CONNECT", Some(login), None),
         Access::ConnectTo(database) => ("CONNECT", None, Some(database)),
     };
     let sql = include_str!("database_right.sql");
     let facts = client.query_one(sql, &[&right, &login, &database]).await?;
-    if facts.get("has_right") {
-        return Ok(AccessStep::Nothing);
-    }
-    let [login, database, owner]: [&str; 3] =
-        ["login", "database", "owner"].map(|it| facts.get(it));
-    let grant = format!("GRANT {right} ON DATABASE {database} TO {login}");
-    if dry_run {
-        return Ok(AccessStep::Run(grant));
-    }
-    let sql = with_right_to_grant(&grant, &facts);
-    match client.batch_execute(&sql).await {
-        Ok(()) => Ok(AccessStep::Run(sql)),
-        Err(error) if is_refusal(&error) => Ok(AccessStep::Refused(format!(
-            "the login {login} lacks {right} on the database {database}, and the migration may not \
-             grant it. As the database's owner {owner}, run: {grant}"
-        ))),
-        Err(error) => Err(error.into()),
-    }
+    Ok(Some(facts).filter(|facts| !facts.get::<_, bool>("has_right")))
+}
+
+fn grant(facts: &Row) -> String {
+    let [right, login, database]: [&str; 3] =
+        ["right", "login", "database"].map(|it| facts.get(it));
+    format!("GRANT {right} ON DATABASE {database} TO {login}")
+}
+
+pub(super) fn refusal(facts: &Row) -> String {
+    let [right, login, database, owner]: [&str; 4] =
+        ["right", "login", "database", "owner"].map(|it| facts.get(it));
+    format!(
+        "the login {login} lacks {right} on the database {database}, and the migration may not \
+         grant it. As the database's owner {owner}, run: {}",
+        grant(facts)
+    )
 }
 
 /// Without the right to grant, `GRANT` only warns. So it then runs as the database's owner. A master may join the roles that it

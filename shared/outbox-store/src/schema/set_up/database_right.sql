@@ -4,9 +4,11 @@ SELECT has_database_privilege(coalesce(r.rolname, 'public'), d.oid, $1::text) AS
        has_database_privilege(d.oid, $1 || ' WITH GRANT OPTION') AS may_grant,
        pg_has_role(session_user, d.datdba,
                    CASE WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END) AS may_become_owner,
+       $1 AS "right",
        quote_ident(wanted.login) AS login,
        quote_ident(d.datname) AS database,
        d.datdba::regrole::text AS owner,
+       pg_get_userbyid(d.datdba)::text AS owner_name,
        quote_ident(session_user) AS session_login,
        quote_ident(current_user) AS session_role
 FROM (SELECT coalesce($2::text, current_user) AS login) AS wanted
