@@ -1,4 +1,4 @@
-//! What can go wrong in the database, by what a caller does about it.
+//! The store's errors, divided by what a caller does about them.
 
 use std::time::Duration;
 
@@ -13,29 +13,32 @@ const UNCHECKED_SOURCE: &str = "OB011";
 /// An error of the store.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// No connection could be had: the server is down, refuses us, or has no slot left. Nothing was done.
+    /// Could not get a connection: the server is down, refuses the login, or has no free slot.
+    /// Nothing was done.
     #[error("no connection to the database: {source}")]
     Connection {
-        /// What the pool met; it carries no password.
+        /// The pool's error. It contains no password.
         source: deadpool_postgres::PoolError,
     },
-    /// The server answered with an error, or the connection was lost. What a lost connection had asked for may
-    /// have been done.
+    /// The server returned an error, or the connection was lost. After a lost connection, the
+    /// statement may have succeeded.
     #[error("{}", refusal(.0).map_or_else(|| format!("database error{}", describe(.0)), str::to_owned))]
     Database(#[from] tokio_postgres::Error),
-    /// No answer in time; the connection is given up. What was asked for may have been done.
+    /// The server did not answer in time, and the connection is closed. The statement may have
+    /// succeeded.
     #[error("the database did not answer within {:.1} s", .0.as_secs_f64())]
     Timeout(Duration),
-    /// The time that the caller gave was up before the next batch. Nothing of that was done.
+    /// The caller's deadline passed before the next batch, so that batch was not started.
     #[error("deadline reached before the next batch")]
     OutOfTime,
-    /// The database is a replica, or set to take no writes. Nothing was done.
+    /// The database is a replica, or is set to read-only. Nothing was done.
     #[error(
         "the database is read-only; point OUTBOX_DATABASE_URL at the primary, or turn off \
          default_transaction_read_only"
     )]
     ReadOnly,
-    /// The database's outbox is of another version than this program. Run `outbox migrate`, or the right program.
+    /// The outbox's version doesn't fit this program. Run `outbox migrate`, or use the right
+    /// program.
     #[error(
         "the outbox in schema {schema:?} has version {found}, but this program needs version \
          {needed}: {advice}"
@@ -43,7 +46,7 @@ pub enum Error {
     SchemaVersion {
         /// The schema's name.
         schema: String,
-        /// The version there.
+        /// The version in the database.
         found: i32,
         /// The version that this program knows.
         needed: i32,
@@ -73,7 +76,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// A short code of low cardinality: the SQLSTATE, or a word of ours.
+    /// A short code of low cardinality: the SQLSTATE, or one of our own.
     pub fn code(&self) -> &str {
         match self {
             Self::Connection { source } => match source {
@@ -92,7 +95,8 @@ impl Error {
         }
     }
 
-    /// Whether the same call may succeed a moment later: lost connection, fail-over, deadlock, no slot left.
+    /// Whether the same call may succeed a moment later, as after a lost connection, a failover, a
+    /// deadlock or a lack of free slots.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Connection { .. } | Self::Timeout(_) => true,
@@ -120,13 +124,13 @@ impl Error {
         })
     }
 
-    /// Whether somebody else held a lock for too long.
+    /// Whether another transaction held a lock for too long.
     pub fn is_lock_timeout(&self) -> bool {
         matches!(self, Self::Database(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE))
     }
 
-    /// Whether nothing can be written where this error came from: no server was reached, it takes no writes, or it has not
-    /// the outbox that this program knows.
+    /// Whether further writes would fail too: the server is unreachable or read-only, or it lacks
+    /// the outbox that this program expects.
     pub fn leaves_nothing_to_write_to(&self) -> bool {
         self.is_read_only()
             || self.is_misplaced()
@@ -147,7 +151,7 @@ impl Error {
         self.code() == "OB003"
     }
 
-    /// Whether the role that signed in lacks a right for it.
+    /// Whether the login lacks a right that the statement needs.
     pub fn is_forbidden(&self) -> bool {
         let error = match self {
             Self::Database(error) => Some(error),
@@ -172,12 +176,12 @@ impl Error {
             .contains(&self.code())
     }
 
-    /// Whether the server gave the statement up, because it took too long.
+    /// Whether the server cancelled the statement, usually because it took too long.
     pub fn is_cancelled(&self) -> bool {
         matches!(self, Self::Database(error) if error.code() == Some(&SqlState::QUERY_CANCELED))
     }
 
-    /// Whether the server has become a replica, or is set to take no writes.
+    /// Whether the server has become a replica, or is set to read-only.
     #[doc(hidden)]
     pub fn is_read_only(&self) -> bool {
         matches!(self, Self::Database(error) if error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION))
@@ -202,8 +206,8 @@ fn refusal(error: &tokio_postgres::Error) -> Option<&str> {
     [WRONG_SOURCE, UNCHECKED_SOURCE].contains(&error.code().code()).then(|| error.message())
 }
 
-/// Fail-over leaves connections to a server that has become read-only (25006); shutdowns say so (class 57P).
-/// `transaction_timeout` ends the session too (25P04).
+/// Whether the connection is useless after this error. A failover leaves connections to a read-only
+/// server (25006). A shutdown (class 57P) and `transaction_timeout` (25P04) end the session.
 fn leads_nowhere(state: &SqlState) -> bool {
     *state == SqlState::READ_ONLY_SQL_TRANSACTION
         || state.code() == "25P04"
@@ -228,7 +232,7 @@ fn step(error: &refinery::Error) -> String {
     }
 }
 
-/// What the server said of a failed migration; refinery names the migration only.
+/// The server's message for a failed migration. Refinery's own names only the migration.
 fn cause(error: &refinery::Error) -> String {
     let said = driver_error(error).map(describe);
     said.map(|said| format!(":{}", said.trim_start_matches(':'))).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Whose outbox this is, and where its data went.
+//! Which source this outbox belongs to, and which places in S3 hold its data.
 //!
 //! ```text
 //! sighting.rs   what an outbox says about itself

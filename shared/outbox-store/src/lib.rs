@@ -10,8 +10,8 @@
 //! | `identity` | Everybody: the check of the version and the source, and the places in S3 |
 //! | `schema` | Installing, upgrading and repairing the schema |
 //!
-//! An application needs [`enqueue`] (and a consumer [`receive`]); a relay needs [`Store`]. All time is the
-//! database's: nothing here reads a clock to compare it with a row.
+//! An application needs [`enqueue`], a consumer [`receive`], and a relay [`Store`]. Times in rows
+//! are only ever compared with the database's clock.
 //!
 //! ```no_run
 //! # async fn place_order(client: &mut tokio_postgres::Client) -> Result<(), outbox_store::Error> {

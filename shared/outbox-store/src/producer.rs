@@ -1,4 +1,4 @@
-//! Enqueue and receive: the two calls of an application, each in a transaction of the application's own.
+//! Enqueue and receive, which an application calls inside its own transaction.
 
 use std::fmt::Debug;
 use std::sync::LazyLock;
@@ -15,26 +15,28 @@ use crate::schema::name::Schema;
 
 static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::default()));
 
-/// Enqueues a message in the caller's transaction and returns its id. For a schema of another name than `outbox`
-/// there is [`Producer`].
+/// Enqueues a message in the caller's transaction and returns its id. If the schema isn't named
+/// `outbox`, use [`Producer`].
 ///
-/// With a message id that was enqueued to this destination before, it inserts nothing and returns that row's id; the
-/// server warns if the type differs. Without one, each call makes a message.
+/// If this destination already has the message id, it inserts nothing and returns that row's id.
+/// The server warns if the type differs. Without a message id, each call creates a message.
 ///
 /// # Errors
-/// [`Error::Database`]; the transaction is aborted, as after any failed statement. With the code 22023 the message could
-/// never be sent: the text names the argument, what is allowed and an example.
+/// [`Error::Database`], which aborts the transaction. The code 22023 means that the message could
+/// never be sent. Its text names the argument, the allowed values and an example.
 ///
 /// # Cancellation
-/// A dropped future leaves the row inserted or not: roll the transaction back.
+/// If the future is dropped, the row may have been inserted. Roll the transaction back.
 pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Result<i64, Error> {
     DEFAULT.enqueue(client, message).await
 }
 
-/// Takes a message into a consumer's inbox, in the transaction of its effect: true the first time, false for a copy.
-/// For a schema of another name than `outbox` there is [`Producer`].
+/// Records a message in a consumer's inbox. Call it in the transaction that handles the message.
+/// Returns true the first time, and false for a duplicate. If the schema isn't named `outbox`, use
+/// [`Producer`].
 ///
-/// A concurrent call for the same message waits for the first one's end, and is true if that rolled back.
+/// A concurrent call for the same message waits for the first transaction, and returns true if that
+/// rolls back.
 ///
 /// # Errors
 /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
@@ -96,8 +98,8 @@ impl Producer {
         Ok(sql::enqueue(client, &self.enqueue, message, headers).await?)
     }
 
-    /// The ids of those messages that are in the outbox already, so that enqueueing them inserts nothing. What somebody else
-    /// enqueues at the same time may be missing.
+    /// The ids of the messages that are already in the outbox, so that enqueueing them inserts
+    /// nothing. It may miss those that another transaction is enqueueing.
     ///
     /// # Errors
     /// [`Error::Database`]; the transaction is aborted, as after any failed statement.

@@ -1,4 +1,4 @@
-//! Items of earlier releases that our programs no longer use. They only stay for other programs.
+//! Released items that our programs no longer use. They stay for users' programs.
 
 pub(crate) mod local_breaker;
 mod operations;

@@ -15,9 +15,9 @@ use crate::schema::name::Schema;
 
 /// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
 ///
-/// Every method takes a connection from the pool and gives it back; none holds a transaction when it returns. A
-/// dropped future leaves the statement to the server, which may still carry it out: a claim is then a lease that
-/// runs out, a mark has been made or not.
+/// Every method borrows a connection from the pool, and leaves no transaction open. If a future is
+/// dropped, the server may still run its statement. A claim's lease then runs out, and a mark may
+/// or may not be written.
 #[derive(Clone)]
 pub struct Store {
     pub(crate) pool: Pool,
@@ -45,7 +45,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// A store on that pool; nothing is connected yet.
+    /// A store on that pool. It doesn't connect yet.
     pub fn new(pool: Pool, schema: Schema) -> Self {
         Self {
             pool,
@@ -106,11 +106,11 @@ impl Store {
         self.is_woken.load(std::sync::atomic::Ordering::Relaxed)
     }
 
-    /// Checks that the database takes writes, before something is begun that consists of them.
+    /// Checks that the database accepts writes. Call it before work that must write.
     ///
     /// # Errors
-    /// [`Error::ReadOnly`] if it does not. Idle connections are given up then: after a fail-over they lead to the old server,
-    /// and a new one may lead to the right one.
+    /// [`Error::ReadOnly`] if it doesn't. The idle connections are then closed: after a failover
+    /// they lead to the old server, and a new connection may reach the new one.
     pub async fn check_takes_writes(&self) -> Result<(), Error> {
         let rows = self.query(include_str!("takes_writes.sql"), &[]).await?;
         if rows[0].get("takes_writes") {

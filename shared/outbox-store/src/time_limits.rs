@@ -1,21 +1,22 @@
-//! How long something may take that goes on batch after batch, such as a purge or a redrive.
+//! Time limits for work in batches, such as a purge or a redrive.
 
 use std::time::{Duration, Instant};
 
 use crate::error::Error;
 
-/// Until when batches are begun, and when all must have ended; without limits, until nothing is left.
+/// When the last batch may start, and when all work must end. Without limits, the work runs until
+/// nothing is left.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TimeLimits {
-    /// No batch is begun after this moment, though the first always is.
+    /// No batch starts after this moment, except the first.
     pub start_until: Option<Instant>,
-    /// What is under way at this moment is given up.
+    /// Work that is still running at this moment is abandoned.
     pub end_by: Option<Instant>,
 }
 
 impl TimeLimits {
-    /// For a function with that deadline: no batch is begun within the margin before it, and the last quarter of the
-    /// margin is for the answer.
+    /// The limits for a function with that deadline. No batch starts within the margin, and the
+    /// margin's last quarter is reserved for the reply.
     pub fn before(deadline: Instant, margin: Duration) -> Self {
         let before = |margin| Some(deadline.checked_sub(margin).unwrap_or(deadline));
         Self { start_until: before(margin), end_by: before(margin / 4) }
@@ -26,21 +27,21 @@ impl TimeLimits {
         self.start_until.is_some_and(|until| Instant::now() >= until)
     }
 
-    /// Whether something that takes so long, and is begun now, would be given up.
+    /// Whether work that starts now and takes this long would be abandoned.
     pub fn is_too_short_for(self, time: Duration) -> bool {
         self.time_left() <= time
     }
 
-    /// The time until all must have ended.
+    /// The time until all work must end.
     pub fn time_left(self) -> Duration {
         let left = |end: Instant| end.saturating_duration_since(Instant::now());
         self.end_by.map_or(Duration::MAX, left)
     }
 
-    /// Gives a statement up when the time ends; what it was to do may have been done.
+    /// Abandons a statement when the time runs out. The statement may still have succeeded.
     ///
     /// # Errors
-    /// [`Error::Timeout`] then, and else the statement's own.
+    /// [`Error::Timeout`] if the time runs out, or the statement's own error.
     pub async fn in_time<T>(
         self,
         statement: impl Future<Output = Result<T, Error>>,

@@ -24,7 +24,7 @@ impl Store {
     /// Like [`Store::check_version`], for work that is possible at any version, such as a pause during an upgrade.
     ///
     /// # Errors
-    /// As that, but never [`Error::SchemaVersion`].
+    /// The same as that method's, except [`Error::SchemaVersion`].
     #[doc(hidden)]
     pub async fn check_source(&self) -> Result<(), Error> {
         match self.check_version().await {

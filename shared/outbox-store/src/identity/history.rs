@@ -1,4 +1,4 @@
-//! The names, ids and places that an outbox has had, and what each change makes of them.
+//! The names, ids and places that an outbox has had, and how each change affects them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,8 @@ use crate::store::Store;
 
 const PAGE_ENTRIES: i64 = 50;
 
-/// Most rows read for a page. An operation writes a row for each destination and each 5,000 messages.
+/// The most rows to read for a page. An operation writes a row for each destination and each 5,000
+/// messages.
 const PAGE_ROWS: i64 = 10_000;
 
 /// One operation in the audit, described by its newest row.

@@ -1,8 +1,9 @@
-//! Bench: a schema of its own, with the real migrations, in which the real statements are timed; for operators.
+//! The scratch schema in which `outbox bench` times the real statements.
 //!
-//! It is made, filled, emptied and dropped here, on one connection, and used through a [`Store`](crate::Store) as any
-//! outbox is. Its name is made here and nowhere else, so that nothing here can drop or empty another schema. A lock of the
-//! session tells a bench at work from what is left over of one that was killed.
+//! One connection creates, fills, empties and drops it. The timed work goes through a
+//! [`Store`](crate::Store), as for any outbox. Only this module chooses the schema's name, so it
+//! can't drop or empty another schema. A session lock distinguishes a running bench's schema from
+//! one that a killed bench left behind.
 
 use std::ops::RangeInclusive;
 
@@ -14,14 +15,16 @@ use crate::error::Error;
 use crate::schema::migrate::migrate;
 use crate::schema::name::Schema;
 
-/// Upper half of the key of the lock, ours alone; the lower one is the schema's oid.
+/// The upper half of the advisory lock's key. The lower half is the schema's oid.
 const LOCK: i64 = 0x006f_7862;
 
-/// The session waits for no lock for ever, and ends no idle connection: it has nothing to do while a round is on.
+/// Limits the waits for locks and statements. The idle timeout is off, because this connection has
+/// nothing to do during a round.
 const SESSION: &str =
     "SET lock_timeout = '10s'; SET statement_timeout = '2min'; SET idle_session_timeout = 0";
 
-/// The schema of a bench, and the connection that keeps it. It is there from [`Bench::create`] to [`Bench::remove`].
+/// A bench's schema, and the connection that holds its lock. The schema exists from
+/// [`Bench::create`] until [`Bench::remove`].
 pub struct Bench {
     client: Client,
     schema: Schema,
@@ -30,26 +33,26 @@ pub struct Bench {
     written: String,
 }
 
-/// What a bench depends on.
+/// The facts about the server and the login that affect a bench.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BenchServer {
-    /// The server's version, as it says it.
+    /// The version that the server reports.
     pub version: String,
-    /// Its setting of that name, in this session.
+    /// The setting's value in this session.
     pub synchronous_commit: String,
-    /// Its setting of that name.
+    /// The setting's value.
     pub fsync: String,
-    /// Its setting of that name.
+    /// The setting's value.
     pub full_page_writes: String,
-    /// Whether the server takes writes: a replica, or one set read-only, does not.
+    /// False on a replica or a read-only server.
     pub takes_writes: bool,
-    /// Whether the login may make a schema.
+    /// Whether the login may create a schema.
     pub may_create: bool,
-    /// The statement that lets it.
+    /// The statement that grants that right.
     pub grant_create: String,
-    /// Roles of an outbox that the cluster lacks.
+    /// The outbox's roles that the cluster lacks.
     pub missing_roles: Vec<String>,
-    /// Whether the login may make them.
+    /// Whether the login may create them.
     pub may_create_roles: bool,
 }
 
@@ -58,13 +61,13 @@ pub struct BenchServer {
 pub struct LeftOver {
     /// Its name.
     pub name: String,
-    /// What it takes on disk.
+    /// Its size on disk.
     pub bytes: u64,
     /// The statement that drops it.
     pub drop_statement: String,
 }
 
-/// How much the whole server has written, since it was made.
+/// How much the whole server has written since it was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     /// Bytes of WAL.
@@ -74,7 +77,8 @@ pub struct Written {
 }
 
 impl Bench {
-    /// A bench on that connection, which must lead to the server itself: its lock is the session's. Nothing is made yet.
+    /// Prepares a bench, but creates nothing yet. The connection must be direct, because the bench
+    /// holds a session lock.
     ///
     /// # Errors
     /// [`Error::Database`].
@@ -89,7 +93,7 @@ impl Bench {
         Ok(Self { client, schema, fill, round_trip, written })
     }
 
-    /// Its schema: for a [`Store`](crate::Store) of its own.
+    /// The schema, for opening a [`Store`](crate::Store) on it.
     pub fn schema(&self) -> &Schema {
         &self.schema
     }
@@ -99,7 +103,7 @@ impl Bench {
         format!("DROP SCHEMA {} CASCADE", self.schema.name())
     }
 
-    /// Looks at the server and the login.
+    /// Reads the server's settings and the login's rights.
     ///
     /// # Errors
     /// [`Error::Database`].
@@ -119,7 +123,7 @@ impl Bench {
         })
     }
 
-    /// What killed benches have left behind in this database, whoever made it.
+    /// Lists the schemas that killed benches have left in this database, whoever owns them.
     ///
     /// # Errors
     /// [`Error::Database`].
@@ -134,12 +138,13 @@ impl Bench {
         Ok(left_over.collect())
     }
 
-    /// Makes the schema, with the migrations.
+    /// Creates the schema and installs the outbox in it.
     ///
     /// # Errors
-    /// [`Error`]; what was made by then is there until [`Bench::remove`].
+    /// After an error, the schema may exist. Call [`Bench::remove`].
     pub async fn create(&mut self) -> Result<(), Error> {
-        // Nobody sees the schema before its lock is held, and takes it for left over.
+        // Take the lock in the same transaction, so that no other bench mistakes the schema for a
+        // leftover.
         let sql = self.schema.statement(include_str!("bench/bench_hold.sql"));
         let transaction = self.client.transaction().await?;
         transaction.batch_execute(&format!("CREATE SCHEMA {}", self.schema.quoted())).await?;
@@ -150,11 +155,11 @@ impl Bench {
         Ok(())
     }
 
-    /// Inserts the messages with these numbers for the destination `bench`, spread over so many message groups; with 0
-    /// they have none. Each has this payload, but for its number at the beginning.
+    /// Inserts messages with these numbers for the destination `bench`, spread over `n_groups`
+    /// groups, or without groups if that is 0. Each has this payload, with its number at the start.
     ///
     /// # Errors
-    /// [`Error::Database`]; then none of them is there.
+    /// After an error, none of them is inserted.
     pub async fn fill(
         &self,
         numbers: RangeInclusive<i64>,
@@ -171,7 +176,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Throws all messages away.
+    /// Deletes all messages.
     ///
     /// # Errors
     /// [`Error::Database`].
@@ -180,7 +185,7 @@ impl Bench {
         Ok(self.client.batch_execute(&truncate).await?)
     }
 
-    /// Goes to the server and back, once.
+    /// Makes one round trip to the server.
     ///
     /// # Errors
     /// [`Error::Database`].
@@ -189,7 +194,8 @@ impl Bench {
         Ok(())
     }
 
-    /// How much the server has written so far; `None` where it does not tell, as some managed ones.
+    /// How much the server has written so far. Returns `None` if it refuses the query, as some
+    /// managed servers do.
     ///
     /// # Errors
     /// [`Error::Database`], if the connection is lost.
@@ -204,7 +210,7 @@ impl Bench {
         }
     }
 
-    /// Goes on with another connection, after this one was lost.
+    /// Continues on a new connection, after the old one was lost.
     ///
     /// # Errors
     /// [`Error::Database`].
@@ -214,10 +220,10 @@ impl Bench {
         Ok(())
     }
 
-    /// Drops the schema with all there is in it; one that is not there is none to drop.
+    /// Drops the schema and everything in it, if it exists.
     ///
     /// # Errors
-    /// [`Error::Database`]; then it is still there.
+    /// After an error, the schema still exists.
     pub async fn remove(&self) -> Result<(), Error> {
         let drop = format!("DROP SCHEMA IF EXISTS {} CASCADE", self.schema.quoted());
         Ok(self.client.batch_execute(&drop).await?)

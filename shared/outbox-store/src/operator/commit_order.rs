@@ -14,7 +14,7 @@ impl Store {
     /// Turns commit order on or off for the transactions that begin from now on. Returns false if it was so already.
     ///
     /// # Errors
-    /// See [`Error`]. After [`Error::Timeout`] or a lost connection, the change may have been made.
+    /// After [`Error::Timeout`] or a lost connection, the change may have been made.
     #[doc(hidden)]
     pub async fn set_commit_order(
         &self,

@@ -131,7 +131,8 @@ impl Store {
         Ok(rows.collect())
     }
 
-    /// The next batch that an earlier erasure of this group or correlation id emptied: its audit row, and its message ids with their ids.
+    /// The next batch that an earlier erasure of this group or correlation id emptied. Returns its
+    /// audit row's id, and each message's message id and row id.
     pub async fn erased_earlier(
         &self,
         sought: Sought<'_>,
@@ -149,7 +150,8 @@ impl Store {
         Ok(rows.first().map(|row| (row.get("audit_id"), messages)))
     }
 
-    /// The message ids that these messages had before a redrive gave them new ones, each with the message's id.
+    /// The message ids that these messages had before a redrive gave them new ones, each with its
+    /// row id.
     pub async fn former_ids(&self, ids: &[i64]) -> Result<Vec<(Uuid, i64)>, Error> {
         let params = [(&ids as _, Type::INT8_ARRAY)];
         let [rows] = self.guarded([(include_str!("erase/former_ids.sql"), &params)]).await?;

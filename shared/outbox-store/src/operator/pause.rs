@@ -1,5 +1,5 @@
-//! Pause and resume: the kill switch of one destination, or of all, which takes effect at the next claim; and resume of a
-//! message group that a dead message holds, which goes on without that message. Each because a person says so.
+//! Pauses and resumes one destination or all of them, from the next claim on. Also resumes a group
+//! that a dead message holds.
 
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
@@ -12,23 +12,26 @@ use crate::store::Store;
 pub const ALL_DESTINATIONS: &str = "*";
 
 impl Store {
-    /// Leaves a destination out of all claims from now on; producers go on writing, and what is claimed already is sent.
-    /// `false` if it was paused before, which keeps its first reason.
+    /// Leaves a destination out of all further claims. Producers can still enqueue, and messages
+    /// that are already claimed are sent. Returns `false` if it was already paused, and keeps the
+    /// first reason.
     ///
     /// # Errors
-    /// See [`Error`]; nothing is paused, but after [`Error::Timeout`] or a lost connection it may be.
+    /// After [`Error::Timeout`] or a lost connection, it may be paused. After any other error, it
+    /// isn't.
     pub async fn pause(&self, destination: &str, actor: &str, reason: &str) -> Result<bool, Error> {
         let params = texts([&destination, &actor, &reason]);
         let [rows] = self.guarded([(include_str!("pause.sql"), &params)]).await?;
         Ok(has_changed(&rows))
     }
 
-    /// Lets claims take it again: ends its pause, and closes its circuit breaker if that is open. `false` if it was neither
-    /// paused nor left out by its breaker. The pause of [`ALL_DESTINATIONS`] and those of single destinations are kept
-    /// apart: resuming one leaves the other.
+    /// Ends a destination's pause and closes its circuit breaker. Returns `false` if it had neither
+    /// a pause nor an open breaker. The pause of [`ALL_DESTINATIONS`] is separate from those of
+    /// single destinations, so ending one leaves the other.
     ///
     /// # Errors
-    /// See [`Error`]; nothing is resumed, but after [`Error::Timeout`] or a lost connection it may be.
+    /// After [`Error::Timeout`] or a lost connection, it may be resumed. After any other error, it
+    /// isn't.
     pub async fn resume(
         &self,
         destination: &str,
@@ -40,11 +43,13 @@ impl Store {
         Ok(has_changed(&rows))
     }
 
-    /// Lets a group go on that dead messages hold (`on_dead: hold`). They stay dead, and can be redriven or discarded later.
-    /// `false` if nothing held it. Its next message to die holds it again.
+    /// Resumes a group that dead messages hold (`on_dead: hold`). They stay dead, and can be
+    /// redriven or discarded later. Returns `false` if nothing held it. The next message that dies
+    /// holds it again.
     ///
     /// # Errors
-    /// See [`Error`]; the group is held as before, but after [`Error::Timeout`] or a lost connection it may not be.
+    /// After [`Error::Timeout`] or a lost connection, it may be resumed. After any other error, it
+    /// is still held.
     pub async fn resume_group(
         &self,
         destination: &str,

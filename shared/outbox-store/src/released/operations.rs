@@ -9,26 +9,29 @@ use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
 impl Store {
-    /// Makes dead messages pending again, with their attempts started anew. Identity, payload and group stay, so a consumer
-    /// that has taken a copy before discards this one; but see [`Redrive::new_dedup_id`].
+    /// Makes dead messages pending again, and resets their attempts. They keep their message id,
+    /// payload and group, so a consumer that already has a copy drops this one. To avoid that, see
+    /// [`Redrive::new_dedup_id`].
     ///
-    /// A message that held its group is the group's head again. One whose group went on without it goes out after those
-    /// that are dispatched by now; those of its group that are not wait for it, also for its time at a rate.
-    /// A FIFO target discards a copy of its own accord within five minutes of the first.
+    /// A message that held its group becomes the group's first again. If the group went on without
+    /// it, it arrives after the messages that were sent meanwhile. The group's unsent messages wait
+    /// for it, even if a rate delays it. A FIFO target drops a duplicate within five minutes of the
+    /// first copy.
     ///
-    /// Messages that somebody redrives or discards at the same time are each taken by one of them.
+    /// If two operations select the same message at once, only one of them gets it.
     ///
     /// # Errors
-    /// [`Interrupted`]: messages redriven by then stay so, with their rows in `outbox.audit`. The same redrive goes on with
-    /// the rest, though its rate starts anew.
+    /// [`Interrupted`]. The finished batches stay redriven, and have their rows in `outbox.audit`.
+    /// Repeat the redrive for the rest. Its rate then starts again.
     ///
     /// # Cancellation
-    /// A dropped future leaves the batch in hand redriven or not, and the rest dead.
+    /// If the future is dropped, the current batch may or may not be redriven. The rest stays dead.
     pub async fn redrive(&self, redrive: &Redrive) -> Result<Done, Interrupted> {
         self.redrive_within(redrive, TimeLimits::default()).await
     }
 
-    /// The same within a time: no batch is begun too late, and one that is under way at the end is given up.
+    /// The same with time limits. It starts no batch too late, and abandons one that is still
+    /// running at the end.
     ///
     /// # Errors
     /// As [`Store::redrive`], and with [`Error::OutOfTime`] or [`Error::Timeout`] if the time did not suffice.
@@ -43,9 +46,10 @@ impl Store {
         Ok(self.redrive_with(redrive, &Reach::default(), limits).await?.done)
     }
 
-    /// The same to another destination, and for pending messages too. A message stays as it is if one with its message id was
-    /// enqueued there before. Pending messages keep their times, whatever the rate, and the order of their group: one stays
-    /// behind an earlier one that stays.
+    /// The same, but it can also select pending messages, and move messages to another destination.
+    /// A message is not moved if that destination already has its message id. Pending messages keep
+    /// their times, whatever the rate. They also keep their group's order: if one is not moved,
+    /// neither are those behind it.
     ///
     /// # Errors
     /// As [`Store::redrive_within`].
@@ -79,22 +83,23 @@ impl Store {
         self.run_redrive(redrive, reach, limits, Some(progress)).await
     }
 
-    /// Deletes messages for good; nothing but their message ids is kept, in `outbox.audit`. A group that one of them
-    /// held goes on.
+    /// Deletes messages for good. Only their message ids are kept, in `outbox.audit`. A group that
+    /// one of them held resumes.
     ///
-    /// Messages that somebody redrives or discards at the same time are each taken by one of them.
+    /// If two operations select the same message at once, only one of them gets it.
     ///
     /// # Errors
-    /// [`Interrupted`]: messages discarded by then are gone, with their rows in `outbox.audit`. The same discard goes on with
-    /// the rest.
+    /// [`Interrupted`]. The finished batches stay deleted, and have their rows in `outbox.audit`.
+    /// Repeat the discard for the rest.
     ///
     /// # Cancellation
-    /// A dropped future leaves the batch in hand discarded or not, and the rest dead.
+    /// If the future is dropped, the current batch may or may not be deleted. The rest stays dead.
     pub async fn discard(&self, discard: &Discard) -> Result<Done, Interrupted> {
         self.discard_within(discard, TimeLimits::default()).await
     }
 
-    /// The same within a time: no batch is begun too late, and one that is under way at the end is given up.
+    /// The same with time limits. It starts no batch too late, and abandons one that is still
+    /// running at the end.
     ///
     /// # Errors
     /// As [`Store::discard`], and with [`Error::OutOfTime`] or [`Error::Timeout`] if the time did not suffice.

@@ -87,7 +87,7 @@ struct Object {
     right_owner: Option<String>,
 }
 
-/// How an object that exists is out of order.
+/// Why an existing object doesn't work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum State {

@@ -24,7 +24,8 @@ pub(crate) async fn version(client: &Client, schema: &Schema) -> Result<i32, Err
 /// Whether the outbox was renamed or copied, so that its functions name another schema.
 ///
 /// # Errors
-/// Also if it was, but has a later version. This program must not put its own functions there.
+/// It also fails if a renamed or copied outbox has a later version, because this program must not
+/// install its older functions there.
 pub(crate) async fn is_misplaced(client: &Client, schema: &Schema) -> Result<bool, Error> {
     let found = version(client, schema).await?;
     if found < SCHEMA_VERSION {

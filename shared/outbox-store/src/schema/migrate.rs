@@ -37,7 +37,7 @@ const SUBSCRIBER_WAITS: &str = "this database subscribes to the table outbox.pay
 pub struct UpToDate {
     /// Names of the migrations that were applied. A new install counts as all of them.
     pub applied: Vec<String>,
-    /// What the database had lost and has again, and what could not be repaired.
+    /// What was repaired, and what could not be.
     pub repaired: Repairs,
     /// Whether this call completed the upgrade of an existing outbox.
     pub finished: bool,
@@ -45,7 +45,7 @@ pub struct UpToDate {
     pub unfinished: Vec<String>,
 }
 
-/// Applies what is missing and returns the names of the migrations that it applied: [`bring_up_to_date`] in short.
+/// Calls [`bring_up_to_date`], and returns only the names of the applied migrations.
 ///
 /// # Errors
 /// As there.
@@ -57,15 +57,17 @@ pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>
 /// triggers, indexes, owners, roles, rights and sequences. It takes over an outbox that another tool has installed. With nothing
 /// to do, it only reads.
 ///
-/// The client must be connected to the server itself, not through a transaction pooler: an advisory lock of the
-/// session keeps two migrations apart.
+/// The client must be connected directly, not through a transaction pooler, because a session's
+/// advisory lock keeps two migrations apart.
 ///
 /// # Errors
-/// [`Error::Migration`] with the failing migration's name. Those before it stay, and so do payloads that it has moved. If another
-/// transaction keeps the tables locked through ten tries, the cause is `55P03`; repeat the call then.
+/// [`Error::Migration`] names the migration that failed. Earlier migrations stay applied, and moved
+/// payloads stay moved. The cause `55P03` means that another transaction kept the tables locked
+/// through ten tries, so call it again.
 ///
 /// # Cancellation
-/// A dropped future leaves each migration applied or not; close the connection, which frees the lock.
+/// If the future is dropped, each migration is either applied or not. Close the connection to
+/// release the lock.
 pub async fn bring_up_to_date(client: &mut Client, schema: &Schema) -> Result<UpToDate, Error> {
     // A statement that waited for the lock would deadlock with the holder's index build, which waits for all statements.
     let try_lock = "SELECT pg_try_advisory_lock($1)";
@@ -76,7 +78,7 @@ pub async fn bring_up_to_date(client: &mut Client, schema: &Schema) -> Result<Up
     let done = migrate_locked(client, schema).await;
     let reset = client.batch_execute(USUAL_TIME_LIMITS).await;
     let unlocked = client.execute("SELECT pg_advisory_unlock($1)", &[&ADVISORY_LOCK]).await;
-    // A failed migration has more to say than the cleanup that failed after it.
+    // Report the migration's error before any error of the cleanup.
     let done = done?;
     reset?;
     unlocked?;
@@ -133,7 +135,7 @@ async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), toki
     client.batch_execute(&upgrade_sql(schema, number - 1, number)).await
 }
 
-/// The migrations that [`migrate`] would apply; nothing is changed.
+/// The migrations that [`migrate`] would apply. It changes nothing.
 ///
 /// # Errors
 /// See [`Error`].
@@ -144,7 +146,8 @@ pub async fn pending_migrations(
     Ok(pending(version(client, schema).await?).map(|(_, name)| name).collect())
 }
 
-/// What [`bring_up_to_date`] would mend in an outbox without pending migrations; nothing is changed.
+/// What [`bring_up_to_date`] would repair in an outbox without pending migrations. It changes
+/// nothing.
 ///
 /// # Errors
 /// See [`Error`].

@@ -11,7 +11,7 @@ pub const SCHEMA_VERSION: i32 = 21;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schema(pub(crate) outbox_producer::Schema);
 
-/// A name that can't be a schema's.
+/// An invalid name for a schema.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(transparent)]
 pub struct SchemaError(outbox_producer::SchemaError);

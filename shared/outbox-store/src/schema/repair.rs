@@ -1,7 +1,8 @@
-//! Repair: what a database lacks although no migration is missing.
+//! Repairs a database that has all migrations, but still lacks something.
 //!
-//! `pg_dump --no-acl` leaves the rights behind, another cluster has no roles, logical replication copies no sequences, and schema
-//! tools drop triggers. `outbox doctor` finds it, and `outbox migrate` carries the statements out.
+//! `pg_dump --no-acl` omits the rights, another cluster lacks the roles, logical replication copies
+//! no sequences, and schema tools drop triggers. `outbox doctor` finds these gaps, and
+//! `outbox migrate` runs the statements that close them.
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
@@ -19,13 +20,13 @@ use crate::store::Store;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Repair {
-    /// Whose it is: a role, [`EVERYBODY`], or the table whose ids are behind.
+    /// What it concerns: a role, [`EVERYBODY`], or the table whose ids are behind.
     pub of: String,
-    /// The statement that mends it, for the owner of the schema.
+    /// The statement that repairs it, for the schema's owner to run.
     pub statement: String,
 }
 
-/// The role of functions that are open to all and must not be.
+/// The role in a repair that closes a function which is wrongly open to everybody.
 pub const EVERYBODY: &str = "PUBLIC";
 
 /// What a copy of the database lacks.
@@ -44,15 +45,15 @@ pub struct Repairs {
 }
 
 impl Repairs {
-    /// All of them, in the order in which they are carried out.
+    /// All repairs, in the order in which they run.
     pub fn all(&self) -> impl Iterator<Item = &Repair> {
         self.objects.iter().chain(&self.rights).chain(&self.ids)
     }
 }
 
 impl Store {
-    /// Looks for missing rights and for ids that are behind. It takes an outbox of this version; what it costs does not depend
-    /// on the number of messages.
+    /// Finds missing rights, and sequences that are behind. It needs an outbox of this version. Its
+    /// cost doesn't depend on the number of messages.
     ///
     /// # Errors
     /// See [`Error`].
@@ -87,7 +88,7 @@ pub(crate) async fn needed(client: &Client, schema: &Schema) -> Result<Repairs, 
     Ok(repairs)
 }
 
-/// Carries the repairs out, each by itself.
+/// Runs the repairs, each in its own transaction.
 pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
     let mut done = Repairs::default();
     // The install is one statement, so the schema's check passes only once every function is right.
@@ -104,7 +105,7 @@ pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, 
     let Repairs { rights, ids, .. } = rights_and_ids(client, schema).await?;
     for Repair { statement, .. } in rights.iter().chain(&ids) {
         match client.batch_execute(&format!("SET LOCAL lock_timeout = '3s'; {statement}")).await {
-            // Roles belong to the cluster: another outbox of it has just made this one.
+            // Roles belong to the cluster, so another outbox may have just created this one.
             Err(error) if is_there(&error) => {}
             done => done?,
         }
@@ -120,7 +121,7 @@ fn all_functions(schema: &Schema) -> Repair {
     Repair { of: "functions".to_owned(), statement }
 }
 
-/// Returns whether it repaired anything. A repair that the server refuses is left, so that the others are still made.
+/// Returns whether it repaired anything. If the server refuses one repair, the others still run.
 async fn repair_objects(
     client: &Client,
     schema: &Schema,
@@ -154,7 +155,7 @@ async fn run_each(client: &Client, parts: &[String]) -> Result<(), tokio_postgre
     Ok(())
 }
 
-/// None for an outbox of a later version, whose objects this program must not put back to its own.
+/// Finds none in an outbox of a later version, because this program must not downgrade its objects.
 async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>, Error> {
     if version(client, schema).await? != SCHEMA_VERSION {
         return Ok(Vec::new());
@@ -193,8 +194,8 @@ fn is_there(error: &tokio_postgres::Error) -> bool {
     matches!(error.code(), Some(state) if [SqlState::DUPLICATE_OBJECT, SqlState::UNIQUE_VIOLATION].contains(state))
 }
 
-/// A login that may not look at the ids has no business with them; that it lacks the right is found by itself. So is a
-/// missing function or table.
+/// Skips the check of the ids if the login may not read them, or a function or table is missing.
+/// Other checks report those causes.
 fn of_ids(found: Result<Vec<Repair>, Error>) -> Result<Vec<Repair>, Error> {
     match found {
         Err(error) if error.is_forbidden() || error.is_undefined() => Ok(Vec::new()),

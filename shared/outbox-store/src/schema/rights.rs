@@ -1,9 +1,10 @@
 //! Rights: what each role of the outbox may do.
 //!
-//! These tables are the one source: `outbox doctor` and `outbox status` compare the database with them, and `outbox migrate`
-//! gives back what is missing (`repair.rs`). A new table, view or function gets a row here for each role that needs it, without
-//! its arguments: the row covers every overload. `sql/schema/grants.sql` and its migration grant the same, and take
-//! EXECUTE from PUBLIC. Tests compare all three.
+//! `outbox doctor` and `outbox status` compare the database with these tables, and `outbox migrate`
+//! grants what is missing (`repair.rs`). A new table, view or function gets a row here for each
+//! role that needs it. A function's row has no arguments, and covers every overload.
+//! `sql/schema/grants.sql` and its migration grant the same, and revoke EXECUTE from PUBLIC. Tests
+//! compare all three.
 
 use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
@@ -19,9 +20,9 @@ use crate::store::Store;
 pub enum Login {
     /// Claims, publishes and marks.
     Relay,
-    /// Deletes what is dispatched and old.
+    /// Deletes dispatched messages after their retention.
     Purge,
-    /// Answers operators and does what they ask for.
+    /// Runs operators' commands.
     Admin,
     /// Enqueues.
     Producer,
@@ -29,7 +30,7 @@ pub enum Login {
     Consumer,
 }
 
-/// Privilege; table, view or function; columns, the empty text for all.
+/// A privilege, its table, view or function, and its columns. The empty text means all columns.
 pub type Right = (&'static str, &'static str, &'static str);
 
 const USAGE: Right = ("USAGE", "", "");
@@ -94,7 +95,8 @@ const RELAY: &[Right] = &[
     ("EXECUTE", "record_place", ""),
 ];
 
-/// Of the admin's rights those that a purge uses. To lock a row before it is deleted takes UPDATE of any column.
+/// The part of the admin's rights that a purge uses. Locking a row before deleting it needs UPDATE
+/// on some column.
 #[rustfmt::skip]
 const PURGE: &[Right] = &[
     USAGE,
@@ -292,7 +294,7 @@ pub(crate) const GROUPS: [Login; 4] =
     [Login::Relay, Login::Admin, Login::Producer, Login::Consumer];
 
 impl Login {
-    /// What such a login must be allowed.
+    /// The rights that such a login needs.
     pub const fn rights(self) -> &'static [Right] {
         match self {
             Self::Relay => RELAY,
@@ -313,7 +315,7 @@ impl Login {
         }
     }
 
-    /// The word for it.
+    /// Its name in lower case.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Relay => "relay",
@@ -328,7 +330,7 @@ impl Login {
 /// A right that the login lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lacking {
-    /// The right as a GRANT has it before TO: `SELECT ON outbox.message`.
+    /// The right as a GRANT names it: `SELECT ON outbox.message`.
     pub right: String,
     /// Whether the login is a member of the role that should have it.
     pub is_member: bool,
@@ -380,7 +382,8 @@ impl Wanted {
 }
 
 impl Store {
-    /// Looks which of a role's rights the login lacks. It reads catalogs only, and works where there is no outbox too.
+    /// Lists the rights of that role which the login lacks. It reads only catalogs, so it also
+    /// works without an outbox.
     ///
     /// # Errors
     /// See [`Error`].

@@ -10,9 +10,9 @@ use crate::schema::rights::{Login, Right};
 pub enum Role {
     /// Claims, publishes and marks.
     Relay,
-    /// Deletes what is dispatched and old.
+    /// Deletes dispatched messages after their retention.
     Purge,
-    /// Answers operators and does what they ask for.
+    /// Runs operators' commands.
     Admin,
     /// Enqueues.
     Producer,

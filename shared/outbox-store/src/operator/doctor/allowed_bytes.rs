@@ -1,4 +1,4 @@
-//! Allowed bytes: how large a message producers may enqueue; for operators.
+//! How large a message producers may enqueue.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,15 @@ use crate::error::Error;
 use crate::store::Store;
 
 impl Store {
-    /// Most bytes of a message, with all attributes, that `outbox.enqueue` takes for a destination. Only where somebody has
-    /// said it; elsewhere it is 1,048,576.
+    /// The size limit of `outbox.enqueue` for each destination that has its own, in bytes and
+    /// including attributes. All others have 1,048,576.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn allowed_bytes(&self) -> Result<BTreeMap<String, usize>, Error> {
         let rows = self.query(include_str!("allowed_bytes.sql"), &[]).await?;
         let allowed = rows.iter().map(|row| {
-            // The table takes no less than 1,048,576.
+            // The table allows no value below 1,048,576, so it is never negative.
             let max_bytes: i32 = row.get("max_bytes");
             (row.get("name"), max_bytes.unsigned_abs() as usize)
         });

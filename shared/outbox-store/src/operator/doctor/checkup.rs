@@ -1,23 +1,24 @@
-//! Checkup: what can harm an outbox though every statement works; for operators.
+//! Facts about what can harm an outbox even though every statement works.
 
 use tokio_postgres::types::Type;
 
 use crate::error::Error;
 use crate::store::Store;
 
-/// A fact of the database; `checkup.sql` says which there are.
+/// A fact about the database. `checkup.sql` lists the kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fact {
     /// What kind of fact it is: `setting`, `trigger`, `login`.
     pub aspect: String,
-    /// Whose it is: the name of a setting, a trigger, a login.
+    /// The name of the setting, trigger or login.
     pub name: String,
     /// The value.
     pub value: String,
 }
 
 impl Store {
-    /// Looks at settings, users' triggers and rights. It reads catalogs only, and works where there is no outbox too.
+    /// Reads settings, users' triggers and rights. It reads only catalogs, so it also works without
+    /// an outbox.
     ///
     /// # Errors
     /// See [`Error`].

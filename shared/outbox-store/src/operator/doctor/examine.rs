@@ -1,14 +1,14 @@
-//! Examine: what kind of server this is, and what the role that signed in may do there; for operators.
+//! What kind of server this is, and what the login may do there.
 
 use std::time::Duration;
 
 use crate::error::Error;
 use crate::store::Store;
 
-/// What the server and the role are like.
+/// Facts about the server and the login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Examination {
-    /// The server's version, as it says it.
+    /// The version that the server reports.
     pub server_version: String,
     /// The database's encoding; an outbox needs UTF8.
     pub encoding: String,
@@ -16,16 +16,17 @@ pub struct Examination {
     pub database: String,
     /// The role that signed in.
     pub role: String,
-    /// Whether the server takes writes: a replica, or one set read-only, does not.
+    /// False on a replica or a read-only server.
     pub takes_writes: bool,
     /// The server's clock, as the time since 1970.
     pub clock: Duration,
-    /// Which of the outbox's three roles it is a member of; a superuser of all.
+    /// The outbox's roles that the login is a member of. A superuser is a member of all.
     pub member_of: Vec<String>,
 }
 
 impl Store {
-    /// Looks at the server and the role. It reads catalogs only, and works where there is no outbox too.
+    /// Reads facts about the server and the login. It reads only catalogs, so it also works without
+    /// an outbox.
     ///
     /// # Errors
     /// See [`Error`].

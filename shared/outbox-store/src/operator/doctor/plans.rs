@@ -1,4 +1,4 @@
-//! Plans: whether the statements of every run find the indexes that are there for them; for operators.
+//! Checks that the frequent statements use their indexes.
 
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
@@ -9,24 +9,25 @@ use crate::error::Error;
 use crate::schema::role::Role;
 use crate::store::Store;
 
-/// How the server would carry a statement out.
+/// How the server would run a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The statement's name.
     pub statement: &'static str,
-    /// Those of its indexes that the plan leaves out.
+    /// The indexes that it needs, but the plan doesn't use.
     pub unused_indexes: Vec<&'static str>,
 }
 
-/// Of the indexes that the files of the statements name, those without which a statement reads the table or all history.
+/// The indexes that each statement needs. Without one, it reads the whole table or all sent
+/// messages.
 const CLAIM: &[&str] = &["message_fresh_idx", "message_scheduled_idx"];
 const CLAIM_GROUPS: &[&str] = &["message_group_idx"];
 const BACKLOG: &[&str] = &["message_fresh_idx", "message_dead_idx"];
 const PURGE: &[&str] = &["message_pkey"];
 
 impl Store {
-    /// Has the server explain the statements of that role, and carries none of them out. Planned as they are in a run:
-    /// without walks over the table where there is another way.
+    /// Runs `EXPLAIN` on that role's statements, without executing them. The planner has the
+    /// settings of a real run, so it avoids table scans where it can.
     ///
     /// # Errors
     /// See [`Error`].

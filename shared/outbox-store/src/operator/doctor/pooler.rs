@@ -1,4 +1,4 @@
-//! Pooler: whether something between hands the server's connections out from transaction to transaction; for operators.
+//! Detects a transaction pooler, which may give each transaction another server connection.
 
 use std::time::Duration;
 
@@ -7,15 +7,16 @@ use deadpool_postgres::{ClientWrapper, Object};
 use crate::error::Error;
 use crate::store::Store;
 
-/// How long a transaction may wait for another one to end. A server lets it begin at once.
+/// How long to wait for a second transaction to begin. Without a pooler, it begins at once.
 const BEGINS_WITHIN: Duration = Duration::from_secs(2);
 
 impl Store {
-    /// Tells whether transactions of one connection are served by different processes of the server, which a transaction
-    /// pooler does. A few empty transactions on two connections, which are closed then; nothing is read or written.
+    /// Returns whether a transaction pooler serves the connections. It runs a few empty
+    /// transactions on two connections, compares their server processes, and closes both.
     ///
-    /// Poolers hand out the connection that was given back last, or first. So two transactions end in either order, and
-    /// the one whose turn it is gets the other's. With one connection of the server for all, the second can't begin.
+    /// A pooler hands out either its most or its least recently used server connection. So the two
+    /// transactions end in both orders, and in one of them the clients swap processes. If the
+    /// pooler has only one server connection, the second transaction can't begin.
     ///
     /// # Errors
     /// See [`Error`].
@@ -42,7 +43,7 @@ impl Store {
         Ok(false)
     }
 
-    /// A connection that does not go back: it may be left in the middle of a transaction.
+    /// Takes a connection out of the pool for good, because it may be left inside a transaction.
     async fn take(&self) -> Result<ClientWrapper, Error> {
         let object = self.pool.get().await.map_err(|source| Error::Connection { source })?;
         Ok(Object::take(object))

@@ -23,7 +23,7 @@ use crate::operator::messages::dead::{Deaths, Selection, SortKey};
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
-/// Most messages of one transaction: 0.2 s of work for the server.
+/// The most messages in one transaction, which is about 0.2 s of work for the server.
 const BATCH_SIZE: usize = 5_000;
 
 /// Pending messages to find at once. Each search reads all scheduled and retrying messages without a group, so it takes many.
@@ -48,7 +48,7 @@ pub struct Reach {
 /// What an operation did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Done {
-    /// Which it was: `outbox.audit` has it in the `selection` of each row.
+    /// The operation's id. Each of its rows in `outbox.audit` has it in `selection`.
     pub operation: Uuid,
     /// Messages that it changed.
     pub n_messages: u64,
@@ -57,11 +57,12 @@ pub struct Done {
     pub n_skipped: Option<u64>,
 }
 
-/// An operation that failed before its end, or ran out of time. What it had done by then stays done, and is in the audit.
+/// An operation that failed or ran out of time. Its finished batches stay committed, and are in the
+/// audit.
 #[derive(Debug, ThisError)]
 #[error("{source}")]
 pub struct Interrupted {
-    /// Which it was.
+    /// The operation's id.
     pub operation: Uuid,
     /// Messages that it had changed before the failed batch.
     pub n_messages: u64,
@@ -136,7 +137,7 @@ pub(crate) struct Batches<'a> {
     waiting: VecDeque<Batch>,
     /// The first message after those batches.
     next_id: Option<i64>,
-    /// Whether another look may find more.
+    /// Whether another search may find more.
     has_more: bool,
     /// Whether this call has started a batch.
     has_worked: bool,
@@ -165,8 +166,8 @@ impl<'a> Batches<'a> {
         }
     }
 
-    /// The selection as asked and the operation's id, for the audit. Unless the batch is the last, it also has `next_id`, the id of a
-    /// message of the next batch. `stopped_operations.sql` reads that.
+    /// The requested selection and the operation's id, for the audit. Every batch but the last also
+    /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
     pub(crate) fn as_asked(&self) -> Value {
         let mut asked = serde_json::to_value(self.selection).expect("a selection is plain data");
         asked["operation"] = self.progress.operation.to_string().into();
@@ -194,7 +195,8 @@ impl<'a> Batches<'a> {
     /// The next batch; `None` if nothing is left.
     ///
     /// # Errors
-    /// [`Error::OutOfTime`] if it is too late for another batch. A call always gets to change something first.
+    /// [`Error::OutOfTime`] if it is too late for another batch. That never happens before the call
+    /// has made progress.
     pub(crate) async fn next(&mut self, store: &Store) -> Result<Option<Batch>, Error> {
         if self.waiting.is_empty() && self.has_more {
             if self.has_worked && self.step_until.is_some_and(|until| Instant::now() >= until) {
@@ -216,7 +218,8 @@ impl<'a> Batches<'a> {
         }
     }
 
-    /// Returns the next messages, and how many of them to take. It asks for one more, which shows whether any follow.
+    /// Returns the next messages, and how many of them to take. It fetches one more, which shows
+    /// whether any follow.
     async fn look(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
         let selection = self.selection;
         let after = &self.progress.after;

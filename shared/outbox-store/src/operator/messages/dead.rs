@@ -1,4 +1,4 @@
-//! Dead letters: which of them are meant, and a look at them that changes nothing. For pending messages see `pending.rs`.
+//! Selecting and counting dead messages. For pending ones, see `pending.rs`.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 use crate::error::Error;
 use crate::store::Store;
 
-/// Which dead messages, or pending ones; every part that is given must match.
+/// Selects dead or pending messages. Every field that is set must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Selection {
     /// These ids only.
@@ -18,20 +18,20 @@ pub struct Selection {
     /// This destination only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// Those whose last error has this code only.
+    /// Only messages whose last error has this code.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// This message group only, of whatever destination.
+    /// This message group only, in any destination.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    /// Those that died longer ago than this only.
+    /// Only messages that died longer ago than this.
     #[serde(
         rename = "dead_before_seconds",
         skip_serializing_if = "Option::is_none",
         serialize_with = "seconds"
     )]
     pub dead_before: Option<Duration>,
-    /// Those that died no longer ago than this only.
+    /// Only messages that died within this time.
     #[serde(
         rename = "dead_after_seconds",
         skip_serializing_if = "Option::is_none",
@@ -46,7 +46,7 @@ pub struct Selection {
 pub struct DeadCount {
     /// The destination's logical name.
     pub destination: String,
-    /// Code of their last error, if any was told.
+    /// The code of their last error, if they have one.
     pub code: Option<String>,
     /// How many.
     pub messages: i64,
@@ -54,7 +54,7 @@ pub struct DeadCount {
     pub oldest_dead_seconds: f64,
 }
 
-/// The times of death that count, in microseconds since 1970 by the database's clock.
+/// The selected range of `dead_at`, in microseconds since 1970 by the database's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Deaths {
     pub(crate) latest_us: i64,
@@ -62,7 +62,7 @@ pub(crate) struct Deaths {
 }
 
 impl Selection {
-    /// The times of death that it means at that moment.
+    /// Turns the selection's ages into times.
     pub(crate) fn deaths(&self, now_us: i64) -> Deaths {
         let ago = |age: Duration| {
             now_us.saturating_sub(i64::try_from(age.as_micros()).unwrap_or(i64::MAX)).max(0)
@@ -74,18 +74,19 @@ impl Selection {
     }
 }
 
-/// Where a message stands in the order in which an operation finds them.
+/// A message's position in the order in which an operation finds messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SortKey {
     pub(crate) destination: String,
-    /// Empty for none, and for the dead, which are found in order of their ids.
+    /// Empty if the message has no group. Also empty for dead messages, which are found in order of
+    /// id.
     pub(crate) message_group: String,
     pub(crate) id: i64,
 }
 
 impl Store {
-    /// Counts the dead messages of a selection, by destination and code; nothing is changed. It reads every one of them: an
-    /// operator's question, not a run's.
+    /// Counts the selected dead messages by destination and code. It reads every one of them, so it
+    /// is too slow for a relay's run.
     ///
     /// # Errors
     /// See [`Error`].
@@ -119,7 +120,7 @@ impl Store {
         Ok(counts)
     }
 
-    /// The next dead messages of a selection after that destination and id, in that order; at most so many.
+    /// Up to `n_most` selected dead messages after that destination and id, in that order.
     pub(crate) async fn next_dead(
         &self,
         selection: &Selection,
@@ -142,7 +143,8 @@ impl Store {
         Ok(rows.iter().map(sort_key).collect())
     }
 
-    /// Those of these ids that are dead and match the rest of a selection, in order of destination and id.
+    /// The dead messages among these ids that match the rest of the selection, in order of
+    /// destination and id.
     pub(crate) async fn dead_among(
         &self,
         selection: &Selection,

@@ -1,4 +1,4 @@
-//! Discard: dead messages, or pending ones, are deleted for good, because a person says so.
+//! Discard: deletes dead or pending messages for good, at an operator's request.
 
 use tokio_postgres::types::Type;
 
@@ -8,14 +8,14 @@ use crate::operator::messages::dead::Selection;
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
-/// A discard as an operator asks for it.
+/// An operator's request to discard messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Discard {
     /// Which messages.
     pub selection: Selection,
-    /// Who asks.
+    /// Who requested it.
     pub actor: String,
-    /// Why; kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     pub reason: String,
 }
 

@@ -1,9 +1,9 @@
-//! List: the messages that match a filter, in order of id; for operators.
+//! Lists the messages that match a filter, in order of id.
 //!
-//! No index serves all that may be asked for, and a table of millions is not read for a question. So there are four ways:
-//! a message id has an index; the dead and the unfinished have theirs, which do not know the dispatched messages, nearly
-//! all there are; and for the rest the table is walked in order of id, in windows, each a statement of its own, until
-//! enough were found or the time is up. Then the answer says where to go on.
+//! No index serves every filter, and reading millions of rows would be too slow. A message id has
+//! an index. So do dead and unfinished messages, but most rows are dispatched and are in neither.
+//! For those, we walk the table in windows of ids, with one statement for each. The walk ends when
+//! it has found enough or runs out of time, and the result says where to continue.
 
 use std::time::{Duration, Instant};
 
@@ -32,47 +32,48 @@ struct Walk {
     duration: Duration,
 }
 
-/// Where a message is; `due`, `retrying` and `scheduled` are kinds of `pending`, as in `outbox.backlog`.
+/// A message's state. `due`, `retrying` and `scheduled` are kinds of `pending`, as in
+/// `outbox.backlog`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// Neither claimed nor finished.
     Pending,
-    /// Pending, and its time has come.
+    /// Pending, and ready to send.
     Due,
     /// Pending, and waiting for another attempt.
     Retrying,
-    /// Pending, not failed, and waiting for its time.
+    /// Pending, and scheduled for later. It has not failed.
     Scheduled,
     /// Held by a relay.
     Claimed,
-    /// Accepted by SQS or SNS, and marked.
+    /// Accepted by its target, and marked.
     Dispatched,
-    /// Waiting for a person.
+    /// Given up. It stays until an operator redrives or discards it.
     Dead,
 }
 
 /// A time, by the database's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// So long before now.
+    /// This long before now.
     Ago(Duration),
     /// In milliseconds since 1970.
     At(i64),
 }
 
-/// Which messages; every part that is given must match.
+/// Selects the messages to list. Every field that is set must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// Where they are.
+    /// Their state.
     pub state: Option<State>,
     /// Their destination.
     pub destination: Option<String>,
     /// Their type.
     pub message_type: Option<String>,
-    /// Their message group, of whatever destination.
+    /// Their message group, in any destination.
     pub message_group: Option<String>,
-    /// What they belong to.
+    /// Their correlation id.
     pub correlation_id: Option<String>,
     /// Code of their last error.
     pub code: Option<String>,
@@ -84,11 +85,11 @@ pub struct Filter {
     pub oldest_first: bool,
     /// Only those that come after the message with this id, in that order.
     pub after: Option<i64>,
-    /// Most messages.
+    /// The most messages to return.
     pub limit: i64,
 }
 
-/// A message as a list has it; times in milliseconds since 1970, by the database's clock.
+/// A listed message. Times are in milliseconds since 1970, by the database's clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
 pub struct ListedMessage {
@@ -106,23 +107,24 @@ pub struct ListedMessage {
     pub dead_reason: Option<String>,
     pub last_error_code: Option<String>,
     pub correlation_id: Option<String>,
-    /// When the database was asked.
+    /// The time of the query.
     pub now_ms: i64,
 }
 
-/// What was found.
+/// One page of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
     /// The messages, in order.
     pub messages: Vec<ListedMessage>,
-    /// The id after which to go on, if there may be more.
+    /// The next page's `after`, if there may be more.
     pub next: Option<i64>,
-    /// Whether the time was up before enough were found, so that there may be more although fewer are here.
+    /// Whether the search ran out of time. There may then be more matches, although the page isn't
+    /// full.
     pub ended_early: bool,
 }
 
 impl State {
-    /// The word, as it is typed.
+    /// The state's name, as users type it.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pending => "pending",
@@ -137,10 +139,12 @@ impl State {
 }
 
 impl Store {
-    /// Lists messages by the way that reads least. None of them takes a lock, or a payload out of the database.
+    /// Lists messages with the query that reads the fewest rows. It locks no row and fetches no
+    /// payload.
     ///
     /// # Errors
-    /// See [`Error`]; [`Error::is_cancelled`] if the dead or the unfinished messages are too many to read.
+    /// [`Error::is_cancelled`] is true if there are too many dead or unfinished messages to read in
+    /// time.
     pub async fn list(&self, filter: &Filter) -> Result<Listed, Error> {
         match filter.state {
             None | Some(State::Dispatched) => self.walk(filter, LIST).await,
@@ -174,7 +178,7 @@ impl Store {
         Ok(Listed { messages: rows.iter().map(message).collect(), ..Listed::default() })
     }
 
-    /// The newest messages that are neither dispatched nor dead, and the newest of the dead: at most so many of each.
+    /// The newest unfinished messages and the newest dead ones, up to `limit` of each.
     ///
     /// # Errors
     /// See [`Error`].
@@ -226,7 +230,7 @@ impl Store {
         Ok(Listed { messages, next, ended_early: false })
     }
 
-    /// The times of enqueueing that count; ages are taken from the database's clock, once.
+    /// The filter's `since` and `until` as times. It reads the database's clock once for both.
     async fn times(&self, filter: &Filter) -> Result<(Option<i64>, Option<i64>), Error> {
         if filter.since.is_none() && filter.until.is_none() {
             return Ok((None, None));

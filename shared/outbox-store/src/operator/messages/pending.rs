@@ -1,4 +1,4 @@
-//! Pending messages that an operator sends elsewhere or discards: a look at them that changes nothing.
+//! Finding and counting the pending messages that an operator wants to move or discard.
 
 use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
@@ -21,7 +21,7 @@ pub struct PendingCount {
 }
 
 impl Store {
-    /// Counts the pending messages of a selection, by destination; nothing is changed. For `tried` see [`crate::Reach`].
+    /// Counts the selected pending messages by destination. For `tried`, see [`crate::Reach`].
     ///
     /// # Errors
     /// See [`Error`].
@@ -33,7 +33,7 @@ impl Store {
         self.count_pending(selection, Some(tried)).await
     }
 
-    /// `None` counts what a relay holds, too.
+    /// With `None`, it counts claimed messages too.
     pub(crate) async fn count_pending(
         &self,
         selection: &Selection,
@@ -57,7 +57,7 @@ impl Store {
         Ok(counts)
     }
 
-    /// The next unfinished messages of a selection after that place; at most so many.
+    /// Up to `n_most` selected unfinished messages after that position.
     pub(crate) async fn next_pending(
         &self,
         selection: &Selection,

@@ -12,19 +12,20 @@ use crate::operator::messages::dead::Selection;
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
-/// A redrive as an operator asks for it.
+/// An operator's request to redrive messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Redrive {
     /// Which messages.
     pub selection: Selection,
-    /// How many messages of each destination fall due a second; all at once if `None`.
+    /// How many messages of each destination become due per second. With `None`, all are due at
+    /// once.
     pub rate: Option<NonZeroU32>,
     /// Whether each message gets a new message id. Consumers then treat it as new, even if they got a copy before. The audit
     /// keeps both ids.
     pub new_dedup_id: bool,
-    /// Who asks.
+    /// Who requested it.
     pub actor: String,
-    /// Why; kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     pub reason: String,
 }
 

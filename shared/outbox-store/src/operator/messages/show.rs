@@ -1,4 +1,4 @@
-//! Show: all about one message, and what it may be waiting for; for operators.
+//! Reads everything about one message, including what it may be waiting for.
 
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
@@ -7,10 +7,10 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::store::Store;
 
-/// What of a message leaves the database on request only.
+/// The parts of a message that are fetched only on request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WantedContent {
-    /// The values of its headers; their names are always told.
+    /// The values of its headers. Their names are always fetched.
     pub headers: bool,
     /// Its payload.
     pub payload: bool,
@@ -34,10 +34,10 @@ pub struct Message {
     pub traceparent: Option<String>,
     pub tracestate: Option<String>,
     pub payload_bytes: i32,
-    /// If it was asked for.
+    /// Set only if it was requested.
     pub payload: Option<String>,
     pub header_names: Vec<String>,
-    /// A JSON object, if it was asked for.
+    /// A JSON object. Set only if it was requested.
     pub headers: Option<String>,
     pub created_ms: i64,
     pub available_ms: Option<i64>,
@@ -45,7 +45,7 @@ pub struct Message {
     pub locked_until_ms: Option<i64>,
     pub dispatched_ms: Option<i64>,
     pub dead_ms: Option<i64>,
-    /// When the database was asked.
+    /// The time of the query.
     pub now_ms: i64,
     pub claimed_by: Option<String>,
     pub broker_message_id: Option<String>,
@@ -57,7 +57,7 @@ pub struct Message {
     pub pause: Option<PauseOf>,
     /// The open circuit breaker of its destination.
     pub breaker: Option<BreakerOf>,
-    /// The message of its group that goes out before all others, if that is another one.
+    /// The first message of its group, if that is another one.
     pub head: Option<GroupHead>,
 }
 
@@ -74,14 +74,14 @@ pub struct ReplayAndErasure {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the columns of outbox.destination, where each has its comment")]
 pub struct PauseOf {
-    /// The destination's name, or that of all.
+    /// The destination's name, or `*` for a pause of all.
     pub name: String,
     pub paused_ms: i64,
     pub paused_by: String,
     pub reason: Option<String>,
 }
 
-/// Since when requests to a destination fail, and when it is tried again.
+/// When a destination's breaker opened, and when it is tried again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the columns of outbox.destination, where each has its comment")]
 pub struct BreakerOf {
@@ -99,7 +99,7 @@ pub struct GroupHead {
     pub is_dead: bool,
 }
 
-/// What an operator did, as the audit has it.
+/// An operator's action, as the audit records it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the columns of outbox.audit, where each has its comment")]
 pub struct AuditEntry {
@@ -108,12 +108,14 @@ pub struct AuditEntry {
     pub db_user: String,
     pub action: String,
     pub reason: String,
-    /// Whether it names the message; else it was on all of the message's destination, or on all, and may have been on it.
+    /// Whether the entry names the message. Otherwise it covers a whole destination or all of them,
+    /// and may have affected the message.
     pub names_it: bool,
 }
 
 impl Store {
-    /// The message with that id, or all that have that message id: one for each destination. None if they are not there.
+    /// The message with that id, or the messages with that message id, one for each destination.
+    /// The list is empty if none exists.
     ///
     /// # Errors
     /// See [`Error`].
@@ -144,8 +146,8 @@ impl Store {
         Ok(rows.iter().map(|row| (message(row), replay_and_erasure(row))).unzip())
     }
 
-    /// What operators did to these messages, the latest first, as far as the latest rows of the audit say. Of a message that
-    /// is not there, what names it by its id or message id.
+    /// What operators did to these messages, newest first. It searches only the audit's latest
+    /// rows. For a deleted message, it finds the entries that name its id or message id.
     ///
     /// # Errors
     /// See [`Error`].

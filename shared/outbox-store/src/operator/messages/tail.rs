@@ -1,4 +1,4 @@
-//! Tail: what has become new since the last look, and what has come further; for operators.
+//! Finds the messages that are new or have changed state since the last poll.
 
 use serde::{Deserialize, Serialize};
 use tokio_postgres::types::Type;
@@ -12,11 +12,11 @@ use crate::store::Store;
 pub struct Followed {
     /// Its id.
     pub id: i64,
-    /// What was last known of it, as [`Seen::state`]; empty for an id that was not there.
+    /// Its last known [`Seen::state`]. Empty for an id that had no row.
     pub state: String,
 }
 
-/// A message that is new, or has come further.
+/// A message that is new or has changed state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct Seen {
@@ -29,7 +29,7 @@ pub struct Seen {
     pub attempts: i32,
     pub last_error_code: Option<String>,
     pub dead_reason: Option<String>,
-    /// What was known of it before; empty if nothing.
+    /// Its previous state, or empty if it is new.
     pub known: String,
     /// `pending`, `dispatched`, `dead`, or `failed` and the time of its next attempt.
     pub state: String,
@@ -38,8 +38,8 @@ pub struct Seen {
 }
 
 impl Store {
-    /// The messages after that id, at most so many, and those of the followed that are not as they were known. A message
-    /// that is gone is not told.
+    /// Up to `limit` messages after that id, and the followed messages whose state has changed.
+    /// Deleted messages are not reported.
     ///
     /// # Errors
     /// See [`Error`].

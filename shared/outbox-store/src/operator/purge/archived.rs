@@ -1,4 +1,5 @@
-//! Purge by way of an archive: read, archive elsewhere, and delete what was archived and has not changed since.
+//! The queries of a purge with an archive. One reads the messages to archive. The other deletes
+//! them, unless they have changed since.
 
 use std::time::Duration;
 
@@ -12,22 +13,23 @@ use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
-/// A dispatched message past its retention, as it is archived: in JSON one object with the names of the columns.
+/// A dispatched message past its retention. The archive stores it as one JSON object, with the
+/// columns' names as keys.
 #[derive(Debug, Serialize)]
 pub struct PurgeableMessage {
     /// The row's id.
     pub id: i64,
-    /// Identity that every copy carries.
+    /// The id that every copy of the message carries.
     pub message_id: Uuid,
     /// Logical name of the destination.
     pub destination: String,
     /// Ordering key; `None` is unordered.
     pub message_group: Option<String>,
-    /// Logical, versioned name of what happened.
+    /// The event's versioned name.
     pub message_type: String,
     /// Media type of the payload.
     pub content_type: String,
-    /// What the message belongs to.
+    /// The producer's correlation id.
     pub correlation_id: Option<String>,
     /// The producer's trace context.
     pub traceparent: Option<String>,
@@ -37,16 +39,17 @@ pub struct PurgeableMessage {
     pub headers: Box<RawValue>,
     /// The body as stored.
     pub payload: String,
-    /// The payload's size, if only that would show that psql's `\copy` has doubled the line's backslashes.
+    /// The payload's size. It is set only if nothing else would reveal that psql's `\copy` has
+    /// doubled the line's backslashes.
     #[serde(skip_serializing_if = "Option::is_none")]
     payload_bytes: Option<usize>,
     /// When it was enqueued, in UTC: `2026-11-30T18:00:00.123456Z`.
     pub created_at: String,
     /// When it was dispatched, in UTC.
     pub dispatched_at: String,
-    /// The id that SNS or SQS gave it.
+    /// The id that its target gave it.
     pub broker_message_id: Option<String>,
-    /// Claims that counted.
+    /// How many attempts it used.
     pub attempts: i32,
     /// Set if it is a copy that a replay sent.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,7 +64,8 @@ pub struct PurgeableMessage {
     row_version: String,
 }
 
-/// What a message was when it was read for the archive: it is deleted only if it is that still.
+/// The version of a row that was read for the archive. The row is deleted only if it still has that
+/// version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchivedRow {
     id: i64,
@@ -76,10 +80,11 @@ impl PurgeableMessage {
 }
 
 impl Store {
-    /// Reads dispatched messages past their retention among the next `n_rows` rows from the id `from` on: at most so many, of about
-    /// so many bytes of text at most, all dispatched on the same day. The first comes whatever its size.
+    /// Reads the dispatched messages past their retention among `n_rows` rows, starting at the id
+    /// `from`. It returns up to `max_messages` and about `max_bytes` of text, all dispatched on the
+    /// same day. The first message is returned whatever its size.
     ///
-    /// No row is locked, and no transaction open when it returns: another purge may read the same.
+    /// It locks no row and leaves no transaction open, so another purge may read the same messages.
     ///
     /// # Errors
     /// See [`Error`].
@@ -103,15 +108,16 @@ impl Store {
         Ok(rows.iter().map(purgeable).collect())
     }
 
-    /// Deletes what is archived, in a transaction of its own, and returns how many. A row that was written since
-    /// it was read stays, as does one that somebody holds; one that another purge has deleted is not counted.
+    /// Deletes archived rows in one transaction, and returns how many. It skips rows that are
+    /// locked or have changed since they were read. Rows that another purge has deleted don't
+    /// count.
     ///
     /// # Errors
-    /// See [`Error`]; nothing is deleted, or after [`Error::Timeout`] or a lost connection perhaps everything.
-    /// To call it again is safe.
+    /// After [`Error::Timeout`] or a lost connection, all rows may be deleted. After any other
+    /// error, none is. It is safe to call again.
     ///
     /// # Cancellation
-    /// A dropped future leaves them deleted or not.
+    /// If the future is dropped, the rows may or may not be deleted.
     pub async fn purge_archived(
         &self,
         retention: Duration,

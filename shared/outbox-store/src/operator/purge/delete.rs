@@ -1,7 +1,8 @@
 //! Purge: delete dispatched messages past their retention.
 //!
-//! The rows are walked in order of id, a bounded window at a time: no index holds when they were dispatched, as each
-//! message would pay for it. Where a window ends is known to the run that walks, and to nobody else.
+//! A purge walks the table in order of id, one window of rows at a time. There is no index on
+//! `dispatched_at`, because every message would pay for it. Only the running purge knows its
+//! position, which is never stored.
 
 use std::time::Duration;
 
@@ -13,29 +14,30 @@ use crate::connection::{self, Param};
 use crate::error::Error;
 use crate::store::Store;
 
-/// What one statement of a purge did with the rows it looked at.
+/// What one statement of a purge did in its window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PurgedWindow {
     /// Messages deleted.
     pub n_deleted: u64,
-    /// Messages past their retention that it passed over, as somebody held their rows; or that another purge deleted meanwhile.
+    /// Messages past their retention that it skipped, because they were locked or another purge had
+    /// just deleted them.
     pub n_left: u64,
-    /// Id of the last row that it looked at, where to go on; `None` if there were none.
+    /// The id of the window's last row, after which to continue. `None` if the window was empty.
     pub last_id: Option<i64>,
 }
 
-/// The rows that a statement looked at.
+/// A window of rows, before anything is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PurgeWindow {
-    /// Id of the first message past its retention among them.
+    /// The id of its first message past the retention.
     pub first_id: Option<i64>,
-    /// Id of the last of them, where to go on; `None` if there were none.
+    /// The id of its last row, after which to continue. `None` if the window was empty.
     pub last_id: Option<i64>,
-    /// Whether there is nothing to look for behind them: no row, or only younger ones.
+    /// Whether the purge can stop after this window, because no rows follow, or only younger ones.
     pub is_last: bool,
 }
 
-/// Where a purge begins: no row's id is as low, or it would be passed over.
+/// Where a purge begins. A row with this very id would be skipped.
 pub const BEFORE_FIRST_ID: i64 = i64::MIN;
 
 /// Dispatched messages of one destination past their retention.
@@ -50,14 +52,14 @@ pub struct PurgeableCount {
 }
 
 impl Store {
-    /// Looks at the next `n_rows` rows behind the id `after`, deletes those that were dispatched longer than `retention` ago,
-    /// in a transaction of its own, and tells how many.
+    /// Deletes the messages that were dispatched longer than `retention` ago, among the next
+    /// `n_rows` rows after the id `after`. It uses one transaction.
     ///
     /// # Errors
-    /// See [`Error`]; nothing of this batch is deleted, earlier ones stay deleted.
+    /// A failed statement deletes nothing of this batch. Earlier batches stay deleted.
     ///
     /// # Cancellation
-    /// A dropped future leaves the batch deleted or not.
+    /// If the future is dropped, the batch may or may not be deleted.
     pub async fn purge(
         &self,
         retention: Duration,
@@ -73,7 +75,8 @@ impl Store {
         })
     }
 
-    /// Looks at the next `n_rows` rows behind the id `after`, for the first one that a purge would delete. Nothing is changed.
+    /// Searches the next `n_rows` rows after the id `after` for the first one that a purge would
+    /// delete. It changes nothing.
     ///
     /// # Errors
     /// See [`Error`].
@@ -92,8 +95,8 @@ impl Store {
         })
     }
 
-    /// Counts, per destination, the messages that a purge would delete of those behind the id `after`, up to `last_id`.
-    /// Nothing is changed.
+    /// Counts the messages that a purge would delete, by destination, from after the id `after` up
+    /// to `last_id`. It changes nothing.
     ///
     /// # Errors
     /// See [`Error`].

@@ -1,41 +1,41 @@
-//! Backlog: how much waits where; for operators.
+//! Exact counts of each destination's backlog.
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 use crate::store::Store;
 
-/// What is kept for one destination, dispatched messages aside.
+/// One destination's unfinished and dead messages.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Backlog {
     /// The destination's logical name.
     pub destination: String,
-    /// Messages that a relay may claim now, or could but for their group's order or a pause.
+    /// Messages that are ready to send, even if their group's order or a pause holds them back.
     pub due: i64,
     /// Messages that failed and wait for their next attempt.
     pub retrying: i64,
-    /// Messages that wait for their time, and have not failed.
+    /// Messages that are scheduled for later, and have not failed.
     pub scheduled: i64,
     /// Messages that a relay holds.
     pub claimed: i64,
-    /// Messages that wait for a person.
+    /// Messages that were given up, and wait for an operator.
     pub dead: i64,
     /// How long the oldest due or claimed message has been due, in seconds; 0 if there is none.
     pub oldest_due_seconds: f64,
     /// Whether the destination is paused, or all are.
     pub paused: bool,
-    /// Whether its requests fail, so that claims leave it out but for a probe now and then.
+    /// Whether its breaker is open, so that relays only probe it now and then.
     pub breaker_open: bool,
     /// Message groups that wait behind a dead message, because the destination is set to `on_dead: hold`.
     pub held_groups: i64,
-    /// Messages that wait in those; they are among those due, retrying and scheduled.
+    /// Messages in those groups. They also count as due, retrying or scheduled.
     pub held: i64,
 }
 
 impl Store {
-    /// Counts the backlog of every destination that has one. It reads every unfinished and every dead row's index
-    /// entry: an operator's question, not a run's.
+    /// Counts the backlog of every destination that has one. It reads the index entry of every
+    /// unfinished or dead row, so it is too slow for a relay's run.
     ///
     /// # Errors
     /// See [`Error`].

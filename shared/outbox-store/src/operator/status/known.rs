@@ -6,7 +6,8 @@ use tokio_postgres::types::Type;
 use crate::error::Error;
 use crate::store::Store;
 
-/// Most destinations in a list. Even with the longest names and targets, it then fits into a Lambda function's response.
+/// The most destinations in a list. Even with the longest names and targets, it then fits into a
+/// Lambda function's response.
 const MAX_LISTED: u16 = 2_000;
 
 /// The destinations that a relay has had in its settings in the last seven days.

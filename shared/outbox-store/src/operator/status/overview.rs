@@ -1,4 +1,4 @@
-//! Status: what an operator sees on one screen, with a bound to what it costs.
+//! The queries behind `outbox status`. Each does a limited amount of work.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +12,22 @@ use crate::operator::pause::ALL_DESTINATIONS;
 use crate::operator::status::backlog::Backlog;
 use crate::store::Store;
 
-/// How many rows of each kind of index are looked at, in all. On a busy machine, of a backlog of a million with and without
-/// groups, this takes 0.9 s; to count all of it took 6 s.
+/// The most rows to count in each kind of index, over all destinations. With a backlog of a million
+/// on a busy machine, this takes 0.9 s, and counting everything takes 6 s.
 pub const COUNTED_ROWS: u32 = 100_000;
 
 /// A destination that has unfinished or dead messages.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct DestinationStatus {
-    /// What is kept for it.
+    /// Its counts.
     #[serde(flatten)]
     pub backlog: Backlog,
-    /// Whether there is more than was counted: the counts are the least there is.
+    /// Whether counting stopped at the limit, so that the counts are lower bounds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_bounded: bool,
-    /// Whether what was not counted may be older than `oldest_due_seconds`: that is the least, too.
+    /// Whether an uncounted message may be older, so that `oldest_due_seconds` is a lower bound
+    /// too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub age_is_bounded: bool,
     /// How long ago the oldest unfinished message was enqueued, scheduled ones included, in seconds.
@@ -40,7 +41,7 @@ pub struct DestinationStatus {
     pub dead_letters: Vec<DeadCount>,
 }
 
-/// A pause that somebody asked for.
+/// A pause that is in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct ActivePause {
@@ -48,9 +49,9 @@ pub struct ActivePause {
     pub destination: String,
     /// Since when, in UTC.
     pub since: String,
-    /// The same as an age.
+    /// How long it has been paused.
     pub seconds: f64,
-    /// Who asked for it.
+    /// Who paused it.
     pub by: String,
     /// Why.
     pub reason: String,
@@ -64,46 +65,47 @@ pub struct OpenBreaker {
     pub destination: String,
     /// Since when, in UTC.
     pub since: String,
-    /// The same as an age.
+    /// How long it has been open.
     pub seconds: f64,
     /// Error code of the latest request that failed.
     pub error_code: Option<String>,
     /// Probes that failed since it opened.
     pub failed_probes: i32,
-    /// When a relay may probe it; 0 if it may now.
+    /// The time until a relay may probe it, or 0 if one may now.
     pub probe_in_seconds: f64,
 }
 
-/// What stands in the way of destinations, whether they have messages or not, by name.
+/// The pauses and open breakers, sorted by destination. That includes destinations without
+/// messages.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DestinationStates {
-    /// The pauses; that of all is among them.
+    /// The pauses, including a pause of all destinations.
     pub pauses: Vec<ActivePause>,
     /// The open breakers.
     pub breakers: Vec<OpenBreaker>,
 }
 
 impl DestinationStates {
-    /// The pause of all, if there is one.
+    /// The pause of all destinations, if there is one.
     #[must_use]
     pub fn pause_of_all(&self) -> Option<&ActivePause> {
         self.pauses.iter().find(|pause| pause.destination == ALL_DESTINATIONS)
     }
 }
 
-/// What the outbox lives on.
+/// The state of the outbox's database.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct DatabaseStatus {
-    /// Whether the database takes writes: a replica, or one set read-only, does not.
+    /// False on a replica or a read-only database.
     pub takes_writes: bool,
     /// Number of the outbox's latest migration.
     pub schema_version: i32,
-    /// The oldest open transaction of this database that the schema's owner may look at.
+    /// This database's oldest open transaction, among those that the schema's owner may see.
     pub oldest_transaction: Option<OpenTransaction>,
-    /// Sessions of this database that he may not look at.
+    /// How many of this database's sessions the owner may not see.
     pub hidden_sessions: i64,
-    /// The oldest transaction that was prepared for a second phase.
+    /// The oldest transaction that is prepared for a two-phase commit.
     pub prepared_transaction: Option<PreparedTransaction>,
     /// The replication slot that holds back vacuum most.
     pub replication_slot: Option<SlotHorizon>,
@@ -121,7 +123,7 @@ pub struct OpenTransaction {
     pub pid: i32,
     /// `active`, or `idle in transaction`.
     pub state: Option<String>,
-    /// As what the session announces itself.
+    /// Its session's `application_name`.
     pub application_name: Option<String>,
 }
 
@@ -143,17 +145,17 @@ pub struct SlotHorizon {
     pub name: String,
     /// Whether a consumer is connected.
     pub in_use: bool,
-    /// How many transactions began since the one that it keeps.
+    /// How many transactions have begun since the oldest one that it holds back.
     pub age_transactions: i32,
 }
 
-/// How large `outbox.message` is, as the server's statistics tell.
+/// The size of `outbox.message`, by the server's statistics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(rename = "TableStorage"))] // Browsers have a Storage.
 pub struct Storage {
-    /// Rows, about.
+    /// The estimated number of rows.
     pub live_rows: i64,
-    /// Row versions that vacuum is to remove, about.
+    /// The estimated number of row versions that wait for vacuum.
     pub dead_rows: i64,
     /// Bytes of the table.
     pub table_bytes: i64,
@@ -200,8 +202,9 @@ struct CodeCount {
 }
 
 impl Store {
-    /// Counts what waits and what is dead, per destination, and no further than so many rows of each kind in all. With
-    /// [`COUNTED_ROWS`] it answers at once, however long the backlog is; where it stops short, it says so.
+    /// Counts each destination's unfinished and dead messages, up to `counted_rows` of each kind
+    /// over all destinations. With [`COUNTED_ROWS`] it is quick however long the backlog is. The
+    /// result says which counts stopped at the limit.
     ///
     /// # Errors
     /// See [`Error`].
@@ -276,7 +279,7 @@ impl Store {
         Ok(states)
     }
 
-    /// Looks at what the outbox lives on. It reads catalogs and statistics only.
+    /// Reads the state of the outbox's database, from catalogs and statistics only.
     ///
     /// # Errors
     /// See [`Error`].
@@ -285,7 +288,8 @@ impl Store {
         Ok(database_status(&rows[0]))
     }
 
-    /// Whether any message has this destination: one that is not dispatched, or of the 10,000 dispatched last.
+    /// Whether a relay has recorded this destination, or a message has it. Dispatched messages
+    /// count only among the last 10,000 rows.
     ///
     /// # Errors
     /// See [`Error`].

@@ -1,4 +1,5 @@
-//! What harms producers, and shows in no message: waits for commit order, and ids that are drawn out of order.
+//! Two problems that no message shows: producers that wait for commit order, and ids that are drawn
+//! out of order.
 
 use tokio_postgres::Row;
 

@@ -6,7 +6,8 @@ use crate::error::Error;
 use crate::relay::not_sent::{NotSentReason, reason};
 use crate::store::Store;
 
-/// How many rows of each kind of index to look at. Each may need a lookup of its group's first message.
+/// How many rows of each kind of index to sample. Each may need a lookup of its group's first
+/// message.
 const SAMPLED_ROWS: i64 = 10_000;
 
 /// The due or retrying messages of one destination that wait for the same reason.

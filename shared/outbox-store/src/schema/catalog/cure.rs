@@ -14,7 +14,8 @@ const RESTORE: &str =
 /// For a change that locks no table that producers use.
 const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
 
-/// An object that is not there. `lacking.sql` judges missing grants, because a schema may be closed on purpose.
+/// A missing object. `lacking.sql` judges missing grants, because a schema may be closed on
+/// purpose.
 pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> {
     let Object { kind, name, definition, .. } = expected;
     let table = table_of(expected, schema);
