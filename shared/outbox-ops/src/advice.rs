@@ -64,7 +64,8 @@ pub(crate) fn drain() -> Command {
     Command::new("relay").flag("until-drained")
 }
 
-/// A sentence of the store, which suggests `migrate` but knows no source.
+/// Adds the current source to the `migrate` command in a message of the store, which knows no
+/// source.
 pub(crate) fn from_store(text: &str) -> String {
     Command::new("migrate").fill_in_backticks(text)
 }

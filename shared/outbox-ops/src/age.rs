@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// How long ago something happened, from a second to ten years: `30m`, `2h`, `1day 12h`. Seconds are the finest.
+/// How long ago something happened, in whole seconds and up to ten years: `30m`, `2h`, `1day 12h`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Age(Duration);

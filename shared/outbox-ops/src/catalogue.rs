@@ -1,4 +1,4 @@
-//! What operators ask of a function's catalogue: the names of its sources, and its own checks of one of them.
+//! Lists a function's sources for operators, and runs the function's checks on one of them.
 
 use std::collections::HashMap;
 

@@ -18,7 +18,7 @@ pub struct CommitOrder {
     pub destination: String,
     /// Whether commit order is to be on.
     pub on: bool,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     #[serde(default)]
     pub reason: String,
 }

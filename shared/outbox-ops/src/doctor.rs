@@ -1,7 +1,7 @@
-//! Doctor: whether the database and the login are as an outbox needs them.
+//! Doctor: checks that the database and the login suit an outbox.
 //!
-//! Facts are gathered here; what they mean is decided in the modules below, which touch nothing. Only `destinations` and
-//! `wake` call AWS, each behind the feature of that name.
+//! This file gathers the facts, and the modules below judge them without I/O. The exceptions are
+//! `destinations` and `wake`, which call AWS, each behind the feature of that name.
 
 mod checkup;
 mod commit_order;
@@ -40,12 +40,12 @@ pub struct Doctor {
     pub role: Option<Login>,
 }
 
-/// What was found.
+/// The reply to `doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
-    /// Whether there is no problem; notes do not count.
+    /// Whether there is no problem. Notes don't count.
     pub healthy: bool,
-    /// Everything that was looked at.
+    /// The result of every check.
     pub findings: Vec<Finding>,
 }
 
@@ -56,17 +56,18 @@ impl From<Vec<Finding>> for Diagnosis {
     }
 }
 
-/// What was found of the database, and what goes with it.
+/// The findings about the database, and the facts that the checks of destinations need.
 #[derive(Clone, Debug)]
 pub struct Examined {
-    /// By whose rights the login was judged.
+    /// The role that the login was checked for.
     pub role: Role,
     /// What was found.
     pub findings: Vec<Finding>,
-    /// What waits; nothing if there is no outbox, or for a login that has no business with that.
+    /// The backlog. It is empty without an outbox, and for a login that is neither a relay's nor an
+    /// admin's.
     pub backlog: Vec<Backlog>,
-    /// Most bytes of a message that producers may enqueue, by destination, where somebody has said it. `None` if the login may
-    /// not ask.
+    /// The size limit of `outbox.enqueue` for each destination that has its own. It is only read
+    /// for a relay's login that has all its rights.
     pub allowed_bytes: Option<BTreeMap<String, usize>>,
 }
 
@@ -88,7 +89,7 @@ impl Doctor {
         let role = role.unwrap_or_else(|| login::role_of(&examination.member_of));
 
         let version = store.check_version().await;
-        // After a restore without privileges the login may not even ask for the version.
+        // After a restore without privileges, the login may not even read the version.
         let is_closed = version.as_ref().is_err_and(outbox_store::Error::is_forbidden);
         // The check reads a view. If that is gone, the differences say so.
         let lacks_view = version.as_ref().is_err_and(|error| error.code() == "42P01");

@@ -27,7 +27,7 @@ pub struct Erase {
     pub destination: Option<String>,
     /// Only counts.
     pub dry_run: bool,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     pub reason: String,
     /// Archives to search, besides those that purges have recorded. A recorded one that is not confirmed changes only if it is named here.
     pub archives: Vec<String>,

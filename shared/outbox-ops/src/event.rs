@@ -41,7 +41,7 @@ const MAX_OPERATOR_CHARS: usize = 128;
 pub struct Event {
     /// The request, or why there is none.
     pub request: Result<Request, VerbError>,
-    /// The person who asks, for the audit.
+    /// The operator's name, for the audit.
     pub operator: Option<String>,
     /// The source to work on, if there are many outboxes.
     pub source: Option<String>,

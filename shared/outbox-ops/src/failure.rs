@@ -21,7 +21,7 @@ pub enum VerbError {
     /// The database was not reached, or refused.
     #[error(transparent)]
     Store(#[from] outbox_store::Error),
-    /// The server gave up, because there is too much to read. Nothing was changed.
+    /// The server cancelled the query, because there is too much to read. Nothing was changed.
     #[error(
         "{0}; too many pending messages to search: filter by destination, or drop the status \
          filter"
@@ -32,7 +32,7 @@ pub enum VerbError {
     Interrupted {
         /// What was being done.
         action: Action,
-        /// How far it came, and why it stopped.
+        /// How far it got, and why it stopped.
         interrupted: Interrupted,
     },
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::advice::from_store;
 
-/// Asks to bring the schema up to date.
+/// A request to bring the schema up to date.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

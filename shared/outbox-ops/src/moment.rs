@@ -15,7 +15,7 @@ use crate::age::{Age, check_one_reading};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Moment {
-    /// So long ago, by the database's clock.
+    /// This long ago, by the database's clock.
     Ago(Age),
     /// At that time, in milliseconds since 1970.
     At(i64),
@@ -92,9 +92,9 @@ impl fmt::Display for Moment {
     }
 }
 
-/// A time from 1970 to 9999 as people and programs write it: `2026-11-30T18:00:00Z`, `2026-11-30 18:00:00+01`. Without an offset
-/// it is in UTC, wherever the database and the machine are. A date alone is its midnight. `07/01/2027` is none, as it has two
-/// meanings.
+/// Parses a time from 1970 to 9999, such as `2026-11-30T18:00:00Z` or `2026-11-30 18:00:00+01`. A
+/// time without an offset is in UTC, wherever the database and the machine are. A date alone means
+/// its midnight. `07/01/2027` is refused, because it is ambiguous.
 pub fn read_time(text: &str) -> Option<SystemTime> {
     let text = text.trim().to_ascii_uppercase();
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((&text, "00:00"));

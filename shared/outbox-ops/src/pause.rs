@@ -11,10 +11,10 @@ use crate::failure::VerbError;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// This one only; all if left out.
+    /// The destination to pause. By default, all are paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     #[serde(default)]
     pub reason: String,
 }
@@ -24,14 +24,14 @@ pub struct Pause {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
-    /// This one only; left out, the pause of all.
+    /// The destination to resume. Without one, it ends the pause of all destinations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// This group of the destination, and not the destination itself. Its dead messages stay dead. In JSON also `group`, as
-    /// on the command line.
+    /// Resumes this group instead of the whole destination. Its dead messages stay dead. JSON also
+    /// accepts `group`, as on the command line.
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     #[serde(default)]
     pub reason: String,
 }
@@ -51,7 +51,7 @@ pub struct Paused {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Resumed {
-    /// Whether it was paused or held before, or its breaker open.
+    /// False if it was neither paused nor held, and its breaker was closed.
     pub resumed: bool,
     /// A warning, for example that another pause still applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,7 @@ pub struct Resumed {
 }
 
 impl Pause {
-    /// Checks that a reason is given, and a destination that can be one.
+    /// Checks that there is a reason, and that the destination isn't empty.
     ///
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and how to put it right.
@@ -84,7 +84,7 @@ impl Pause {
 }
 
 impl Resume {
-    /// Checks that a reason is given, a destination that can be one, and with a group a destination at all.
+    /// Checks the same as for a pause, and that a group comes with its destination.
     ///
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and how to put it right.

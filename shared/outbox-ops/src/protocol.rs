@@ -98,7 +98,7 @@ pub enum Request {
         #[serde(default)]
         for_migrate: bool,
     },
-    /// Replies with whether any message has that destination.
+    /// Replies with whether a relay has recorded that destination, or a message has it.
     KnowsDestination {
         /// Its name.
         destination: String,
@@ -127,8 +127,8 @@ pub struct Reply {
 }
 
 impl Request {
-    /// Checks and runs the request. `actor` is who asks, for the audit. A redrive or a discard stops at the limits, and each
-    /// other statement has a time limit of its own.
+    /// Checks and runs the request. `actor` is the operator's name, for the audit. A redrive or a
+    /// discard stops at the limits, and every other statement has a time limit of its own.
     ///
     /// # Errors
     /// See [`VerbError`].

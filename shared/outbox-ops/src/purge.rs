@@ -1,9 +1,11 @@
-//! Purge: dispatched messages past their retention are deleted, by way of the archive if there is one.
+//! Purge: deletes dispatched messages after their retention, and first archives them if there is an
+//! archive.
 //!
-//! Each transaction is one bounded statement that waits for no row, so that a purge holds up neither a claim nor a
-//! mark, and whatever ends it early leaves what it has done so far. A message is deleted only after the object that
-//! holds it was acknowledged; between the two there is no transaction, and so a crash there leaves a copy in the
-//! archive and nothing else. Called by the purge function and by `outbox purge`.
+//! Each transaction is one bounded statement that never waits for a row. So a purge delays no claim
+//! or mark, and keeps its progress if it ends early.
+//!
+//! A message is deleted only after S3 has acknowledged the object that holds it. No transaction is
+//! open in between, so a crash there only leaves an extra copy in the archive.
 
 mod batch_size;
 pub(crate) mod deployed;
@@ -29,11 +31,11 @@ pub struct Purge<'a> {
     pub store: &'a Store,
     /// How long a dispatched message is kept.
     pub retention: Duration,
-    /// Most messages to delete with one statement.
+    /// The most messages to delete with one statement.
     pub batch_size: u32,
-    /// Where they are archived before they are deleted; `None` only deletes them.
+    /// Where to archive them first. With `None`, they are only deleted.
     pub archive: Option<&'a Archive>,
-    /// Who purges; what people see in `outbox.run`.
+    /// The name that operators see in `outbox.run`.
     pub run_by: &'a str,
 }
 
@@ -46,7 +48,7 @@ pub struct PurgePreview {
     pub is_bounded: bool,
     /// The same by destination.
     pub destinations: Vec<PurgeableCount>,
-    /// Where it would archive them first; absent if nowhere.
+    /// Where it would archive them first, if there is an archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
 }
@@ -61,27 +63,29 @@ struct StoredReport<'a> {
     deployed: bool,
 }
 
-/// A preview counts no further than the rows in which this is passed: a person learns no more from it. It takes a few seconds on
-/// a busy machine.
+/// A preview stops after the window in which it passes this count, because a higher number helps
+/// nobody. That takes a few seconds on a busy machine.
 const PREVIEWED: i64 = 1_000_000;
 
-/// Rows that one of its statements looks at.
+/// The rows in one window of a preview.
 const LOOKED_AT: u32 = 100_000;
 
 impl Purge<'_> {
-    /// Purges batch after batch until nothing is left, or the time is up. After each of them `progress` is told
-    /// what has been done so far.
+    /// Purges batch after batch, until nothing is left or the time is up. It calls `progress` with
+    /// the totals after each batch.
     ///
-    /// What is archived is still deleted after `start_until`, and no object is begun for which, by the one before, the time
-    /// does not suffice. Once anything was done, the end of the time is no failure, whatever was under way: the next purge
-    /// goes on. A failure of the database that may pass is tried again within the time.
+    /// Messages that are already archived are still deleted after `start_until`. It starts no
+    /// object if less time is left than the previous one took. Running out of time is no failure
+    /// once it has deleted something, because the next purge continues. Transient database errors
+    /// are retried within the time.
     ///
     /// # Errors
-    /// [`PurgeError`] says why it ended, and what it had done by then. If the archive did not take an object, none of
-    /// its messages is deleted.
+    /// [`PurgeError`] says why it stopped, and what it had done by then. If an upload fails, none
+    /// of that object's messages is deleted.
     ///
     /// # Cancellation
-    /// A dropped future leaves the batch in hand deleted or not; never deleted and not archived.
+    /// If the future is dropped, the current batch may or may not be deleted. With an archive, no
+    /// message is deleted before it is archived.
     pub async fn run(
         &self,
         limits: TimeLimits,
@@ -140,7 +144,8 @@ impl Purge<'_> {
         })
     }
 
-    /// Leaves a row of the run, for `outbox status`. It is worth no failure, nor any time that is not there.
+    /// Records the run for `outbox status`. If that fails or there is no time left, it only logs a
+    /// warning.
     async fn write_down(
         &self,
         report: &PurgeReport,
@@ -168,7 +173,7 @@ impl Purge<'_> {
     }
 }
 
-/// Adds what was counted of a destination to what was counted of it before.
+/// Adds one window's count of a destination to its total.
 fn add(counts: &mut BTreeMap<String, PurgeableCount>, of: PurgeableCount) {
     match counts.entry(of.destination.clone()) {
         Entry::Vacant(first) => {
@@ -177,7 +182,7 @@ fn add(counts: &mut BTreeMap<String, PurgeableCount>, of: PurgeableCount) {
         Entry::Occupied(mut so_far) => {
             let so_far = so_far.get_mut();
             so_far.messages += of.messages;
-            // Both are in UTC and of one form, so that the earlier one is the lesser text.
+            // Both times are in UTC and have the same format, so they sort as text.
             if of.oldest_at < so_far.oldest_at {
                 so_far.oldest_at = of.oldest_at;
             }

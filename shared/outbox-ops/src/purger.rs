@@ -41,7 +41,7 @@ pub struct Purger<'a> {
     pub settings: &'a settings::Purge,
     /// If this is `None` and an outbox has an archive, the purge signs in.
     pub aws: Option<&'a SdkConfig>,
-    /// What people see in `outbox.run`.
+    /// The name that operators see in `outbox.run`.
     pub run_by: &'a str,
     /// Whether it is deployed or run by hand.
     pub start: Start<'a>,

@@ -62,13 +62,13 @@ pub struct Replay {
     pub to: Option<String>,
     /// Which message ids the copies get. Only a dry run may leave it out.
     pub ids: Option<ReplayIds>,
-    /// Most messages a second.
+    /// The most messages per second.
     pub rate: Option<u32>,
     /// Starts a replay although the same request ended within the last day.
     pub again: bool,
     /// Only counts.
     pub dry_run: bool,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     pub reason: String,
     /// The reply to the previous step of this dry run.
     pub counted: Option<ReplayPreview>,
@@ -80,7 +80,7 @@ pub struct Replay {
 pub struct CancelReplay {
     /// The replay.
     pub id: i64,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     #[serde(default)]
     pub reason: String,
 }

@@ -1,6 +1,7 @@
-//! Status: how much waits where, what ran, what the database is like, and whether anybody has to look.
+//! Status: the backlog, the latest runs, the state of the database, and whether an operator must
+//! act.
 //!
-//! Facts are gathered here; what they mean is decided in `status/verdict.rs`, which touches nothing.
+//! This file gathers the facts. `status/verdict.rs` judges them, without I/O.
 
 pub(crate) mod activity;
 pub(crate) mod problem;
@@ -19,11 +20,12 @@ use crate::words::schema_in_sql;
 use problem::Problem;
 use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Unfinished};
 
-/// How a status is asked for.
+/// The options of `status`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StatusOptions {
-    /// How long a message may be due before that is a problem; [`OLDEST_DUE_LIMIT_SECONDS`] if left out.
+    /// How long a message may be due before that is a problem. The default is
+    /// [`OLDEST_DUE_LIMIT_SECONDS`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_due_limit: Option<Age>,
 }
@@ -49,17 +51,17 @@ pub struct Status {
     pub due: i64,
     /// Messages that failed and wait for their next attempt.
     pub retrying: i64,
-    /// Messages that wait for their time, and have not failed.
+    /// Messages that are scheduled for later, and have not failed.
     pub scheduled: i64,
     /// Messages that a relay holds.
     pub claimed: i64,
-    /// Messages that wait for a person.
+    /// Messages that were given up, and wait for an operator.
     pub dead: i64,
     /// How long the oldest due message has been due, in seconds.
     pub oldest_due_seconds: f64,
     /// Message groups that wait behind a dead message.
     pub held_groups: i64,
-    /// Messages that wait in those; they are among those due, retrying and scheduled.
+    /// Messages in those groups. They also count as due, retrying or scheduled.
     pub held: i64,
     /// The dead ones by destination and code.
     pub dead_letters: Vec<DeadCount>,

@@ -1,16 +1,17 @@
-//! What is found of settings, users' triggers and rights: what can harm though every statement works.
+//! Judges settings, users' triggers and rights, which can do harm even though every statement
+//! works.
 
 use outbox_store::{Fact, Login};
 
 use super::finding::Finding;
 
-/// From this age of the oldest row on, in transactions, vacuum is late. The server starts to free rows at 200 million,
-/// and takes no writes from about 2,100 million on.
+/// Vacuum is late once the oldest row is this many transactions old. The server starts to freeze
+/// rows at 200 million, and stops accepting writes at about 2,100 million.
 const VACUUM_IS_LATE: u64 = 500_000_000;
-/// From this age on little time is left.
+/// At this age, the server will soon stop accepting writes.
 const NO_WRITES_SOON: u64 = 1_500_000_000;
 
-/// What the facts mean. A group of facts without anything to tell has one finding that says so.
+/// Turns the facts into findings. If no setting is harmful, one finding says so.
 pub(super) fn judge(facts: &[Fact], schema: &str, role: Login) -> Vec<Finding> {
     let mut findings: Vec<_> =
         facts.iter().filter_map(|fact| finding(fact, schema, role)).collect();
@@ -84,7 +85,8 @@ fn shut_out(role: &str, table: &str, schema: &str) -> String {
     )
 }
 
-/// The server sees the connection that ends at it: behind a pooler that is the pooler's.
+/// The server sees only its own end of the connection, so behind a pooler this describes the
+/// pooler's.
 fn tls(protocol: &str, cipher: &str) -> String {
     if protocol == "none" {
         return "no TLS at the server (behind a pooler, this describes the pooler's connection)"

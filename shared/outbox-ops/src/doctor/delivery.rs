@@ -9,7 +9,7 @@ use crate::status::problem::{Problem, ProblemSeverity};
 
 const SUBJECT: &str = "delivery";
 
-/// A relay's login may not read the runs. Its doctor asks the targets themselves.
+/// A relay's login may not read the runs. Its doctor queries the targets instead.
 pub(super) fn judge(status: &Result<Status, outbox_store::Error>) -> Vec<Finding> {
     match status {
         Ok(status) => {

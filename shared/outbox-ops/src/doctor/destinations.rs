@@ -47,7 +47,8 @@ impl Doctor {
         Self::examine_destinations_in(None, publisher, destinations, allowed_bytes, schema).await
     }
 
-    /// The same for a relay whose stack is in `account`. It is a problem if that relay may not look at a queue or bus there.
+    /// The same for a relay whose stack is in `account`. It is a problem if that relay may not
+    /// inspect a queue or bus there.
     #[doc(hidden)]
     pub async fn examine_destinations_in(
         account: Option<&str>,

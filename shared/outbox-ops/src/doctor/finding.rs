@@ -1,4 +1,4 @@
-//! One thing that was looked at, and what to do about it.
+//! The result of one check, and what to do about it.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 pub enum Severity {
     /// As it should be.
     Ok,
-    /// Good to know; nothing has to be done.
+    /// Worth knowing, but it needs no action.
     Note,
-    /// Messages would die or wait, or nobody can tell.
+    /// Messages would die or wait, or the check can't rule that out.
     Problem,
 }
 
 impl Severity {
-    /// The word for it.
+    /// Its name in lower case.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -25,29 +25,29 @@ impl Severity {
     }
 }
 
-/// A finding; its advice is one sentence without a secret.
+/// The result of one check. Its advice never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// How much it matters.
     pub severity: Severity,
-    /// What was looked at: `database`, `destination orders`.
+    /// What was checked: `database`, `destination orders`.
     pub subject: String,
-    /// What is found, and what to do about it.
+    /// What was found, and what to do about it.
     pub advice: String,
 }
 
 impl Finding {
-    /// One that is as it should be.
+    /// A check that passed.
     pub fn ok(subject: impl Into<String>, advice: impl Into<String>) -> Self {
         Self::new(Severity::Ok, subject, advice)
     }
 
-    /// One that is good to know.
+    /// Something worth knowing.
     pub fn note(subject: impl Into<String>, advice: impl Into<String>) -> Self {
         Self::new(Severity::Note, subject, advice)
     }
 
-    /// One that has to be ended.
+    /// Something that must be fixed.
     pub fn problem(subject: impl Into<String>, advice: impl Into<String>) -> Self {
         Self::new(Severity::Problem, subject, advice)
     }

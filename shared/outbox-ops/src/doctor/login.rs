@@ -1,22 +1,23 @@
-//! What is found of the login: what it is for, and which rights it lacks.
+//! Judges the login: its role, and the rights that it lacks.
 
 use outbox_advice::migrate_as_owner;
 use outbox_store::{Lacking, Login};
 
 use super::finding::Finding;
 
-/// What a login is for, by the roles that it is a member of. Whoever is a member of all, as a superuser is, or of none, as
-/// the owner is, counts as a relay, which is what most often has to work.
+/// Guesses a login's role from its memberships. A superuser is a member of all roles, and the owner
+/// of none. Both count as a relay, because that is the role that most often has to work.
 pub(super) fn role_of(member_of: &[String]) -> Login {
     let is_member = |role: &Login| member_of.iter().any(|name| name == role.group());
     let known = [Login::Relay, Login::Admin, Login::Producer, Login::Consumer];
     known.into_iter().find(is_member).unwrap_or(Login::Relay)
 }
 
-/// The most statements that a sentence has.
+/// The most GRANT statements to print for a role that has lost rights.
 const FEW: usize = 3;
 
-/// The rights that it lacks, with what gives them. `has_lost` is whether the role of the database lacks some itself.
+/// Reports the missing rights, and how to grant them. `has_lost` says that the shared role itself
+/// lacks some.
 pub(super) fn judge(login: &str, role: Login, lacking: &[Lacking], has_lost: bool) -> Finding {
     let group = role.group();
     let work = role.as_str();

@@ -1,11 +1,11 @@
-//! What is found of plans: a statement of every run that goes past its indexes.
+//! Reports frequent statements that don't use their indexes.
 
 use outbox_advice::Command;
 use outbox_store::Plan;
 
 use super::finding::Finding;
 
-/// One finding for each statement that leaves an index out, or one that says that none does.
+/// One problem for each such statement, or else one finding that all are fine.
 pub(super) fn judge(plans: &[Plan], schema: &str) -> Vec<Finding> {
     let strays = plans.iter().filter(|plan| !plan.unused_indexes.is_empty());
     let mut findings: Vec<_> = strays.map(|plan| stray(plan, schema)).collect();

@@ -1,4 +1,4 @@
-//! What is found of the schema: how it differs from a new install, and what its row security hides.
+//! Reports how the schema differs from a new install, and what its row security hides.
 
 use outbox_advice::migrate_as_owner;
 use outbox_store::{Cure, Difference, HiddenRows, Login};
@@ -43,7 +43,7 @@ pub(super) fn judge(differences: &[Difference]) -> Vec<Finding> {
     findings
 }
 
-/// A policy that limits a producer or a consumer is the team's own business.
+/// Ignores policies that limit only a producer or a consumer, because teams may want those.
 pub(super) fn judge_row_security(hidden: &[HiddenRows], role: Login) -> Option<Finding> {
     let is_application = matches!(role, Login::Producer | Login::Consumer);
     let matters = |of: &&HiddenRows| !(is_application && of.is_login && !of.is_owner);

@@ -1,4 +1,4 @@
-//! What is found of the server: the database, the clock, and the version of the outbox.
+//! Judges the server: the database, the clock, and the outbox's version.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use outbox_store::{Error, Examination, Login, Repairs, SCHEMA_VERSION};
 use super::finding::Finding;
 use crate::repairs::{lost_ids, lost_rights};
 
-/// Clocks that are set over the network are closer than this.
+/// Clocks that are synchronised over the network differ by less than this.
 const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(5);
 
-/// What the server is like. `here` is this machine's clock when it asked and when it was answered;
-/// the server read its own between.
+/// `here` is this machine's clock before and after the query. The server read its own clock in
+/// between.
 pub(super) fn judge(examination: &Examination, here: RangeInclusive<Duration>) -> Vec<Finding> {
     let Examination { server_version, encoding, database, role, .. } = examination;
     let mut findings = vec![Finding::ok(
@@ -42,7 +42,8 @@ pub(super) fn judge(examination: &Examination, here: RangeInclusive<Duration>) -
     findings
 }
 
-/// For information: no time of this machine is compared with one of the database.
+/// Never more than a note, because the outbox doesn't compare this machine's time with the
+/// database's.
 fn clock(here: &RangeInclusive<Duration>, there: Duration) -> Finding {
     let ahead = here.start().saturating_sub(there);
     let behind = there.saturating_sub(*here.end());
@@ -66,7 +67,8 @@ pub(super) fn outbox_is_there() -> Finding {
     Finding::ok("outbox", format!("the schema supports this program (version {SCHEMA_VERSION})"))
 }
 
-/// What a restore or a replication has left behind. Ids that are behind stop those who insert: a relay goes on.
+/// Reports what a restore or a replication has lost. Ids that are behind stop only inserts, so they
+/// are just a note for a relay.
 pub(super) fn judge_copy(repairs: &Repairs, role: Login) -> Vec<Finding> {
     let migrate = migrate_as_owner();
     let rights = lost_rights(repairs);
@@ -81,7 +83,8 @@ pub(super) fn judge_copy(repairs: &Repairs, role: Login) -> Vec<Finding> {
     rights.into_iter().chain(ids).collect()
 }
 
-/// Whether a pooler hands out the server's connections. A login may have no second connection to find out by.
+/// Reports whether there is a transaction pooler. The test needs a second connection, which the
+/// login may not get.
 pub(super) fn judge_pooler(is_pooled: &Result<bool, Error>) -> Finding {
     match is_pooled {
         Ok(true) => Finding::ok(

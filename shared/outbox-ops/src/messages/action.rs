@@ -12,7 +12,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The verb, as it is typed.
+    /// The verb, as users type it.
     pub fn name(self) -> &'static str {
         match self {
             Self::Redrive => "redrive",

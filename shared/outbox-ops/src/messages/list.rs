@@ -15,40 +15,42 @@ const MOST: i64 = 1_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Those that are there now.
+    /// Only messages that are in this state now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<State>,
     /// This destination only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// This type only; in JSON also `type`, as on the command line.
+    /// This type only. JSON also accepts `type`, as on the command line.
     #[serde(default, alias = "type", skip_serializing_if = "Option::is_none")]
     pub message_type: Option<String>,
-    /// This message group only, of whatever destination; in JSON also `group`, as on the command line.
+    /// This message group only, in any destination. JSON also accepts `group`, as on the command
+    /// line.
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
     /// This correlation id only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
-    /// The message with this message id, at each of its destinations; goes with nothing else.
+    /// The message with this message id, in each of its destinations. It can't be combined with
+    /// other filters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
-    /// Those whose last error has this code only.
+    /// Only messages whose last error has this code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// Those enqueued at that time or later only.
+    /// Only messages enqueued at this time or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
-    /// Those enqueued at that time or earlier only.
+    /// Only messages enqueued at this time or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Moment>,
-    /// Whether the oldest come first, and not the newest.
+    /// Lists the oldest first, instead of the newest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub oldest_first: bool,
-    /// Only what comes after the message with this id: the `next` of the page before.
+    /// Starts after the message with this id. Pass the previous page's `next`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<i64>,
-    /// Most messages; 50 if left out.
+    /// The most messages to return. The default is 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<i64>,
 }
@@ -61,11 +63,11 @@ pub struct Page {
     pub messages: Vec<Item>,
     /// The id after which the next page begins, if there may be one.
     pub next: Option<i64>,
-    /// Whether the time was up before the page was full: `next` goes on.
+    /// Whether the search ran out of time before the page was full. Continue at `next`.
     pub ended_early: bool,
 }
 
-/// A message as a list has it, without payload and headers. Times are in UTC, by the database's clock.
+/// A listed message, without payload and headers. Times are in UTC, by the database's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 #[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
@@ -89,7 +91,7 @@ pub struct Item {
 }
 
 impl List {
-    /// Checks that every part makes sense.
+    /// Checks the filters and the limit.
     ///
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and how to put it right.

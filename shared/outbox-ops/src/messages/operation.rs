@@ -26,16 +26,17 @@ pub struct Operation {
     /// This destination only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// Those whose last error has this code only.
+    /// Only messages whose last error has this code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// This message group only, of whatever destination; in JSON also `group`, as on the command line.
+    /// This message group only, in any destination. JSON also accepts `group`, as on the command
+    /// line.
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    /// Those that died longer ago than this only.
+    /// Only messages that died longer ago than this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_before: Option<Age>,
-    /// Those that died no longer ago than this only.
+    /// Only messages that died within this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_after: Option<Age>,
     /// Allows a selection without ids or filters, which nobody should make by accident.
@@ -50,7 +51,8 @@ pub struct Operation {
     /// For a redrive: the destination to move the messages to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// For a redrive: how many messages of each destination fall due a second; all at once if left out.
+    /// For a redrive: how many messages of each destination become due per second. By default, all
+    /// are due at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<i64>,
     /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer then sees it as a duplicate.
@@ -59,7 +61,7 @@ pub struct Operation {
     /// Only counts the selected messages, and needs no reason.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
-    /// Why; it is kept in `outbox.audit`.
+    /// The reason, which `outbox.audit` records.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// Makes it do one step from there. See [`Request::step_from`](crate::Request::step_from).
@@ -76,7 +78,7 @@ pub struct Redriven {
     /// Messages that match but were left alone: locked, already attempted, or behind such a message in their group. `None` if
     /// they could not be counted.
     pub skipped: Option<u64>,
-    /// Its name in the `selection` of `outbox.audit`.
+    /// The operation's id, as in the column `selection` of `outbox.audit`.
     pub operation: Uuid,
     /// Messages that were not moved, because the new destination already has their message id.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -95,7 +97,7 @@ pub struct Discarded {
     pub discarded: u64,
     /// Messages that match but were left alone, as in a redrive. `None` if they could not be counted.
     pub skipped: Option<u64>,
-    /// Its name in the `selection` of `outbox.audit`.
+    /// The operation's id, as in the column `selection` of `outbox.audit`.
     pub operation: Uuid,
     /// Set if this was a step, and work is left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,7 +105,7 @@ pub struct Discarded {
     pub progress: Option<Progress>,
 }
 
-/// What a redrive or a discard would take.
+/// What a redrive or a discard would select.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Preview {
@@ -117,7 +119,6 @@ pub struct Preview {
 }
 
 impl Operation {
-    /// Makes the selected messages pending again, or moves them.
     pub(crate) async fn redrive(
         &self,
         store: &Store,
@@ -146,7 +147,6 @@ impl Operation {
         })
     }
 
-    /// Deletes the selected messages.
     pub(crate) async fn discard(
         &self,
         store: &Store,

@@ -1,4 +1,4 @@
-//! Show: all about one message: where it is, what happened to it, what it waits for, and what can be done.
+//! Show: one message's state and history, what it waits for, and what an operator can do.
 
 mod waits;
 
@@ -138,7 +138,7 @@ pub struct PastAction {
 }
 
 impl Show {
-    /// Checks that it names a message, and one only.
+    /// Checks that it has either an id or a message id.
     ///
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and how to put it right.

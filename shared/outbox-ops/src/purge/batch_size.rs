@@ -1,11 +1,13 @@
-//! How many rows the next statement looks at to delete them: fewer where the last one was slow.
+//! Adapts the number of rows in a delete to how long the last one took.
 
 use std::time::Duration;
 
-/// A statement that takes longer is slow. Far below any deadline: an early end loses no more than that.
+/// A statement that takes longer is slow. This is far below any deadline, so an early end loses
+/// little work.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// Batches get no smaller, unless asked for: below, the way to the database takes longer than the statement.
+/// The smallest batch, unless the settings ask for less. Below this, the round trip takes longer
+/// than the statement.
 const LEAST: u32 = 100;
 
 /// The size of the next batch, between 100 and what the settings allow.
@@ -16,8 +18,8 @@ pub(super) struct BatchSize {
 }
 
 impl BatchSize {
-    /// Starts small: how fast the storage is shows with the first statement, and a large first one that outlasts the
-    /// deadline would fail in each run anew.
+    /// Starts small, because the storage's speed is unknown. A large first batch that outlasts the
+    /// deadline would fail in every run.
     pub(super) fn up_to(most: u32) -> Self {
         Self { size: LEAST.min(most), most }
     }
@@ -26,7 +28,7 @@ impl BatchSize {
         self.size
     }
 
-    /// Adapts to the time that a statement of this size took. One of twice the size must not be slow.
+    /// Adapts to the last statement's time. It doubles only if twice the size would still be fast.
     pub(super) fn took(&mut self, time: Duration) {
         if time > SLOW {
             self.halve();

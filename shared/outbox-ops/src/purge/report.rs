@@ -6,9 +6,10 @@ use serde::Serialize;
 /// What a purge did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct PurgeReport {
-    /// Messages deleted, but for those of a statement whose answer was lost.
+    /// Messages deleted. It misses those of a statement whose response was lost.
     pub purged: u64,
-    /// Messages written to the archive; more than were deleted, if some changed meanwhile or it ended between the two.
+    /// Messages written to the archive. This exceeds `purged` if some changed meanwhile, or the
+    /// purge ended before deleting them.
     pub archived: u64,
     /// Objects written to the archive.
     pub objects: u64,
@@ -18,11 +19,11 @@ pub struct PurgeReport {
     pub duration_ms: u64,
 }
 
-/// Why a purge ended before its time, and what it had done by then.
+/// Why a purge failed, and what it had done by then.
 #[derive(Debug, thiserror::Error)]
 #[error("{failure}")]
 pub struct PurgeError {
-    /// What it did; that stays done.
+    /// What it did before the failure, which is not undone.
     pub report: PurgeReport,
     /// What ended it.
     pub failure: PurgeFailure,
@@ -31,10 +32,10 @@ pub struct PurgeError {
 /// What ended a purge.
 #[derive(Debug, thiserror::Error)]
 pub enum PurgeFailure {
-    /// The database was not reached, or refused; or it went on failing for as long as there was time.
+    /// The database was unreachable, refused a statement, or kept failing until the time was up.
     #[error(transparent)]
     Store(#[from] Error),
-    /// The archive did not take an object, so that none of its messages was deleted.
+    /// An upload to the archive failed, so none of that object's messages was deleted.
     #[error(transparent)]
     Archive(#[from] outbox_archive::Error),
 }

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use outbox_store::Error;
 
-/// Where there is no time limit: a fail-over takes one or two minutes.
+/// How long to retry without a time limit. A failover takes one or two minutes.
 const LONGEST: Duration = Duration::from_mins(2);
 
-/// Pause after the first failure; it doubles with each further one.
+/// The pause after the first failure. It doubles with each further one.
 const PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
@@ -33,7 +33,7 @@ impl Retries {
     /// Waits before the next try.
     ///
     /// # Errors
-    /// The failure itself, if there is no time for one.
+    /// Returns the failure if there is no time for another try.
     pub(super) async fn wait_after(&mut self, failure: Error) -> Result<(), Error> {
         let now = Instant::now();
         let failing_since = *self.failing_since.get_or_insert(now);

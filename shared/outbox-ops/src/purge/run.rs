@@ -1,4 +1,4 @@
-//! One run of the purge: a step is one statement that deletes, and what it takes to archive before it.
+//! One run of the purge. Each step deletes one batch, after archiving the next object if needed.
 
 use std::time::{Duration, Instant};
 
@@ -13,14 +13,16 @@ use super::deployed::Deployed;
 use super::retries::Retries;
 use super::{Purge, PurgeFailure, PurgeReport};
 
-/// Most messages of one object. They are read with one statement.
+/// The most messages in one object. One statement reads them all.
 const OBJECT_MESSAGES: u32 = 10_000;
 
-/// Most rows that one statement looks at without deleting: where few are past their retention, as after a long outage, an object
-/// shall not have to be small, nor a purge stop at each of the others.
+/// The most rows that one statement reads without deleting. It is large for stretches with few
+/// purgeable rows, as after a long outage. Objects would otherwise be small there, and the purge
+/// would need many steps to pass the other rows.
 const WALKED: u32 = 20_000;
 
-/// Most bytes of text in one object, before compression: what a run holds in memory, some two times.
+/// The most bytes of text in one object, before compression. A run holds about twice this in
+/// memory.
 const OBJECT_BYTES: u32 = 16 << 20;
 
 /// One run, with what it has done so far.
@@ -31,30 +33,31 @@ pub(super) struct Run<'a> {
     batch_size: BatchSize,
     /// Up to this id nothing is left to purge.
     after: i64,
-    /// Whether the last batch found nothing to purge: there may be many more such rows.
+    /// Whether the last batch deleted nothing, so that many more rows to keep may follow.
     is_among_kept: bool,
-    /// Whether somebody held rows that it went past.
+    /// Whether it has skipped locked rows.
     left_some: bool,
     pub(super) report: PurgeReport,
     /// In the archive, and not deleted yet.
     archived: Vec<ArchivedRow>,
     /// Whether any message of the latest object was deleted.
     got_further: bool,
-    /// Id of its last one.
+    /// The id of that object's last message.
     object_end: i64,
-    /// When the latest object was begun to be read, and how long the last one took until its messages were deleted.
+    /// When reading the latest object began, and how long the last finished one took from reading
+    /// to deleting.
     object_began: Instant,
     object_took: Duration,
 }
 
-/// What a step tells of the rest.
+/// What is left after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
     /// There may be more.
     More,
     /// Nothing past its retention is left.
     Drained,
-    /// What is left is held by somebody, or changed by somebody or purged by another purge all the time.
+    /// Only rows are left that were locked or changed, or that another purge was deleting.
     Stuck,
 }
 
@@ -77,14 +80,15 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Step after step, until nothing is left or the time is up.
+    /// Takes steps until nothing is left or the time is up.
     pub(super) async fn until_drained(
         &mut self,
         deployed: Option<&Deployed>,
         progress: impl Fn(&PurgeReport),
     ) -> Result<(), PurgeFailure> {
         self.limits.in_time(self.purge.store.adopt()).await?;
-        // Else it would be tried again until the time is up, and end with an error that names no cause.
+        // A read-only database would otherwise be retried until the time is up, and the final error
+        // would name no cause.
         self.limits.in_time(self.purge.store.check_takes_writes()).await?;
         if let Some(deployed) = deployed {
             self.limits.in_time(deployed.record(self.purge.store)).await?;
@@ -118,8 +122,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Whether nothing failed but the time, after something was done. A run that got nothing done in all its time is a
-    /// failure, as every further one would be the same.
+    /// Whether the run only ran out of time, after deleting something. A run that deleted nothing
+    /// in all its time has failed, because every further run would do the same.
     fn is_over(&self, failure: &PurgeFailure) -> bool {
         let is_late = match failure {
             PurgeFailure::Store(error) => matches!(error, Error::Timeout(_)),
@@ -128,12 +132,13 @@ impl<'a> Run<'a> {
         is_late && self.limits.time_left().is_zero() && self.report.purged > 0
     }
 
-    /// One statement that deletes, and before it, once for each object, what it takes to archive.
+    /// Deletes one batch. If no archived rows are waiting, it first archives the next object.
     async fn step(&mut self) -> Result<Step, PurgeFailure> {
         let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
         if self.archived.is_empty() {
             if !self.got_further {
-                // Somebody holds every message of the object. The next purge tries them again.
+                // Every message of the object was locked or changed. The next purge tries them
+                // again.
                 self.after = self.object_end;
                 self.left_some = true;
                 self.got_further = true;
@@ -147,7 +152,7 @@ impl<'a> Run<'a> {
             };
             self.archive(archive, first_id).await?;
             if self.archived.is_empty() {
-                // Another purge has been here meanwhile.
+                // Another purge has deleted them meanwhile.
                 return Ok(Step::More);
             }
         }
@@ -161,7 +166,7 @@ impl<'a> Run<'a> {
     async fn delete(&mut self) -> Result<Step, Error> {
         let Purge { store, retention, .. } = *self.purge;
         if self.is_among_kept {
-            // To look costs less than to delete, and so may go further at once.
+            // Searching is cheaper than deleting, so it can pass more rows at once.
             let PurgeWindow { first_id, last_id, is_last } = self.find().await?;
             let Some(first_id) = first_id else { return Ok(self.go_on_behind(last_id, is_last)) };
             self.after = first_id.saturating_sub(1);
@@ -172,13 +177,14 @@ impl<'a> Run<'a> {
         self.batch_size.took(began.elapsed());
         self.report.purged += purged.n_deleted;
         self.left_some |= purged.n_left > 0;
-        // Whether that was all, a longer look tells.
+        // If nothing was deleted, the next step searches further ahead to see whether anything is
+        // left.
         self.is_among_kept = purged.n_deleted == 0;
         self.after = purged.last_id.unwrap_or(self.after);
         Ok(Step::More)
     }
 
-    /// Nothing is left to do with these rows.
+    /// Moves past a window that has nothing to purge.
     fn go_on_behind(&mut self, last_id: Option<i64>, is_last: bool) -> Step {
         self.after = last_id.unwrap_or(self.after);
         match is_last {
@@ -194,7 +200,7 @@ impl<'a> Run<'a> {
     }
 
     async fn read(&mut self, first_id: i64) -> Result<Vec<PurgeableMessage>, Error> {
-        // What stands before it needs no second look.
+        // The rows before it need no second search.
         self.after = first_id.saturating_sub(1);
         let Purge { store, retention, .. } = *self.purge;
         let read = store.purgeable(retention, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
@@ -251,8 +257,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The messages as an object, and what is to be deleted once it is written. Each message is let go as it is packed.
-/// Erased messages are left out, so there may be no object.
+/// Packs the messages into an object, and returns the rows to delete once it is stored. Each
+/// message is freed as it is packed. Erased messages are left out, so there may be no object.
 fn object_of(messages: Vec<PurgeableMessage>, outbox: Uuid) -> (Option<Object>, Vec<ArchivedRow>) {
     let mut object = ObjectBuilder::new(&messages[0].dispatched_on).of_outbox(outbox);
     let mut rows = Vec::with_capacity(messages.len());

@@ -31,7 +31,7 @@ pub(super) struct Admitted {
     pub(super) is_blocked: bool,
 }
 
-/// How many copies the rate allows, if the replay has saved so many seconds of it.
+/// How many copies the rate allows after `saved_seconds` without using it.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small count")]
 pub(super) fn allowance(saved_seconds: f64, rate: u32) -> usize {
     if saved_seconds < 0.0 {

@@ -25,7 +25,7 @@ pub struct ReplayPreview {
     pub matched: u64,
     /// The same for each destination that they were sent to.
     pub destinations: BTreeMap<String, u64>,
-    /// Most messages a second.
+    /// The most messages per second.
     pub rate: u32,
     /// What to know before starting it, in whole sentences.
     pub notes: Vec<String>,

@@ -37,7 +37,7 @@ pub struct Replayed {
     pub state: ReplayState,
     /// What it selects, with fixed times.
     pub selection: ReplaySelection,
-    /// Most messages a second.
+    /// The most messages per second.
     pub rate: u32,
     /// How many copies it has inserted so far.
     pub replayed: u64,

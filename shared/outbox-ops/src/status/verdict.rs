@@ -29,8 +29,8 @@ pub use destinations::unknown_destination;
 pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
 pub(super) use unfinished::Unfinished;
 
-/// A due message is published within seconds; one that waits for minutes means that no relay runs, or that
-/// its destination does not take it.
+/// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
+/// that the target refuses it.
 pub const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 
 /// The codes of the notes that say that a count or a list is incomplete.
@@ -58,7 +58,7 @@ pub(super) struct Facts {
     pub(super) targets: Vec<KnownDestination>,
     /// What messages wait for, at the destinations that [`need_explaining`].
     pub(super) waits: Vec<Wait>,
-    /// The pauses, those of destinations without messages too; `*` is that of all.
+    /// The pauses, including those of destinations without messages. `*` pauses all.
     pub(super) pauses: Vec<ActivePause>,
     /// The open circuit breakers.
     pub(super) breakers: Vec<OpenBreaker>,

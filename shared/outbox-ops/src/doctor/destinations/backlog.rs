@@ -1,11 +1,10 @@
-//! What is found of the backlog: destinations of messages that the settings do not know.
+//! Reports destinations that have messages, but are not in the settings.
 
 use outbox::Destinations;
 use outbox_store::Backlog;
 
 use crate::{Finding, messages_in_words, messages_wait_in_words};
 
-/// Destinations of messages that the settings do not know.
 pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
     let unknown = backlog.iter().filter(|waiting| known.get(&waiting.destination).is_none());
     let findings = unknown.filter_map(|unknown| {

@@ -1,22 +1,22 @@
-//! What is found of large messages: how large producers may make them, and the bucket for their bodies.
+//! Checks the size limit for producers, and the bucket for large bodies.
 
 use outbox::{ClaimCheck, Destination, Failure};
 
 use crate::Finding;
 use crate::advice::count_replay;
 
-/// Most bytes that `outbox.enqueue` takes where nobody has said anything else, and the most that a queue takes.
+/// The default limit of `outbox.enqueue`, which is also the most that a queue accepts.
 const USUAL_BYTES: usize = 1_048_576;
 
-/// Most bytes that it can be told to take, by `destination_max_bytes_range`.
+/// The highest limit that the constraint `destination_max_bytes_range` allows.
 const MOST_BYTES: usize = 16_777_216;
 
-/// The longest that a message can be in queues with one redrive: in its queue and its dead-letter queue, 14 days each, and
-/// then as long again.
+/// The longest that a message can stay in queues: 14 days each in its queue and its dead-letter
+/// queue, and the same again after a redrive.
 const MOST_DAYS_IN_QUEUES: u32 = 56;
 
-/// Compares what producers may enqueue with what the relay can send: by its settings, and by the `real` limit of the queue or topic
-/// where that is known.
+/// Compares what producers may enqueue with what the relay can send. That depends on the relay's
+/// settings, and on the target's `real` limit if it is known.
 pub(super) fn judge_producers(
     destination: &Destination,
     real: Option<usize>,
@@ -53,7 +53,7 @@ pub(super) fn judge_producers(
         );
         return Some(match allowed {
             Some(_) => Finding::problem(subject(destination), advice),
-            // Nobody has said that there will be any so large.
+            // Only a note, because nobody has raised the limit to send such messages.
             None => Finding::note(subject(destination), advice),
         });
     }
@@ -89,7 +89,8 @@ pub(super) fn judge_upload(
     Finding::problem(subject(destination), advice)
 }
 
-/// What S3 said of the bucket. A relay only writes there, and by its template may not look.
+/// Judges S3's response about the bucket. The template lets a relay only write there, so a denial
+/// is only a note.
 pub(super) fn judge_bucket(
     destination: &Destination,
     claim_check: &ClaimCheck,
@@ -128,7 +129,8 @@ pub(super) fn judge_bucket(
     }
 }
 
-/// When the bucket deletes bodies. Who may not ask that is told nothing: no relay needs it.
+/// Judges when the bucket deletes bodies. A denied request gives no finding, because no relay needs
+/// that permission.
 pub(super) fn judge_deletion(
     destination: &Destination,
     claim_check: &ClaimCheck,

@@ -1,4 +1,4 @@
-//! What is found of a destination: what its queue or topic says of itself, and what it says to a request to send.
+//! Judges a destination by its target's attributes, and by the response to an empty test request.
 
 mod bus;
 mod custom_bus;
@@ -12,7 +12,8 @@ use crate::{Finding, Severity};
 use properties::{compare, is_there};
 use refusal::{is_denied, not_told, permissions, refused, unanswered};
 
-/// Compares a destination's settings with what its queue or topic told, and with what it said of a request to send.
+/// Compares a destination's settings with its target's attributes (`told`) and the test request's
+/// result (`knocked`).
 pub(super) fn judge(
     destination: &Destination,
     told: &Result<Inspection, Failure>,
@@ -76,8 +77,8 @@ pub(super) fn no_route_to_probe_queue(failure: &Failure, needs_sqs: bool) -> Opt
     })
 }
 
-/// A stack allows looking at a queue or bus together with sending to it. So a denied look shows a missing grant, even where AWS
-/// refuses an empty request before it checks the permission.
+/// A stack grants inspecting a queue or bus together with sending to it. So a denied inspection
+/// shows a missing grant, even where AWS refuses an empty request before it checks the permission.
 pub(super) fn ungranted(
     destination: &Destination,
     told: &Result<Inspection, Failure>,
@@ -97,7 +98,7 @@ pub(super) fn ungranted(
     })
 }
 
-/// The limit of the queue or topic itself. A topic that does not tell has what AWS gives it.
+/// The target's own size limit. A topic that reports none has AWS's default.
 pub(super) fn real_max_bytes(target: &Target, told: &Properties) -> Option<usize> {
     let is_topic = matches!(target, Target::Topic { .. });
     told.max_bytes.or_else(|| is_topic.then(|| target.default_max_bytes()))

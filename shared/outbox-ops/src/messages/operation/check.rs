@@ -1,4 +1,4 @@
-//! What a redrive or a discard must and must not ask for.
+//! Validates the options of a redrive or a discard.
 
 use outbox_advice::Command;
 

@@ -1,4 +1,4 @@
-//! What a message waits for, in sentences, and the commands that a person may type next.
+//! Describes what a message waits for, and suggests the next commands.
 
 use outbox_advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf};
@@ -9,7 +9,8 @@ use crate::moment::time;
 use crate::status::Status;
 use crate::status::problem::{Problem, ProblemSeverity};
 
-/// What it waits for, and what to type. The `status` knows the causes that are not in the message's own row.
+/// Returns what it waits for, and the commands. `status` supplies the causes that are not in the
+/// message's own row.
 pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
     let id = message.id;
     match message.status.as_str() {

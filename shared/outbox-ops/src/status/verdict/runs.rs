@@ -11,8 +11,9 @@ use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
 
-/// A timer starts a relay each minute. What the latest run took is added: a long one leaves its row when it ends.
-/// So is the interval that a relay with a slower timer has recorded.
+/// How long after its last run a relay counts as stopped. The default timer fires every minute. The
+/// latest run's duration is added, because a run is recorded only when it ends. So is the timer's
+/// interval, if the relay has recorded one.
 pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
 
 /// A purge runs each hour, or each day.

@@ -1,4 +1,4 @@
-//! The settings of a destination against the properties of its queue or topic.
+//! Compares a destination's settings with the properties of its queue or topic.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use outbox_publish::{Inspection, Keeping, Properties};
 use super::{kind, real_max_bytes};
 use crate::{Severity, age_in_words};
 
-/// From this retention on a consumer has time for a repair.
+/// A shorter retention leaves too little time to repair a consumer.
 const SHORT_RETENTION: Duration = Duration::from_hours(24);
 
-/// What the queue or topic is like.
+/// Describes a queue or topic that exists.
 pub(super) fn is_there(target: &Target, told: &Properties) -> String {
     let is = if told.is_fifo { "FIFO" } else { "standard" };
     let mut like = vec![is.to_owned()];
@@ -31,7 +31,7 @@ pub(super) fn is_there(target: &Target, told: &Properties) -> String {
     format!("the {kind} exists and matches the settings ({like})")
 }
 
-/// What does not fit, and what is good to know.
+/// The problems and notes for one destination.
 pub(super) fn compare(
     destination: &Destination,
     inspection: &Inspection,
@@ -50,7 +50,7 @@ pub(super) fn compare(
     found
 }
 
-/// The limit in the settings against the real one.
+/// Compares `max_bytes` with the target's real limit.
 fn size(destination: &Destination, told: &Properties) -> Option<(Severity, String)> {
     let real = real_max_bytes(&destination.target, told)?;
     let kind = kind(&destination.target);
@@ -63,7 +63,7 @@ fn size(destination: &Destination, told: &Properties) -> Option<(Severity, Strin
         );
         return Some((Severity::Problem, advice));
     }
-    // With a claim check, what the destination does not take whole goes another way.
+    // With a claim check, larger messages go through S3 instead of dying.
     (set < real && destination.claim_check.is_none()).then(|| {
         let advice = format!(
             "max_bytes is {set}, but the {kind} accepts {real}. Raise max_bytes, or messages \
@@ -73,7 +73,7 @@ fn size(destination: &Destination, told: &Properties) -> Option<(Severity, Strin
     })
 }
 
-/// What sending to it takes.
+/// Notes on deduplication and encryption, which affect sending.
 fn sending(told: &Properties) -> Vec<String> {
     let deduplication = told.content_based_deduplication.then(|| {
         "content-based deduplication is on but has no effect: the relay sends the message id as \
@@ -89,7 +89,7 @@ fn sending(told: &Properties) -> Vec<String> {
     deduplication.into_iter().chain(key).collect()
 }
 
-/// What becomes of messages in a queue.
+/// Notes on how the queue keeps its messages.
 fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
     let mut notes = Vec::new();
     if !is_encrypted {
@@ -119,7 +119,7 @@ fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
     notes
 }
 
-/// Who gets what is sent to a topic.
+/// Notes on the topic's subscriptions.
 fn subscriptions(destination: &Destination, told: &Properties) -> Vec<String> {
     let mut notes = Vec::new();
     if told.subscriptions == Some(0) {
@@ -147,7 +147,8 @@ fn subscriptions(destination: &Destination, told: &Properties) -> Vec<String> {
     notes
 }
 
-/// What consumers of the queues behind a topic must know: of messages that SNS wraps, and of bodies that they share.
+/// Notes for the consumers of a topic's queues: SNS may wrap messages, and several queues may share
+/// one large body.
 fn queues_behind(destination: &Destination, inspection: &Inspection) -> Vec<String> {
     let n_queues = inspection.queues.unwrap_or(0);
     let n_wrapped = n_queues.saturating_sub(inspection.properties.raw_queues.unwrap_or(0));
@@ -173,7 +174,7 @@ fn queues_behind(destination: &Destination, inspection: &Inspection) -> Vec<Stri
     wrapped.into_iter().chain(shared).collect()
 }
 
-/// What subscriptions see that filter by the body, where that is not the payload.
+/// Warns if subscriptions filter by the body, but the body is not the payload.
 fn body_filters(destination: &Destination, n_filters: usize) -> Vec<String> {
     let mend = "Filter by attributes (FilterPolicyScope MessageAttributes)";
     let filters = format!("the body is filtered by {n_filters} of the topic's subscriptions");
@@ -190,7 +191,7 @@ fn body_filters(destination: &Destination, n_filters: usize) -> Vec<String> {
     in_envelope.into_iter().chain(pointed_to).collect()
 }
 
-/// Whether it is of the kind that its name tells.
+/// Checks that the target is FIFO exactly if its name says so.
 fn name(target: &Target, is_fifo: bool) -> Option<(Severity, String)> {
     if is_fifo == target.is_fifo() {
         return None;

@@ -1,4 +1,4 @@
-//! What a queue or topic refuses or does not answer, and what to do about it.
+//! Advice for requests that a target refused or did not answer.
 
 use outbox::{Failure, FailureClass, Target};
 use outbox_advice::Command;
@@ -12,7 +12,7 @@ pub(super) fn is_denied(failure: &Failure) -> bool {
         .contains(&failure.code.as_str())
 }
 
-/// The permissions to look and to send.
+/// The permissions to inspect the target and to send to it.
 pub(super) fn permissions(target: &Target) -> (&'static str, &'static str) {
     match target {
         Target::Queue { .. } => ("sqs:GetQueueAttributes", "sqs:SendMessage"),
@@ -23,7 +23,7 @@ pub(super) fn permissions(target: &Target) -> (&'static str, &'static str) {
     }
 }
 
-/// A relay need not look, and by its template may not.
+/// The note for a denied inspection. A relay doesn't need that permission.
 pub(super) fn not_told(target: &Target, failure: &Failure) -> String {
     let kind = kind(target);
     let address = address(target);
@@ -70,13 +70,13 @@ fn is_missing(failure: &Failure) -> bool {
     .contains(&failure.code.as_str())
 }
 
-/// Why nothing was told, and what to do about it.
+/// Why the inspection failed, and what to do about it.
 pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
     let kind = kind(target);
     let address = address(target);
     let code = &failure.code;
     match failure.class {
-        // SQS says the same of another account's queue that lets nobody in.
+        // SQS gives the same error for another account's queue that denies access.
         _ if is_missing(failure) => {
             let hidden = match target {
                 Target::Queue { .. } => ", or is in another account that denies access",
