@@ -14,7 +14,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(40);
 
 pub(crate) const CONTENT_TYPE: &str = "application/gzip";
 
-/// A bucket and a prefix to write under. Cheap to clone; build it once, for its connections are kept.
+/// A bucket and a prefix to write under. It is cheap to clone. Build it once, because it keeps its
+/// connections.
 #[derive(Clone, Debug)]
 pub struct Archive {
     pub(crate) objects: Objects,
@@ -28,11 +29,12 @@ impl Archive {
         Self { objects: Objects::new(config), location }
     }
 
-    /// Writes an object within that time, over one of the same name if there is any. When it returns `Ok`, S3 has
-    /// stored all of it.
+    /// Writes an object within that time, and replaces any of the same name. When it returns `Ok`,
+    /// S3 has stored all of it.
     ///
     /// # Errors
-    /// [`Error`] names bucket, key and code; the object may be there all the same, if the answer was lost.
+    /// [`Error`] names the bucket, the key and the code. If the response was lost, the object may
+    /// still exist.
     ///
     /// # Cancellation
     /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half object.

@@ -6,7 +6,7 @@ use outbox_s3::{ProvideErrorMetadata, SdkError, error_text};
 
 const TIMEOUT: &str = "timeout";
 
-/// S3 did not take an object, or did not say so. Names the object and never what is in it.
+/// S3 refused an object, or did not confirm it. The error names the object, but never its contents.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot write s3://{bucket}/{key}: {code}{text}")]
 pub struct Error {
@@ -37,7 +37,7 @@ impl Error {
         Self { bucket: bucket.to_owned(), key: key.to_owned(), code: code.to_owned(), text }
     }
 
-    /// Whether there was no answer in time, so that the object may be there all the same.
+    /// Whether the request timed out, so that the object may still exist.
     pub fn is_timeout(&self) -> bool {
         self.code == TIMEOUT
     }
@@ -54,7 +54,7 @@ impl Error {
     }
 }
 
-/// Of a refusal nothing that may follow its sentence, such as a request quoted.
+/// Keeps only a refusal's first line, because the rest may quote the request.
 fn first_line(text: &str) -> String {
     text.trim().lines().next().unwrap_or_default().chars().take(500).collect()
 }

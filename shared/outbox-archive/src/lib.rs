@@ -1,8 +1,8 @@
 //! The archive: purged messages as gzipped NDJSON objects in S3.
 //!
-//! An [`Object`] is built of messages one by one and compressed on the way; [`Archive::put`] writes it and
-//! returns once S3 has acknowledged it. This crate knows S3, and no Postgres: who deletes what is archived, and
-//! that it is not deleted earlier, is the purge's business.
+//! An [`Object`] is compressed as its messages are added. [`Archive::put`] writes it, and returns
+//! once S3 has acknowledged it. This crate knows nothing of Postgres. The purge deletes the
+//! archived rows, and makes sure that it never does so earlier.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

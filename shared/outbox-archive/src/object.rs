@@ -1,4 +1,4 @@
-//! One object: lines of JSON, compressed as they come, under a name that tells what is in it.
+//! One object: compressed lines of JSON, with a name that describes its contents.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -9,8 +9,8 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-/// A complete object. The same messages in the same order make the same name and the same bytes, so that a purge
-/// that is repeated after a crash writes over what the first one wrote.
+/// A complete object. The same messages in the same order give the same name and bytes, so a purge
+/// that is repeated after a crash overwrites its earlier object.
 #[derive(Debug)]
 pub struct Object {
     /// Its name under the archive's prefix: `dispatched/2026/11/30/4711-5822-6f1c9f0e0b1f4c55.ndjson.gz`.
@@ -29,8 +29,9 @@ pub struct ObjectBuilder {
     gzip: GzEncoder<Vec<u8>>,
 }
 
-/// Bytes of the hash in a name. It tells apart objects of the same first and last id that two purges at once may
-/// make; eight bytes are enough for that, as nobody chooses the messages so that they collide.
+/// The bytes of the hash in a name. Two concurrent purges may write objects with the same first and
+/// last id, and the hash keeps them apart. Eight bytes are enough, because nobody picks messages to
+/// cause a collision.
 const HASH_BYTES: usize = 8;
 
 impl ObjectBuilder {
@@ -69,7 +70,7 @@ impl ObjectBuilder {
     /// The complete object; `None` if no message was added.
     ///
     /// # Errors
-    /// None that is known: it is compressed in memory.
+    /// None is expected, because it compresses in memory.
     pub fn finish(self) -> io::Result<Option<Object>> {
         let Some((first, last)) = self.ids else { return Ok(None) };
         let hash = self.hash.finalize();

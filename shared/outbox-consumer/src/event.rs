@@ -38,16 +38,17 @@ impl<'de> Deserialize<'de> for SqsEvent {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SqsRecord {
-    /// The id that SQS gave this copy, by which its failure is reported. It is another for each copy: not our `message_id`.
+    /// The id that SQS gave this copy, which a failure report needs. Unlike our `message_id`, it
+    /// differs between copies.
     #[serde(rename = "messageId")]
     pub sqs_message_id: String,
     /// The body.
     #[serde(default)]
     pub body: String,
-    /// What SQS says of it.
+    /// The attributes that SQS sets.
     #[serde(default, deserialize_with = "default_if_null")]
     pub attributes: SystemAttributes,
-    /// What its sender says of it, by name.
+    /// The attributes that its sender set, by name.
     #[serde(default, deserialize_with = "default_if_null")]
     pub message_attributes: BTreeMap<String, MessageAttribute>,
     /// The queue's ARN.
@@ -63,7 +64,7 @@ where
     Option::deserialize(value).map(Option::unwrap_or_default)
 }
 
-/// What SQS says of a message.
+/// The attributes that SQS sets on a message.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct SystemAttributes {

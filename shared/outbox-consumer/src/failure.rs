@@ -1,14 +1,15 @@
-//! Why a message failed, in words that can be logged: nothing of a payload is in them.
+//! Describes a failure for the log, without any part of the payload.
 
 use std::error::Error;
 
 use thiserror::Error;
 use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
 
-/// Any error of a handler. Its text is not logged, as it may quote the payload; what is, is in [`Reason`].
+/// Any error of a handler. Its text is not logged, because it may quote the payload. [`Reason`]
+/// explains what is logged.
 ///
-/// A handler may return `anyhow::Error` as well, and should then do so all the way: made into this type, it hides what it was
-/// made of, and the log says no more than that there was an error.
+/// A handler may also return `anyhow::Error`, but shouldn't convert one into this type. That hides
+/// the original error, and the log then only says that there was one.
 pub type HandlerError = Box<dyn Error + Send + Sync>;
 
 /// A handler's error whose text is logged: a constant one can't hold a payload.
@@ -24,7 +25,8 @@ pub type HandlerError = Box<dyn Error + Send + Sync>;
 /// # }
 /// ```
 ///
-/// Of other errors the log says the kind: the SQLSTATE of the database's, the line and column of JSON's.
+/// For other errors, the log has only the kind: a database error's SQLSTATE, or a JSON error's line
+/// and column.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error("{0}")]
 pub struct Reason(pub &'static str);
@@ -71,7 +73,7 @@ impl Told {
         )
     }
 
-    /// The first error of the chain that says anything which may be told.
+    /// Describes the first error in the chain that has something safe to log.
     pub(crate) fn of(error: &(dyn Error + 'static)) -> Self {
         let chain = std::iter::successors(Some(error), |&error| error.source());
         chain.into_iter().find_map(known).unwrap_or_else(|| {
@@ -98,7 +100,7 @@ fn known(error: &(dyn Error + 'static)) -> Option<Told> {
     Some(Told::new("body", text))
 }
 
-/// The server's own text may quote values of the row; the names of what it is about do not.
+/// The server's text may quote the row's values. The names of the objects involved are safe to log.
 fn of_database(error: &tokio_postgres::Error) -> Told {
     let Some(answer) = error.as_db_error() else {
         let lost =
@@ -126,15 +128,17 @@ fn of_database(error: &tokio_postgres::Error) -> Told {
     )
 }
 
-/// Whether the server's text names what a statement of the handler's own names and lacks, or an object without a right to it.
-/// The same codes come with values: of a cast to `regclass`, of SQL that a function makes, of `RAISE`. Those have no place in
-/// the handler's statement.
+/// Whether the server's text has only names: of a missing object in the handler's own statement, or
+/// of an object that it may not use. The same codes can come with values, from a cast to
+/// `regclass`, a function's dynamic SQL or `RAISE`. Those are recognised by their position and
+/// routine.
 fn tells_names_only(answer: &DbError) -> bool {
     let lacks =
         [SqlState::UNDEFINED_TABLE, SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_FUNCTION];
     match answer.position() {
         Some(ErrorPosition::Original(_)) => {
-            // Those that read the statement. A literal that is cast to regclass is looked up by another.
+            // The parser's routines. A literal that is cast to regclass is looked up by another
+            // one.
             let reads = ["parserOpenTable", "errorMissingColumn", "ParseFuncOrColumn"];
             lacks.contains(answer.code()) && answer.routine().is_some_and(|it| reads.contains(&it))
         }

@@ -6,7 +6,7 @@
 //!          any failure:             ROLLBACK             reported: SQS delivers it again
 //! ```
 //!
-//! The server knows the end of the time, too, and rolls back what a function leaves behind that Lambda has frozen.
+//! The server gets the deadline too, so it rolls back what a frozen function leaves open.
 
 use std::error::Error;
 use std::panic::AssertUnwindSafe;
@@ -25,7 +25,8 @@ use crate::order::HeldGroups;
 use crate::pointer::{Fetch, Pointer};
 use crate::response::{BatchResponse, Counts};
 
-/// How long before the deadline nothing is begun any more, and what is under way is given up: time to answer.
+/// This long before the deadline, nothing new starts and running work is abandoned. That leaves
+/// time to respond.
 pub const DEADLINE_MARGIN: Duration = Duration::from_secs(2);
 
 /// A consumer's inbox, made once at cold start.
@@ -46,8 +47,9 @@ enum Fate {
 }
 
 impl Inbox {
-    /// The inbox of the consumer of this name, in the schema `outbox`. Each name takes a message once: use one for each
-    /// effect, and the same in all that must not repeat it. The pool's role needs `outbox_consumer`. Nothing is connected to.
+    /// The inbox of the consumer with this name, in the schema `outbox`. Each name handles a
+    /// message once. So use one name for each effect, and share it among all processes that must
+    /// not repeat that effect. The pool's role needs `outbox_consumer`. It doesn't connect yet.
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
         let margin = DEADLINE_MARGIN;
@@ -61,16 +63,16 @@ impl Inbox {
         Self { calls: Producer::new(schema), ..self }
     }
 
-    /// The same with another margin before the deadline than [`DEADLINE_MARGIN`]: more for a handler that does not end at once
-    /// when it is dropped.
+    /// The same with another margin than [`DEADLINE_MARGIN`]. Raise it for a handler that doesn't
+    /// end at once when it is dropped.
     #[must_use]
     pub fn with_margin(self, margin: Duration) -> Self {
         Self { margin, ..self }
     }
 
-    /// The same for a queue with messages whose bodies the relay put into S3 (`claim_check`): gets them by this function, before
-    /// the transaction begins. The handler finds the whole body. Without it such a message fails, as it does if the function
-    /// fails or panics.
+    /// The same for a queue whose large bodies are in S3 (`claim_check`). This function fetches
+    /// each body before the transaction begins, so the handler gets the whole body. Such a message
+    /// fails if no function is set, or if it fails or panics.
     #[must_use]
     pub fn fetching_by<F, R>(self, get: F) -> Self
     where
@@ -80,34 +82,44 @@ impl Inbox {
         Self { fetch: Some(Fetch::by(get)), ..self }
     }
 
-    /// Consumes a batch, one message after the other, and says which of them SQS must deliver again. Answer Lambda with it.
+    /// Consumes a batch, one message after the other, and returns those that SQS must deliver
+    /// again. Return the result to Lambda.
     ///
-    /// The handler is called for the first delivery of a message, in the transaction that remembers it; what it writes there
-    /// is its effect, and the commit is not its business. What it does elsewhere (another database, an HTTP call) may happen
-    /// again. Through a transaction pooler it should use `query_typed` and `execute_typed`, which prepare nothing.
-    /// What may fail without the message goes into a savepoint: `transaction.transaction()`. Its error is a [`HandlerError`] or
-    /// an `anyhow::Error`, either of which takes any other by `?`.
+    /// The handler is called for a message's first delivery, inside the transaction that records it
+    /// in the inbox. It should write its effect there, and must not commit. Anything that it does
+    /// elsewhere, such as an HTTP call, may happen again.
     ///
-    /// A [`Message`] with a `pointer` has its body fetched by then ([`Inbox::fetching_by`]).
+    /// Behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare nothing.
+    /// Put work that may fail without failing the message into a savepoint:
+    /// `transaction.transaction()`. The handler's error is a [`HandlerError`] or an
+    /// `anyhow::Error`, and `?` converts any other.
+    ///
+    /// If a [`Message`] has a `pointer`, its body is fetched first ([`Inbox::fetching_by`]).
     ///
     /// # Errors
-    /// None: a failure is in the answer, by record, and one log line says why without the payload. Reported are: what the
-    /// handler fails or panics on; what can't be read ([`Unreadable`](crate::Unreadable)); on a FIFO queue what is behind
-    /// a failed message of its group; and all that is left when the time is up or the database is gone. Retrying is the
-    /// queue's business, after serialization failures and deadlocks too: its visibility timeout is the pause, and its redrive
-    /// policy the end.
+    /// It never fails. The response lists each failed record, and one log line gives the cause
+    /// without the payload. A record fails if the handler fails or panics, or if it is
+    /// [`Unreadable`](crate::Unreadable). On a FIFO queue, the rest of its group fails too. So does
+    /// the rest of the batch when time runs out or the database is gone.
+    ///
+    /// Only the queue retries, even after a serialization failure or a deadlock. Its visibility
+    /// timeout sets the pause, and its redrive policy ends the retries.
     ///
     /// # Duplicates
-    /// A copy succeeds without a call of the handler, also twice in one batch. One that comes while the first is at work in
-    /// another container waits for that one's end, and is handled if it was rolled back. A commit whose answer is lost
-    /// is reported as failed, and the next delivery finds that it is a copy. Messages of two sources are never copies of each
-    /// other, even with the same id ([`Message::inbox_id`]).
+    /// A duplicate succeeds without calling the handler, even within one batch. If another
+    /// container is still handling the first copy, the duplicate waits, and is handled if that one
+    /// rolls back. A commit whose response is lost is reported as failed, and the next delivery
+    /// counts as a duplicate. Messages of two sources are never duplicates of each other, even with
+    /// the same id ([`Message::inbox_id`]).
     ///
     /// # Cancellation
-    /// A dropped future rolls back the message in hand and leaves the earlier ones committed; SQS then delivers the
-    /// whole batch again, and those are copies. The handler's future is dropped in the same way when the time is up: give
-    /// up nothing that must be given back by hand. A statement that is at work then is ended by the server: each has as
-    /// long as was left when its transaction began, whatever `statement_timeout` the role has.
+    /// Dropping the future rolls back the current message, and leaves the earlier ones committed.
+    /// SQS then delivers the whole batch again, and those count as duplicates.
+    ///
+    /// The handler's future is also dropped when time runs out, so it must hold nothing that needs
+    /// releasing by hand. The server ends a statement that is still running. Each statement's limit
+    /// is the time that was left when its transaction began, whatever the role's
+    /// `statement_timeout` is.
     pub async fn consume<H, E>(
         &self,
         event: SqsEvent,
@@ -216,14 +228,15 @@ impl Inbox {
         None
     }
 
-    /// Closes a connection instead of giving it back: a statement may still be at work on it, or it leads to a server that has
-    /// become a replica. The idle ones are as old: after a fail-over they lead there, too, and pass every probe.
+    /// Closes a connection instead of returning it to the pool, because a statement may still be
+    /// running on it, or its server has become a replica. The idle connections are closed too.
+    /// After a failover they lead to the same server, and pass every probe.
     fn give_up(&self, client: Option<Object>) {
         drop(client.map(Object::take));
         self.pool.retain(|_, _| false);
     }
 
-    /// One message, and whether the connection can be used for the next.
+    /// Handles one message. Also returns whether the connection can be used for the next.
     async fn take<H, E>(
         &self,
         client: &mut Object,
@@ -236,7 +249,8 @@ impl Inbox {
         E: AsRef<dyn Error + Send + Sync>,
     {
         let read = AssertUnwindSafe(self.read(record)).catch_unwind();
-        // One that hangs leaves time for its neighbours, which would go to the dead-letter queue with it.
+        // A fetch that hangs gets half of the time, so that its neighbours don't follow it to the
+        // dead-letter queue.
         let now = Instant::now();
         let half = now + until.saturating_duration_since(now) / 2;
         let message = match tokio::time::timeout_at(half.into(), read).await {
@@ -256,7 +270,7 @@ impl Inbox {
         }
     }
 
-    /// The message with its body, wherever that is.
+    /// Reads the message, and fetches its body if that is in S3.
     async fn read(&self, record: &SqsRecord) -> Result<Message, Told> {
         let mut message = Message::read(record).map_err(|unreadable| Told {
             code: unreadable.code().to_owned(),
@@ -293,8 +307,9 @@ impl Inbox {
         }
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let told = match ended {
-            // A handler may have passed over the failure of a statement: COMMIT would then roll back, and say that all is well. Or it
-            // has ended the transaction itself, and the savepoint with it.
+            // The handler may have ignored a failed statement. COMMIT would then roll back and
+            // still report success. Or the handler may have ended the transaction, and with it the
+            // savepoint.
             Ok(Ok(())) => match transaction.batch_execute(END_OF_HANDLER).await {
                 Ok(()) => {
                     transaction.commit().await?;
@@ -305,14 +320,15 @@ impl Inbox {
             Ok(Err(error)) => Told::of(error.as_ref()),
             Err(_panic) => Told::panicked(),
         };
-        // If that fails, the connection is gone, and the next messages would meet the same.
+        // If this fails, the connection is gone, and the next messages would fail too.
         transaction.rollback().await?;
         Ok(Fate::Failed(told))
     }
 }
 
-/// The server's own limits for a transaction that has so much time left. Nobody tells it that a client gave up on a statement:
-/// it would stay at work, holding the message's row of the inbox, and each further delivery would wait behind it.
+/// The server's time limits for a transaction with this much time left. The server doesn't notice
+/// when a client abandons a statement. That would keep running and lock the message's inbox row,
+/// and every further delivery would wait behind it.
 fn limits(left: Duration) -> String {
     // Zero is no limit.
     let left_ms = left.as_millis().clamp(2, i32::MAX.unsigned_abs().into());
@@ -325,10 +341,10 @@ fn limits(left: Duration) -> String {
     )
 }
 
-/// Fails unless the transaction is the one that was begun, and whole.
+/// Fails if the handler has ended or aborted the transaction.
 const END_OF_HANDLER: &str = "RELEASE SAVEPOINT outbox_consumer";
 
-/// Reports what is left of a batch, untried.
+/// Reports the rest of a batch as not tried.
 fn leave(response: &mut BatchResponse, records: impl Iterator<Item = SqsRecord>) {
     for record in records {
         response.counts.not_tried += 1;

@@ -1,9 +1,9 @@
 //! An idempotent consumer of SQS on Lambda: each message's effect happens once, however often the message comes.
 //!
-//! [`Inbox::consume`] takes the batch that Lambda hands over. For each record it finds the `message_id` that every copy
-//! carries, and calls `outbox.receive` and your handler in one transaction: the inbox remembers the message exactly if its
-//! effect was committed. What failed is reported by record, so that SQS delivers it again, and nothing else. This crate
-//! knows neither Lambda's runtime nor an SDK of AWS.
+//! [`Inbox::consume`] takes Lambda's batch. For each record it finds the `message_id` that every
+//! copy carries, and calls `outbox.receive` and your handler in one transaction. So the inbox
+//! records the message exactly if its effect was committed. Failures are reported by record, so SQS
+//! delivers only those again. This crate depends on neither Lambda's runtime nor an AWS SDK.
 //!
 //! ```no_run
 //! use std::time::Instant;
@@ -21,9 +21,9 @@
 //! }
 //! ```
 //!
-//! The event source mapping needs `FunctionResponseTypes: [ReportBatchItemFailures]`: without it Lambda takes every answer
-//! for a success, and deletes what failed. `examples/consumer` is a whole function with its template, and
-//! `docs/consumers.md` says what else a consumer needs.
+//! The event source mapping needs `FunctionResponseTypes: [ReportBatchItemFailures]`. Without it,
+//! Lambda treats every response as a success and deletes the failed messages. `examples/consumer`
+//! is a whole function with its template, and `docs/consumers.md` says what else a consumer needs.
 //!
 //! If an event bus invokes the function without a queue between them, use [`Inbox::consume_events`].
 

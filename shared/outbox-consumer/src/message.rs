@@ -123,7 +123,8 @@ impl Message {
     }
 }
 
-/// Why a record can't be consumed. No delivery of it ever can: the queue's redrive policy takes it to the dead-letter queue.
+/// Why a record can't be consumed. Every delivery fails the same way, until the queue's redrive
+/// policy moves it to the dead-letter queue.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum Unreadable {
     /// Neither the record, nor SNS's wrapper, nor a `CloudEvents` body has one. Either the relay did not send it, or its
@@ -134,15 +135,15 @@ pub enum Unreadable {
          must be \"wrapped\" or \"payload_with_id\", and a rule's input path must keep the whole detail"
     )]
     NoMessageId,
-    /// There is one, but the inbox takes a UUID.
+    /// It has a message id, but that is not a UUID.
     #[error("the message_id is not a UUID; check whether another sender uses this queue")]
     NotUuid,
-    /// It says that it is a notification of SNS, but lacks what one has.
+    /// It claims to be an SNS notification, but is malformed.
     #[error(
         "malformed SNS notification: Message and every Value in MessageAttributes must be strings"
     )]
     Notification,
-    /// It says that its body is in S3, but not where.
+    /// It claims that its body is in S3, but has no valid pointer.
     #[error(
         "the message has the attribute ExtendedPayloadSize, but its body is not an S3 pointer; \
          check its sender"

@@ -1,4 +1,4 @@
-//! The order of message groups: behind a failure nothing of its group may overtake it.
+//! Keeps groups in order: after a failure, no later message of that group is handled.
 
 use std::collections::HashSet;
 

@@ -10,13 +10,13 @@ use serde_json::value::RawValue;
 use crate::failure::{HandlerError, Told};
 use crate::raw_json::Object;
 
-/// The attribute that tells a pointer from a payload, and how many bytes the body has.
+/// The attribute that marks a body as a pointer. Its value is the real body's size in bytes.
 pub(crate) const SIZE_ATTRIBUTE: &str = "ExtendedPayloadSize";
 
 /// Where a body is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pointer {
-    /// The bucket. Whoever may send to the queue can name any: read from yours only.
+    /// The bucket. Any sender to the queue can name any bucket, so check that it is yours.
     pub bucket: String,
     /// The object's key.
     pub key: String,
@@ -25,7 +25,7 @@ pub struct Pointer {
 }
 
 impl Pointer {
-    /// Reads what AWS's extended clients write, too: the name of a class, and the place.
+    /// Parses the format of AWS's extended clients: a class name and a location.
     pub(crate) fn read(body: &str, bytes: &str) -> Option<Self> {
         let (_class, place): (String, &RawValue) = serde_json::from_str(body).ok()?;
         let place = Object::parse(place.get())?;

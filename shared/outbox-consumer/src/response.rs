@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-/// The answer that Lambda takes for a batch, if the mapping has `ReportBatchItemFailures`. What is not in it is deleted.
+/// The response to Lambda for a batch, if the mapping has `ReportBatchItemFailures`. Lambda deletes
+/// every message that it doesn't list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchResponse {
@@ -21,7 +22,7 @@ pub struct BatchItemFailure {
     pub item_identifier: String,
 }
 
-/// How many messages of a batch met which fate. The sum is the batch.
+/// How many messages of a batch ended in each way. They add up to the batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// First deliveries whose effect was committed.

@@ -1,11 +1,12 @@
-//! Where a queue is called: the SDK calls the region of its client, whatever the queue's URL says.
+//! Sends a call to its queue's own region or VPC endpoint. The SDK would use its client's region,
+//! whatever the queue's URL says.
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::endpoint::{Endpoint, EndpointFuture, Params, ResolveEndpoint};
 use aws_sdk_sqs::config::{Builder, Config, Region};
 use outbox::Target;
 
-/// What to change for a call, if the queue is elsewhere than the client calls. An override is built for each call anew.
+/// The override for one call, if the queue is not where the client points.
 pub(crate) fn of(client: &Client, queue_url: &str, region: Option<&str>) -> Option<Builder> {
     let own = client.config().region().map(AsRef::as_ref);
     let region = region.filter(|&region| own != Some(region));
@@ -36,7 +37,7 @@ pub(crate) fn is_well_formed(target: &Target) -> bool {
     })
 }
 
-/// The address of a VPC endpoint by its own name, which works also where private DNS is off.
+/// The VPC endpoint's own address, if the URL names one. That works even without private DNS.
 fn vpc_endpoint(queue_url: &str) -> Option<&str> {
     let (address, _account) =
         queue_url.trim_end_matches('/').rsplit_once('/')?.0.rsplit_once('/')?;

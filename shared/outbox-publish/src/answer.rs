@@ -1,34 +1,34 @@
-//! A batch answer: two lists, which may miss an entry or name it twice, to one outcome per entry.
+//! Turns a batch response's two lists into one outcome per entry. The lists may omit an entry or
+//! name it twice.
 
 use outbox::{FailureClass, Outcome, Scope};
 
 use crate::classify::{class_of, failure, plain};
 
-/// The id of a request's entry: its index. A message id could be too long, or have another character than
-/// the letters, digits, hyphens and underscores that SQS and SNS take here.
+/// An entry's id within its request, which is its index. A message id could be too long, or have a
+/// character that SQS and SNS refuse here.
 pub(crate) fn entry_id(index: usize) -> String {
     index.to_string()
 }
 
-/// What an answer has said so far of each entry.
+/// The outcomes read so far.
 pub(crate) struct Answer {
     outcomes: Vec<Option<Outcome>>,
 }
 
 impl Answer {
-    /// An answer to a request of so many entries.
     pub(crate) fn to(entries: usize) -> Self {
         Self { outcomes: vec![None; entries] }
     }
 
-    /// The list of the accepted has this id.
+    /// Records an entry from the list of accepted ones.
     pub(crate) fn accepted(&mut self, id: &str, broker_message_id: &str) {
         let broker_message_id = plain(broker_message_id);
         self.listed(id, Outcome::Accepted { broker_message_id });
     }
 
-    /// The list of the failed has this id. Whose fault it was in the service's eyes is not asked:
-    /// throttling is reported as the sender's fault too.
+    /// Records an entry from the list of failed ones. The response's flag for the sender's fault is
+    /// ignored, because AWS sets it for throttling too.
     pub(crate) fn failed(&mut self, id: &str, code: &str, text: Option<&str>) {
         let class = class_of(code, text).unwrap_or(FailureClass::Transient);
         let failure = failure(class, Scope::Entry, code, text.unwrap_or_default());
@@ -46,8 +46,8 @@ impl Answer {
         }
     }
 
-    /// One outcome per entry. What was not listed was not accepted, as far as anybody knows: a success
-    /// answer may list nothing at all.
+    /// One outcome per entry. An entry that isn't listed has an unknown outcome, because even a
+    /// successful response may list nothing.
     pub(crate) fn into_outcomes(self) -> Vec<Outcome> {
         let missing = self.outcomes.iter().filter(|outcome| outcome.is_none()).count();
         if missing > 0 {

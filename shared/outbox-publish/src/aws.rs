@@ -1,4 +1,5 @@
-//! The publisher for SQS, SNS and event buses: which service to call, in which region and how long at most.
+//! The publisher for SQS, SNS and event buses. It picks the service and the region, and sets the
+//! time limits.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -21,21 +22,23 @@ use crate::{
     store,
 };
 
-/// Attempts of one call, by the SDK: enough for a lost connection or a short 5xx. Whatever lasts longer is
-/// for the relay's backoff, which every relay shares, and not for a function that is paid by the second.
+/// The SDK's attempts for one call, enough for a lost connection or a short 5xx. Longer failures go
+/// to the relay's backoff, which all relays share and which costs no function time.
 const MAX_ATTEMPTS: u32 = 3;
 
-/// Time to connect. Within a region that takes milliseconds; seconds mean that no packet comes back, as in
-/// a VPC without a route to the service.
+/// Connecting takes milliseconds within a region. Seconds mean that no packet comes back, as in a
+/// VPC without a route to the service.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time for one attempt. A batch is answered in tens of milliseconds, and a megabyte on a slow link within
 /// seconds.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time for all attempts of one call, so that `publish` (a call, and at worst one more beside it for each
-/// entry) ends within 50 seconds: under half the default lease of 120. The first lookup of a bus adds one call.
-/// Resending entries of one group, or more than ten, can take longer. The engine stops waiting before the lease ends.
+/// The time for all attempts of one call. `publish` makes one call, and at worst a second round of
+/// one call for each entry. So it ends within 50 seconds, under half the default lease of 120.
+///
+/// The first lookup of a bus adds one call. Resending entries of one group, or more than ten, can
+/// take longer. The engine stops waiting before the lease ends.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How many entries of a refused request are resent at once. A hundred for each request in flight would need more
@@ -90,22 +93,22 @@ impl LazyBuses {
     }
 }
 
-/// Publishes to SQS, SNS and event buses. Cheap to clone; build it once, at cold start, for its connections and
-/// credentials are kept from call to call.
+/// Publishes to SQS, SNS and event buses. It is cheap to clone. Build it once at cold start,
+/// because it keeps its connections and credentials between calls.
 #[derive(Clone, Debug)]
 pub struct AwsPublisher {
     sqs: aws_sdk_sqs::Client,
     sns: aws_sdk_sns::Client,
     buses: Arc<LazyBuses>,
-    /// Built when the first body is to be stored: most relays have none.
+    /// Built on first use, because most relays never upload a body.
     s3: Arc<OnceLock<Objects>>,
     config: SdkConfig,
     has_credentials_provider: bool,
 }
 
 impl AwsPublisher {
-    /// A publisher with the configuration's credentials and endpoints. Its region serves the targets that
-    /// name none; its retries and time-outs are replaced by this crate's.
+    /// A publisher with the configuration's credentials and endpoints. Its region is the default
+    /// for targets that name none. Its retries and timeouts are replaced by this crate's.
     #[must_use]
     pub fn new(config: &SdkConfig) -> Self {
         let sqs = aws_sdk_sqs::config::Builder::from(config)
@@ -128,7 +131,8 @@ impl AwsPublisher {
         }
     }
 
-    /// The same, with bodies put into S3 by another configuration, as for a bucket at another endpoint than the queues.
+    /// The same with another configuration for S3, as for a bucket at another endpoint than the
+    /// queues.
     #[must_use]
     pub fn storing_by(self, config: &SdkConfig) -> Self {
         Self { config: config.clone(), s3: Arc::default(), ..self }
@@ -138,7 +142,8 @@ impl AwsPublisher {
         self.s3.get_or_init(|| Objects::new(&self.config))
     }
 
-    /// Without a region or a provider of credentials the SDK fails too, in words that don't say what is missing.
+    /// Checks for a region and a provider of credentials. The SDK's own error wouldn't say which is
+    /// missing.
     fn check_signing(&self, target: &Target) -> Result<(), RequestError> {
         if target.region().is_none() && self.sqs.config().region().is_none() {
             return Err(RequestError::unsigned("no_region", ""));
@@ -149,16 +154,16 @@ impl AwsPublisher {
         Ok(())
     }
 
-    /// Asks whether the bucket for large bodies is there: one call, and nothing is written.
+    /// Checks that the bucket for large bodies exists. It makes one call, and writes nothing.
     ///
     /// # Errors
-    /// Why it did not tell. That it may not be asked does not mean that nothing may be put there: those are different
-    /// permissions.
+    /// A denied check doesn't mean that uploads would fail, because those need another permission.
     pub async fn look_at_bucket(&self, claim_check: &ClaimCheck) -> Result<(), Failure> {
         store::head(self.objects(), claim_check).await
     }
 
-    /// Asks after how many days the bucket deletes bodies: `None` if no rule does. One call.
+    /// Reads after how many days the bucket deletes bodies, in one call. `None` if no rule deletes
+    /// them.
     ///
     /// # Errors
     /// Why it did not tell.
@@ -169,12 +174,12 @@ impl AwsPublisher {
         store::days_until_deletion(self.objects(), claim_check).await
     }
 
-    /// Asks a queue or topic what it is like: up to three calls for a topic beside one for each of its
-    /// subscriptions, and one for a queue. It sends no message.
+    /// Reads a target's properties, and sends no message. A queue takes one call. A topic takes up
+    /// to three, and one more for each subscription.
     ///
     /// # Errors
-    /// Why it did not tell, classified as for a message. That it may not be asked does not mean that nothing
-    /// may be sent to it: those are different permissions.
+    /// The failure, classified as for a message. A denied inspection doesn't mean that sending
+    /// would fail, because that needs another permission.
     pub async fn inspect(&self, target: &Target) -> Result<Properties, Failure> {
         self.examine(target).await.map(|inspection| inspection.properties)
     }
@@ -226,7 +231,7 @@ impl AwsPublisher {
         self.check_send_permission(target).await
     }
 
-    /// What became of each entry, in the service's own words.
+    /// Each entry's outcome, with the service's error texts still unfiltered.
     async fn outcomes(&self, destination: &Destination, request: &[Entry]) -> Vec<Outcome> {
         match self.send(destination, request).await {
             Ok(outcomes) => outcomes,
@@ -283,9 +288,9 @@ impl AwsPublisher {
         )
     }
 
-    /// Sends each entry in a request of its own, so that one that can't be sent does not take its neighbours
-    /// along. Entries of one group, which stand together in a request, go in turn. The others go side by side, because
-    /// ten slow answers in a row could outlast the lease.
+    /// Sends each entry in its own request, so that a bad one doesn't fail its neighbours. Entries
+    /// of one group are adjacent, and go one after the other. The others go concurrently, because
+    /// ten slow responses in a row could outlast the lease.
     async fn send_one_by_one(&self, destination: &Destination, request: &[Entry]) -> Vec<Outcome> {
         let groups = request.chunk_by(|a, b| {
             a.message.message_group.is_some() && a.message.message_group == b.message.message_group

@@ -6,16 +6,16 @@ use crate::codes::CODES;
 
 use FailureClass::{DestinationFault, Permanent, Throttled};
 
-/// Most characters of a failure's code; those of AWS are shorter.
+/// The longest code that a failure keeps. AWS's codes are shorter.
 const MAX_CODE_CHARS: usize = 64;
 
 /// Most characters of a failure's text.
 const MAX_DETAIL_CHARS: usize = 500;
 
-/// What the text of a [`Permanent`] error has where in truth the destination is meant: SNS refuses an
-/// unknown topic, or one of another region, with "Invalid parameter: `TopicArn`" (mozilla/security#8), and
-/// both refuse FIFO fields on a standard target "that is not valid for this queue type"
-/// (aws/aws-sdk-js#3187). No message may die of either.
+/// Words that show that a [`Permanent`] error is really about the destination, so that no message
+/// dies of it. SNS refuses an unknown topic, or one of another region, with "Invalid parameter:
+/// `TopicArn`" (mozilla/security#8). Both services refuse FIFO fields on a standard target with
+/// "that is not valid for this queue type" (aws/aws-sdk-js#3187).
 const DESTINATION_WORDS: &[&str] = &[
     "TopicArn",
     "QueueUrl",
@@ -27,14 +27,15 @@ const DESTINATION_WORDS: &[&str] = &[
     "for this topic type",
 ];
 
-/// What SQS, SNS and a Classic bus say of a message that is too large. Their code for it stands for any invalid parameter.
+/// How SQS, SNS and a Classic bus describe a message that is too large. Their code for it is that
+/// of any invalid parameter.
 const TOO_LARGE_WORDS: [&str; 3] =
     ["Message must be shorter than", "Message too long", "Total size of the entries"];
 
 /// Replaces that code, so that operators get the right advice and can redrive these messages alone.
 const TOO_LARGE: &str = "MessageTooLong";
 
-/// What SQS and SNS say of a key behind `KMS.`, `KMS` or `Kms`.
+/// The codes for a key's errors, after the prefix `KMS.`, `KMS` or `Kms`.
 const KMS_CODES: &[&str] = &[
     "AccessDenied",
     "Disabled",
@@ -61,7 +62,8 @@ pub(crate) fn class_of(code: &str, text: Option<&str>) -> Option<FailureClass> {
     Some(*class)
 }
 
-/// Whether the whole code is one of the tables, so that nothing can be hidden in it: of KMS, new ones are classified too.
+/// Whether the whole code is in our tables, so that it can't contain a payload. `class_of` is less
+/// strict, and also accepts unlisted KMS codes.
 pub(crate) fn is_listed(code: &str) -> bool {
     let name = bare(code);
     behind_kms(name).is_some_and(|code| KMS_CODES.contains(&code))
@@ -85,7 +87,8 @@ pub(crate) fn failure(class: FailureClass, scope: Scope, code: &str, text: &str)
     Failure { class, scope, code: if is_too_large { TOO_LARGE.to_owned() } else { code }, detail }
 }
 
-/// Text that a row can hold: Postgres takes no U+0000, and one such answer would fail the mark of a whole claim.
+/// Replaces control characters. Postgres refuses U+0000, so one such response would fail a whole
+/// claim's mark.
 pub(crate) fn plain(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

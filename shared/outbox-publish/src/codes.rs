@@ -1,8 +1,9 @@
-//! The class of each error code of SQS, SNS and event buses. `make docs` fails if `meaning.rs` of `outbox-admin` lacks one.
+//! The class of each error code of SQS, SNS and event buses. `make docs` fails if `meaning.rs` of
+//! `outbox-ops` lacks one.
 //!
-//! From the error shapes of `SendMessageBatch`, `PublishBatch` and `PutEvents` in the SDKs, the pages "Common errors" of the SQS, SNS and
-//! STS references in all their versions, and the SDK's own list of throttling codes. Codes of KMS are told by
-//! their beginning, in `classify.rs`.
+//! The codes come from the SDKs' error types for `SendMessageBatch`, `PublishBatch` and
+//! `PutEvents`, from all versions of the pages "Common errors" for SQS, SNS and STS, and from the
+//! SDK's list of throttling codes. `classify.rs` recognises KMS codes by their prefix.
 
 use outbox::{FailureClass, RELAY_FAULT_CODES};
 
@@ -106,7 +107,7 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
             "ServiceUnavailable",
             // A bus may forbid one type and take the others, so this is not a fault of the destination.
             "NotAuthorizedForDetailType",
-            // Faults of this crate or of the packer, which no message must die of.
+            // Bugs in this crate or the packer. No message may die of them.
             "BatchEntryIdsNotDistinct",
             "EmptyBatchRequest",
             "InvalidBatchEntryId",

@@ -1,9 +1,11 @@
-//! What an error's text repeats of the messages that were sent.
+//! Removes from an error's text whatever it quotes from the messages.
 //!
-//! AWS says what is wrong with a message, and at times quotes it. Neither payload nor header value may get from there into
-//! `last_error` and the logs, in whatever sentence it stands. So each stretch of the text that a payload or a header
-//! value has too is left out, whoever answers and whatever they think to say; of a payload in JSON also each text and number
-//! by itself, which may come back in another form. What is shorter than four bytes is in any text, and stays.
+//! AWS sometimes quotes a message that it refuses. No payload or header value may reach
+//! `last_error` or the logs that way, whatever the wording. So we remove every stretch that also
+//! occurs in a payload or a header value.
+//!
+//! Each string and number of a JSON payload is also searched for alone, because it may come back in
+//! another form. Values under four bytes stay, because they occur in any text.
 
 use std::collections::HashMap;
 
@@ -13,16 +15,17 @@ use serde_json::value::RawValue;
 
 use crate::classify::is_listed;
 
-/// Shortest stretch that counts as repeated. Shorter ones are in any text: a word, a number.
+/// The shortest stretch that counts as quoted. Shorter ones, such as a word or a number, occur in
+/// any text.
 const STRETCH: usize = 8;
 
-/// Shortest value that is left out where it is repeated whole.
+/// The shortest value that is removed if it is quoted whole.
 const SHORTEST_VALUE: usize = 4;
 
 const OWN_ATTRIBUTES: [&str; 5] =
     ["message_id", "message_type", "content_type", "correlation_id", "traceparent"];
 
-/// The codes that this crate gives by itself.
+/// This crate's own error codes.
 const OWN_CODES: [&str; 16] = [
     "connect_failed",
     "connect_timeout",
@@ -42,9 +45,9 @@ const OWN_CODES: [&str; 16] = [
     "unreadable_answer",
 ];
 
-/// The outcomes of a request, without what their failures repeat of its entries.
+/// Removes quotes of the entries from a request's failures.
 pub(crate) fn without_echoes(mut outcomes: Vec<Outcome>, request: &[Entry]) -> Vec<Outcome> {
-    // Most failures of a request have one text.
+    // Most failures of a request have the same text.
     let mut known = HashMap::new();
     for outcome in &mut outcomes {
         let Outcome::Failed(Failure { code, detail, .. }) = outcome else { continue };
@@ -55,7 +58,8 @@ pub(crate) fn without_echoes(mut outcomes: Vec<Outcome>, request: &[Entry]) -> V
     outcomes
 }
 
-/// The failure of S3 to take a body, without what it repeats of that. A body may have 16 MiB, and is not read as JSON for it.
+/// Removes quotes of the body from a failed upload's error. A body may have 16 MiB, so it is not
+/// parsed as JSON.
 pub(crate) fn without_body(failure: Failure, body: &[u8]) -> Failure {
     let without = |text: &str| {
         let mut repeated = vec![false; text.len()];
@@ -67,13 +71,13 @@ pub(crate) fn without_body(failure: Failure, body: &[u8]) -> Failure {
     Failure { code, detail: without(&failure.detail), ..failure }
 }
 
-/// The code, or none if it is nobody's and repeats an entry.
+/// Replaces an unknown code with `no_code` if it quotes an entry.
 pub(crate) fn code_without(code: &str, request: &[Entry]) -> String {
     let is_clean = is_known(code) || without(code, request) == code;
     if is_clean { code } else { "no_code" }.to_owned()
 }
 
-/// A known code says nothing of a message, whatever that says.
+/// A known code reveals nothing, even if a message happens to contain it.
 fn is_known(code: &str) -> bool {
     is_listed(code)
         || OWN_CODES.contains(&code)
@@ -92,21 +96,23 @@ fn without(text: &str, request: &[Entry]) -> String {
     cut(text, &repeated)
 }
 
-/// Payload, as it is and in its envelope, and header values. What the relay adds by itself (ids, types) is no secret.
+/// The payload, its envelope and the header values. The relay's own attributes, such as ids and
+/// types, are not secret.
 fn secrets(entry: &Entry) -> impl Iterator<Item = &str> {
     let headers = entry.attributes.iter().filter(|it| !OWN_ATTRIBUTES.contains(&it.name.as_str()));
     let payload = [entry.message.payload.as_str()].into_iter().chain(entry.envelope.as_deref());
     headers.map(Attribute::text).chain(payload)
 }
 
-/// Where each stretch of a text stands.
+/// The positions of each stretch in a text.
 struct Stretches {
     places: HashMap<u64, Vec<usize>>,
-    /// Whether there may be one with that remainder. There are few, and a payload has millions, most of which end here.
+    /// A quick filter by remainder. A payload has millions of stretches and the text only a few, so
+    /// most lookups end here.
     remainders: [bool; REMAINDERS],
 }
 
-/// A prime number, far above the stretches of a sentence.
+/// A prime that is far above the number of stretches in a sentence.
 const REMAINDERS: usize = 8_191;
 
 impl Stretches {
@@ -129,7 +135,7 @@ fn remainder(stretch: u64) -> usize {
     usize::try_from(stretch % REMAINDERS as u64).expect("it is less than a usize")
 }
 
-/// Each eight bytes as one number, with their place.
+/// Each run of eight bytes as one number, with its position.
 fn rolling(text: &[u8]) -> impl Iterator<Item = (usize, u64)> {
     let numbers = text.iter().scan(0_u64, |number, byte| {
         *number = (*number << 8) | u64::from(*byte);
@@ -153,7 +159,8 @@ fn mark(text: &str, stretches: &Stretches, secret: &[u8], repeated: &mut [bool])
     }
 }
 
-/// Each text and number of a payload that is JSON: a text as a person would write it, a number digit for digit. Names are left.
+/// Marks quotes of a JSON payload's strings and numbers. Strings are compared unescaped, and
+/// numbers digit for digit. Keys are ignored.
 fn mark_scalars(text: &str, stretches: &Stretches, payload: &str, repeated: &mut [bool]) {
     if serde_json::from_str::<&RawValue>(payload).is_err() {
         return;

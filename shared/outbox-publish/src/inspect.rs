@@ -1,4 +1,4 @@
-//! What a queue or topic says of itself, for whoever compares it with the settings. Reads only.
+//! Reads the properties of a queue or topic, so that they can be compared with the settings.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use futures_util::future;
 use crate::address;
 use crate::request_error::RequestError;
 
-/// Most subscriptions of a topic that are asked for their delivery and filter, each with a call.
+/// The most subscriptions whose delivery and filter are read. Each takes one call.
 const MAX_ASKED_SUBSCRIPTIONS: usize = 25;
 
 /// What is known of a queue or topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties {
-    /// Its `MaximumMessageSize` in bytes; a topic that has never been given one does not tell.
+    /// Its `MaximumMessageSize` in bytes. A topic reports none unless one was set.
     pub max_bytes: Option<usize>,
     /// Whether it is FIFO.
     pub is_fifo: bool,
-    /// Whether it makes deduplication ids of bodies.
+    /// Whether it derives deduplication ids from bodies.
     pub content_based_deduplication: bool,
     /// The KMS key that encrypts it; `None` also for the encryption that needs no permission.
     pub kms_key: Option<String>,
@@ -31,19 +31,20 @@ pub struct Properties {
     pub keeping: Option<Keeping>,
     /// Confirmed subscriptions of a topic, up to 100; `None` for a queue.
     pub subscriptions: Option<usize>,
-    /// How many of a topic's queues, up to 25, get the message as it is; `None` if that may not be asked.
+    /// How many of a topic's queues, up to 25, have raw delivery. `None` if they could not be read.
     pub raw_queues: Option<usize>,
-    /// How many of a topic's subscriptions, up to 25, filter by the body of a message; 0 also if that may not be asked.
+    /// How many of a topic's subscriptions, up to 25, filter by the body. Also 0 if they could not
+    /// be read.
     pub body_filters: usize,
 }
 
-/// What [`AwsPublisher::examine`](crate::AwsPublisher::examine) tells.
+/// The result of [`AwsPublisher::examine`](crate::AwsPublisher::examine).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inspection {
     /// What the queue or topic is like.
     pub properties: Properties,
-    /// How many of a topic's subscriptions, up to 25, are queues; `None` if that may not be asked.
+    /// How many of a topic's subscriptions, up to 25, are queues. `None` if they could not be read.
     pub queues: Option<usize>,
     /// How many of a Classic bus's rules, up to 100, are enabled; `None` if they could not be listed.
     pub rules: Option<usize>,
@@ -70,7 +71,7 @@ impl From<Properties> for Inspection {
     }
 }
 
-/// How a queue keeps messages. What it does not tell is `None`.
+/// How a queue keeps messages. A value that it doesn't report is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keeping {
     /// ARN of its dead-letter queue.
@@ -83,7 +84,6 @@ pub struct Keeping {
     pub visibility_timeout: Option<Duration>,
 }
 
-/// Asks a queue.
 pub(crate) async fn queue(
     client: &aws_sdk_sqs::Client,
     queue_url: &str,
@@ -113,14 +113,14 @@ fn keeping(told: &HashMap<String, String>) -> Keeping {
     }
 }
 
-/// The name in a redrive policy, which is JSON. The whole policy, where that can't be found.
+/// The queue's ARN in a redrive policy's JSON, or the whole policy if it has none.
 fn dead_letter_queue(policy: &str) -> String {
     let value = policy.split("\"deadLetterTargetArn\"").nth(1);
     let arn = value.and_then(|value| value.split('"').nth(1));
     arn.unwrap_or(policy).to_owned()
 }
 
-/// Asks a topic, and then its subscriptions: whoever may ask the one may not always ask the others.
+/// Reads a topic and then its subscriptions, which need other permissions.
 pub(crate) async fn topic(
     client: &aws_sdk_sns::Client,
     topic_arn: &str,
@@ -155,7 +155,7 @@ pub(crate) async fn topic(
     Ok(Inspection { properties, queues, ..Inspection::default() })
 }
 
-/// One that is not confirmed has a word in place of its ARN.
+/// An unconfirmed subscription has a word in place of its ARN.
 pub(crate) fn is_confirmed(subscription: &Subscription) -> bool {
     subscription.subscription_arn.as_deref().is_some_and(|arn| arn.starts_with("arn:"))
 }
@@ -171,7 +171,7 @@ fn is_queue(subscription: &Subscription) -> bool {
     subscription.protocol.as_deref() == Some("sqs")
 }
 
-/// Asks them, queues first; `None` if one may not be asked.
+/// Reads the subscriptions, queues first. `None` if any request fails.
 async fn ask_subscriptions(
     client: &aws_sdk_sns::Client,
     config: impl Fn() -> aws_sdk_sns::config::Builder,
@@ -187,7 +187,7 @@ async fn ask_subscriptions(
         Some(Delivery {
             is_queue,
             is_raw: is("RawMessageDelivery", "true"),
-            // The scope stays when its policy is taken away.
+            // The scope stays set after its policy is removed.
             filters_by_body: told.contains_key("FilterPolicy")
                 && is("FilterPolicyScope", "MessageBody"),
         })
@@ -195,7 +195,7 @@ async fn ask_subscriptions(
     future::join_all(asked).await.into_iter().collect()
 }
 
-/// The attributes that both services call alike.
+/// The attributes that have the same names in both services.
 fn common(told: &HashMap<String, String>) -> Properties {
     let is_true = |name| told.get(name).is_some_and(|value| value == "true");
     Properties {

@@ -1,8 +1,8 @@
-//! The wire: one batch request to SQS, SNS or an event bus, and what became of each of its entries.
+//! Sends one batch request to SQS, SNS or an event bus, and reports each entry's outcome.
 //!
-//! The crate sends what [`outbox`] made ready and reports what was said of it. It decides nothing about
-//! a message, knows no database and remembers only which buses exist. Nothing is hidden in an error: every
-//! failure, of one entry or of the whole request, is the [`Outcome`] of the entries it concerns.
+//! The crate sends what [`outbox`] has prepared. It decides nothing about a message, knows no
+//! database, and remembers only which buses exist. It returns no errors: a failure of an entry or
+//! of the whole request is the [`Outcome`] of the entries that it concerns.
 //!
 //! ```text
 //! AwsPublisher::publish          aws.rs            which service, and what if the request is refused
@@ -19,8 +19,8 @@
 //! AwsPublisher::store            store.rs          a large body to S3, before its message is sent
 //! ```
 //!
-//! [`AwsPublisher::inspect`] (inspect.rs) stands beside this: it asks what a queue or topic is like. So does
-//! [`AwsPublisher::check_send_permission`]: it asks whether anything may be sent, and sends nothing.
+//! Two methods send no message. [`AwsPublisher::inspect`] (inspect.rs) reads a target's properties,
+//! and [`AwsPublisher::check_send_permission`] tests the permission to send.
 
 mod address;
 mod answer;
@@ -54,30 +54,30 @@ pub use retries::watch_retries;
 
 /// Sends batch requests to queues, topics and event buses.
 pub trait Publish: Send + Sync {
-    /// Sends one request with these entries, which a [`Packer`](outbox::Packer) keeps within the limits,
-    /// and tells what became of each: exactly one outcome per entry, in the order of the entries.
+    /// Sends these entries in one request. A [`Packer`](outbox::Packer) keeps them within the
+    /// limits. Returns exactly one outcome per entry, in the same order.
     ///
     /// It does not fail as a whole and does not panic. An empty request makes no call.
     ///
     /// # Duplicates
-    /// An outcome other than accepted is no proof that the entry was not accepted. A time-out and a lost
-    /// connection leave that open, and the SDK's own second attempt may have met what its first one left
-    /// behind. Every attempt carries the same message id, and the same deduplication id on FIFO, so that
-    /// copies can be told and discarded.
+    /// A failed entry may still have been accepted. A timeout or a lost connection leaves that
+    /// open, and the SDK's second attempt may fail after its first succeeded. Every attempt has the
+    /// same message id, and on FIFO the same deduplication id, so duplicates can be dropped.
     ///
     /// # Cancellation
-    /// Once the future has been polled, dropping it leaves the request as it is: perhaps not sent, perhaps
-    /// accepted in full. The caller must take each entry as [`Unknown`](outbox::FailureClass::Unknown).
+    /// If the future is dropped after its first poll, the request may be unsent or fully accepted.
+    /// The caller must treat each entry as [`Unknown`](outbox::FailureClass::Unknown).
     fn publish(
         &self,
         destination: &Destination,
         request: &[Entry],
     ) -> impl Future<Output = Vec<Outcome>> + Send;
 
-    /// Puts a body into S3, so that the entry that points to it may be sent. A call again writes the same object.
+    /// Uploads a body to S3, so that the entry that points to it may be sent. Repeating the call
+    /// writes the same object.
     ///
     /// # Errors
-    /// Why it is not there, or why nobody knows. It is never the message's fault.
+    /// The upload failed, or its result is unknown. That is never the message's fault.
     ///
     /// # Cancellation
     /// A dropped future leaves the object written as a whole, or not at all.

@@ -1,4 +1,4 @@
-//! A request without an answer, or refused as a whole: what that says of its entries.
+//! What it means for the entries if a request gets no response, or is refused as a whole.
 
 use std::error::Error;
 use std::io;
@@ -22,17 +22,15 @@ pub(crate) struct RequestError {
 }
 
 impl RequestError {
-    /// Whether the refusal may be due to one entry alone, so that sent one by one the others would pass.
+    /// Whether one entry may have caused the refusal, so that the others would pass if sent alone.
     pub(crate) fn may_be_one_entrys_fault(&self) -> bool {
         self.may_be_one_entrys_fault
     }
 
-    /// The error's code.
     pub(crate) fn code(&self) -> &str {
         &self.failure.code
     }
 
-    /// What failed.
     pub(crate) fn into_failure(self) -> Failure {
         self.failure
     }
@@ -42,8 +40,8 @@ impl RequestError {
         Outcome::Failed(self.failure)
     }
 
-    /// The outcome of the only entry of the request. A permanent failure is the entry's own, then; so is
-    /// a failure of an unknown kind, if the target took a neighbour in the same moment.
+    /// The outcome of a request's only entry. A permanent failure is the entry's own fault. So is
+    /// an unknown kind of failure, if the target has just accepted a neighbour.
     pub(crate) fn into_outcome_of_one(mut self, took_a_neighbour: bool) -> Outcome {
         let is_permanent = self.failure.class == FailureClass::Permanent;
         if is_permanent || (self.may_be_one_entrys_fault && took_a_neighbour) {
@@ -52,7 +50,8 @@ impl RequestError {
         Outcome::Failed(self.failure)
     }
 
-    /// The relay can't sign its requests, or not so that they are taken. The text says what mends that.
+    /// The relay can't sign its requests, or AWS rejects the signature. The text says how to fix
+    /// that.
     pub(crate) fn unsigned(code: &str, cause: &str) -> Self {
         let advice = match code {
             "no_region" => "the queue's URL names no region; set AWS_REGION",
@@ -96,14 +95,15 @@ impl RequestError {
         }
     }
 
-    /// The service refused, in its own words.
+    /// The service refused the request with an error code.
     fn refused(status: u16, code: &str, text: Option<&str>) -> Self {
         let known = class_of(code, text);
         let class = match known {
-            // Of a whole request a server error says that the service is down, not that one entry failed.
+            // A server error for the whole request means that the service is down.
             Some(FailureClass::Transient) | None if status >= 500 => FailureClass::DestinationFault,
             Some(_) if RELAY_FAULT_CODES.contains(&bare(code)) => {
-                // The first line only: behind it may stand what was signed, the session's token too.
+                // Keep only the first line. The rest may quote the signed request, with the session
+                // token.
                 let said = text.unwrap_or_default().trim().lines().next().unwrap_or_default();
                 return Self::unsigned(code, said);
             }
@@ -111,14 +111,14 @@ impl RequestError {
             None => class_of_status(status).unwrap_or(FailureClass::Transient),
         };
         let mut error = Self::new(class, code, text.unwrap_or_default());
-        // A code that nobody here knows may still be one entry's fault, and would hold back its
-        // neighbours for good if it were not found out.
+        // An unknown code may be one entry's fault. Unless we find that entry, it holds back its
+        // neighbours for good.
         error.may_be_one_entrys_fault |= known.is_none() && status == 400;
         error
     }
 
-    /// Something answered, but not SQS or SNS: a load balancer with an HTML page or with nothing,
-    /// or the answer was cut off. Its text is left out.
+    /// The response is not from SQS or SNS, or was cut off. A load balancer may send an HTML page
+    /// or nothing. Its text is left out.
     fn unreadable(status: u16) -> Self {
         if (200..300).contains(&status) {
             let text = "the response has a success status, but its body could not be parsed";
@@ -127,7 +127,7 @@ impl RequestError {
         let (code, text) =
             (format!("http_{status}"), format!("HTTP {status} without an error code"));
         if status == 400 {
-            // A proxy on the way may dislike one body only.
+            // A proxy may have refused just one body.
             let mut error = Self::new(FailureClass::Transient, &code, &text);
             error.may_be_one_entrys_fault = true;
             return error;
@@ -136,7 +136,7 @@ impl RequestError {
         Self::new(class, &code, &text)
     }
 
-    /// The request did not get through. Whether it had left already is what makes the difference.
+    /// The request got no response. Its class depends on whether it may have been sent.
     fn not_answered(
         failure: &DispatchFailure,
         code_of_credentials: Option<&'static str>,
@@ -153,7 +153,7 @@ impl RequestError {
         } else if failure.is_io() {
             (FailureClass::DestinationFault, "connect_failed")
         } else {
-            // Something else than HTTP is there.
+            // The endpoint doesn't speak HTTP.
             (FailureClass::DestinationFault, "request_failed")
         };
         Self::new(class, code, text)
@@ -191,15 +191,15 @@ where
     }
 }
 
-/// A field of the request that the SDK misses. All are set, so this is a bug here: nothing was sent.
+/// The SDK misses a field of the request, and sent nothing. We set them all, so this is a bug here.
 impl From<BuildError> for RequestError {
     fn from(error: BuildError) -> Self {
         Self::new(FailureClass::Transient, "not_built", &error_text(&error))
     }
 }
 
-/// Why there was nothing to sign with: no provider had credentials, or the one that should have them failed (a
-/// role that STS refuses, a metadata service that is away). Nothing was sent.
+/// Why there were no credentials: no provider had any, or the provider failed. For example, STS may
+/// refuse a role, or the metadata service may be down. Nothing was sent.
 fn code_of_credentials(error: &(dyn Error + 'static)) -> Option<&'static str> {
     let found = causes(error).find_map(|cause| cause.downcast_ref::<CredentialsError>())?;
     Some(match found {
@@ -210,7 +210,7 @@ fn code_of_credentials(error: &(dyn Error + 'static)) -> Option<&'static str> {
     })
 }
 
-/// What the status alone says; `None` where it says nothing about the entries.
+/// The class that the status alone implies, if any.
 fn class_of_status(status: u16) -> Option<FailureClass> {
     match status {
         413 => Some(FailureClass::Permanent),
@@ -220,9 +220,9 @@ fn class_of_status(status: u16) -> Option<FailureClass> {
     }
 }
 
-/// Whether the connection had been there, so that the request may have been accepted. The SDK does not
-/// tell; what it wraps does: hyper's "closed before message completed" comes as a transient error, and
-/// a reset as an error of the socket.
+/// Whether the connection was open, so that the request may have been accepted. Only the SDK's
+/// wrapped error shows that. Hyper's "closed before message completed" is a transient error, and a
+/// reset is a socket error.
 fn is_connection_lost(error: &ConnectorError) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     let is_lost = |error: &io::Error| {

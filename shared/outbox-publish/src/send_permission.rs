@@ -11,10 +11,9 @@ use outbox::Failure;
 use crate::address;
 use crate::request_error::RequestError;
 
-/// What the services say of a request without an entry.
+/// The services' error code for an empty batch.
 const NOTHING_TO_SEND: &str = "EmptyBatchRequest";
 
-/// Asks a queue.
 pub(crate) async fn queue(
     client: &aws_sdk_sqs::Client,
     queue_url: &str,
@@ -28,7 +27,6 @@ pub(crate) async fn queue(
     Ok(call.send().await.map(drop)?)
 }
 
-/// Asks a topic.
 pub(crate) async fn topic(
     client: &aws_sdk_sns::Client,
     topic_arn: &str,
@@ -40,7 +38,7 @@ pub(crate) async fn topic(
     Ok(call.config_override(config).send().await.map(drop)?)
 }
 
-/// Whether it was refused for anything else than its form.
+/// Returns the failure, unless the request was refused only for being empty.
 pub(crate) fn refusal(answer: Result<(), RequestError>) -> Result<(), Failure> {
     let is_of_form =
         |error: &RequestError| error.code() == NOTHING_TO_SEND || error.may_be_one_entrys_fault();

@@ -1,5 +1,5 @@
-//! The span of a request. It is made only where somebody takes spans in (feature `otel` of a function); else it costs a look
-//! at a flag.
+//! The span of a request. Without a function's feature `otel`, it is never created and costs only
+//! the check of a flag.
 
 use outbox::telemetry::attribute;
 use outbox::{Destination, Entry, Outcome, Target};
@@ -45,7 +45,7 @@ pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
     span
 }
 
-/// As a signed number: the bridge to OpenTelemetry makes a text of an unsigned one.
+/// It is signed, because the bridge to OpenTelemetry would export an unsigned number as a string.
 fn message_count(request: &[Entry]) -> Option<i64> {
     i64::try_from(request.len()).ok().filter(|n| *n > 1)
 }

@@ -46,7 +46,7 @@ pub(crate) async fn send(
     Ok(answer.into_outcomes())
 }
 
-/// Without `DelaySeconds`, also where it would be 0: FIFO queues refuse it.
+/// It never sets `DelaySeconds`, not even to 0, because FIFO queues refuse it.
 fn wire_entry((index, entry): (usize, &Entry)) -> Result<SendMessageBatchRequestEntry, BuildError> {
     let attributes = entry.attributes.iter().map(wire_attribute).collect::<Result<_, _>>()?;
     SendMessageBatchRequestEntry::builder()
@@ -59,7 +59,8 @@ fn wire_entry((index, entry): (usize, &Entry)) -> Result<SendMessageBatchRequest
         .build()
 }
 
-/// The only one there is: where a consumer's own tracing looks for the producer's trace.
+/// The only system attribute is the trace header, where a consumer's tracing finds the producer's
+/// trace.
 fn system_attributes(entry: &Entry) -> Result<Option<SystemAttributes>, BuildError> {
     let Some(header) = &entry.trace_header else { return Ok(None) };
     let value = MessageSystemAttributeValue::builder()

@@ -1,7 +1,7 @@
-//! A body to S3, before the message that points to it is sent.
+//! Uploads a large body to S3, before the message that points to it is sent.
 //!
-//! Whatever S3 says, the message is not at fault: it waits, with its attempt given back. The codes are S3's own behind `S3.`,
-//! so that nobody takes a bucket that is shut for a queue that is.
+//! An error of S3 is never the message's fault, so the message waits and keeps its attempt. S3's
+//! codes get the prefix `S3.`, so that nobody mistakes a bucket's error for a queue's.
 
 use std::time::Duration;
 
@@ -11,10 +11,11 @@ use outbox_s3::{Bytes, Object, Objects};
 use crate::echo::without_body;
 use crate::request_error::RequestError;
 
-/// Time for all attempts to put one body: with one that does not answer, and another after it, well within a lease.
+/// The time for all attempts of one upload. It allows a second attempt after one that hangs, and is
+/// well within a lease.
 const PUT_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Time to ask about a bucket.
+/// The time for a request about a bucket.
 const ASK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Puts a body where its message will point to.
@@ -34,14 +35,14 @@ pub(crate) async fn put(
     })
 }
 
-/// Asks whether the bucket is there.
+/// Checks that the bucket exists.
 pub(crate) async fn head(objects: &Objects, claim_check: &ClaimCheck) -> Result<(), Failure> {
     let bucket = claim_check.location.bucket();
     let head = objects.head_bucket(bucket, ASK_TIMEOUT).await;
     head.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
 }
 
-/// Asks after how many days the bucket deletes what is under the prefix.
+/// Reads after how many days the bucket deletes the objects under the prefix.
 pub(crate) async fn days_until_deletion(
     objects: &Objects,
     claim_check: &ClaimCheck,
@@ -52,10 +53,11 @@ pub(crate) async fn days_until_deletion(
     days.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
 }
 
-/// Nothing was sent to the queue, so that nothing is unknown, and nothing permanent was said of the message.
+/// The message itself was not sent, so the failure is never unknown or permanent.
 fn failure(failure: &Failure, bucket: &str) -> Failure {
     let class = match failure.class {
-        // A word of ours: the relay had nothing to sign with, and S3 was not asked. What S3 refuses, SQS may take.
+        // Our own codes are in lower case, and mean that the relay couldn't sign at all. If only S3
+        // refused the credentials, SQS may still accept them.
         _ if failure.is_relay_fault() && failure.code.starts_with(char::is_lowercase) => {
             return failure.clone();
         }

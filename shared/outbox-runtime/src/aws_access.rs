@@ -1,5 +1,5 @@
-//! Whether this program can sign requests to AWS at all. It ends here if not: a relay that tried would find each destination
-//! at fault in turn.
+//! Checks at the start that this program can sign requests to AWS. Otherwise a relay would blame
+//! each destination in turn.
 
 use aws_config::SdkConfig;
 use outbox::{Destinations, Failure as SendFailure};
@@ -7,7 +7,8 @@ use outbox_advice::Failure;
 
 use crate::connect::aws::{self, aws_config};
 
-/// Region, endpoints and credentials, which were there when it was asked. `in_need` is what needs a region, if anything does.
+/// Loads the region, endpoints and credentials, and checks that they exist. `in_need` names what
+/// needs a region, if anything does.
 ///
 /// # Errors
 /// If the region or the credentials are missing.
@@ -51,7 +52,8 @@ pub fn needing_region(destinations: &Destinations) -> Option<String> {
     in_need.map(|destination| format!("destination {}", destination.name))
 }
 
-/// Why a run could send nothing, in the words of the profile if that has no credentials any more.
+/// Why a run could send nothing. If the profile has lost its credentials, this returns the advice
+/// for that profile.
 pub async fn own_fault(refusal: &SendFailure) -> Failure {
     let refused = || Failure::usage(format!("{} ({})", refusal.detail, refusal.code));
     let is_transient =

@@ -1,7 +1,7 @@
-//! Files as people save them: one reader for settings, certificates and messages.
+//! One reader for files of settings, certificates and messages.
 //!
-//! Windows adds a byte order mark or writes UTF-16, an archive is gzipped. What the text says is the same. What is read is
-//! never held as a whole.
+//! Windows adds a byte order mark or writes UTF-16, and an archive is gzipped. All are read as
+//! plain UTF-8, as a stream.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
@@ -14,7 +14,7 @@ const MAX_SETTING_BYTES: u64 = 16 << 20;
 
 const PEEK_BYTES: usize = 256 << 10;
 
-/// A text on its way, in UTF-8 unless it is something unknown.
+/// A stream of text. It is UTF-8, unless the input has an unknown encoding.
 pub type Text = Box<dyn Read + Send>;
 
 /// How other kinds of files begin, and what they are.
@@ -31,7 +31,7 @@ const OTHERS: [(&[u8], &str); 7] = [
 /// Reads a file or stream as text: unzips gzip, turns UTF-16 into UTF-8, and leaves out a byte order mark.
 ///
 /// # Errors
-/// Those of the input, and `InvalidData` for a kind of file that is no text.
+/// The input's own errors, and `InvalidData` for a file that is not text.
 pub fn plain_text(input: impl Read + Send + 'static) -> io::Result<Text> {
     let (start, input) = peek(input)?;
     if start.starts_with(b"\x1f\x8b") {
@@ -46,7 +46,7 @@ fn in_utf_8(input: impl Read + Send + 'static) -> io::Result<Text> {
     if let Some((_, kind)) = OTHERS.iter().find(|(magic, _)| start.starts_with(magic)) {
         return Err(invalid(format!("it is {kind}; convert it to UTF-8 text")));
     }
-    // Without a mark the first character tells: it is ASCII in all that is read here.
+    // Without a mark, the first character shows the encoding, because it is ASCII in all our files.
     Ok(match *start {
         [0xef, 0xbb, 0xbf, ..] => after(3, input)?,
         [0xff, 0xfe, ..] => Box::new(Utf16::new(after(2, input)?, u16::from_le_bytes)),
@@ -68,7 +68,8 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// The first bytes, and the input from its beginning. It waits for six, and takes any more that come with them.
+/// Returns the first bytes, and the whole input. It waits for six bytes, and includes any more that
+/// have arrived.
 fn peek<R: Read + Send + 'static>(input: R) -> io::Result<(Vec<u8>, impl Read + Send)> {
     let mut input = BufReader::with_capacity(PEEK_BYTES, input);
     let mut start = Vec::new();
@@ -114,7 +115,7 @@ impl<R: Read> Utf16<R> {
             })?;
             let unit = (self.unit)(bytes);
             units.push(unit);
-            // A pipe's next bytes may be long in coming.
+            // Don't wait for more, because a pipe may be slow.
             if self.input.buffer().len() < 2 && !matches!(unit, 0xd800..0xdc00) {
                 break;
             }

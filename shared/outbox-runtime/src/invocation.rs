@@ -1,4 +1,4 @@
-//! What an invocation of a function has to do with: its id, its event, its deadline, and who runs it.
+//! A function's invocation: its id, its event, its deadline, and the name of its container.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -9,7 +9,7 @@ use crate::settings::Program;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// The invocation in hand. A container has one at a time, so that whatever is logged meanwhile belongs to it.
+/// The current invocation. A container runs one at a time, so every log line belongs to it.
 static CURRENT: Mutex<State> = Mutex::new(State { in_hand: None, is_cold: true });
 
 struct State {
@@ -17,7 +17,7 @@ struct State {
     is_cold: bool,
 }
 
-/// What every log line of an invocation tells of it.
+/// The fields that each log line of an invocation has.
 #[derive(Debug)]
 pub(crate) struct Current {
     /// Lambda's id of it.
@@ -48,7 +48,7 @@ impl Drop for Invocation {
     }
 }
 
-/// The invocation in hand; none before the first, between two, and outside Lambda.
+/// The current invocation. `None` between invocations, and outside Lambda.
 pub(crate) fn current() -> Option<Arc<Current>> {
     state().in_hand.clone()
 }
@@ -57,7 +57,7 @@ fn state() -> MutexGuard<'static, State> {
     CURRENT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Any event starts a run, an empty one too: nothing in it is looked at.
+/// Accepts any event, even an empty one, and ignores its contents.
 #[derive(Clone, Copy, Debug)]
 pub struct AnyEvent;
 
@@ -67,8 +67,8 @@ impl<'de> Deserialize<'de> for AnyEvent {
     }
 }
 
-/// What people see on claimed rows and runs: `relay/1f3a9c2e`, of the function's name the first 31 characters, and of the
-/// container's log stream the part that is its own.
+/// The name that operators see on claimed rows and runs, such as `relay/1f3a9c2e`. It has up to 31
+/// characters of the function's name, and the container's part of the log stream's name.
 pub fn claimed_by(program: Program) -> String {
     let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
     let function = function.unwrap_or_else(|_| program.name().to_owned());
@@ -81,10 +81,10 @@ pub fn claimed_by(program: Program) -> String {
     format!("{function}/{container}")
 }
 
-/// When an invocation is ended whose `Lambda-Runtime-Deadline-Ms` is this, on the monotonic clock.
+/// Converts `Lambda-Runtime-Deadline-Ms` to the monotonic clock.
 ///
-/// Lambda gives a moment, in milliseconds since 1970 and by the clock of this very machine. `cargo
-/// lambda watch` gives a time span instead, and no moment of 1970 was ever meant.
+/// Lambda gives milliseconds since 1970, by this machine's clock. `cargo lambda watch` gives a
+/// duration instead, so a value below a day is read as one.
 pub fn deadline(deadline_ms: u64) -> Instant {
     let given = Duration::from_millis(deadline_ms);
     let time_left = if given < DAY {
@@ -92,7 +92,7 @@ pub fn deadline(deadline_ms: u64) -> Instant {
     } else {
         (UNIX_EPOCH + given).duration_since(SystemTime::now()).unwrap_or_default()
     };
-    // No invocation lasts a day; nor can an absurd number overflow the clock.
+    // No invocation lasts a day. The cap keeps an absurd value from overflowing the clock.
     Instant::now() + time_left.min(DAY)
 }
 

@@ -1,9 +1,8 @@
 //! The settings of every program, read once from the environment.
 //!
-//! Whatever is wrong with them is reported together, one line a problem, so that a deployment is
-//! put right in one go. A variable that is set to nothing counts as not set: templates have no other
-//! way to leave one out. A misspelt `OUTBOX_…` variable is refused, because the default would be used
-//! in its stead and nobody would notice.
+//! All problems are reported together, one line each, so that one deploy can fix them all. An empty
+//! variable counts as unset, because templates have no other way to leave one out. A misspelt
+//! `OUTBOX_…` variable is refused, because the default would otherwise apply unnoticed.
 
 mod auth;
 pub(crate) mod aws;
@@ -53,7 +52,7 @@ pub fn all() -> &'static [&'static Setting] {
     &table::ALL
 }
 
-/// What a program has to know about its surroundings.
+/// A program's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The database, and how to sign in.
@@ -176,7 +175,7 @@ impl Settings {
     }
 }
 
-/// The name is only measured here; the store quotes it, whatever it is.
+/// Only the name's length is checked. The store quotes it, so any character is safe.
 fn schema(reader: &mut Reader) -> String {
     let schema = reader.text_or_default(&table::SCHEMA).to_owned();
     if schema.len() > 63 {
@@ -224,7 +223,7 @@ fn logs(reader: &mut Reader) -> Logs {
     }
 }
 
-/// What `CloudWatch` takes, less the blanks that it takes too: they are not seen.
+/// Allows what `CloudWatch` does, except spaces, which are easy to miss.
 fn metrics_namespace(reader: &mut Reader) -> Option<String> {
     let namespace = reader.text_or_default(&table::METRICS_NAMESPACE).to_owned();
     if namespace == "off" {

@@ -1,7 +1,8 @@
-//! S3, as far as this project knows it: an object is put, and a bucket is asked whether it is there and what it deletes.
+//! The S3 calls that this project needs, such as putting an object and checking a bucket's
+//! lifecycle rules.
 //!
-//! The archive writes purged messages with it, and the publisher the bodies that its messages only point to. What an error
-//! means to either is their own business.
+//! The archive writes purged messages with it, and the publisher writes large bodies. Each decides
+//! for itself what an error means.
 
 mod existing;
 mod versions;
@@ -29,27 +30,27 @@ pub use existing::Fetched;
 #[doc(hidden)]
 pub use versions::{History, Listing, Version, Wanted};
 
-/// Why an object was not put, or nobody knows whether it was.
+/// An upload failed, or its result is unknown.
 pub type PutError = SdkError<PutObjectError, HttpResponse>;
 
-/// Why a bucket did not tell that it is there.
+/// The check that a bucket exists has failed.
 pub type HeadError = SdkError<HeadBucketError, HttpResponse>;
 
-/// Why a bucket did not tell what it deletes.
+/// A bucket's lifecycle rules could not be read.
 pub type LifecycleError = SdkError<GetBucketLifecycleConfigurationError, HttpResponse>;
 
-/// Attempts of one call, by the SDK: enough for a lost connection or a short 503. Whatever lasts longer is for whoever
-/// calls.
+/// The SDK's attempts for one call, enough for a lost connection or a short 503. The caller handles
+/// longer failures.
 const MAX_ATTEMPTS: u32 = 3;
 
-/// Time to connect. Within a region that takes milliseconds; seconds mean that no packet comes back, as in a VPC
-/// without a gateway endpoint for S3.
+/// Connecting takes milliseconds within a region. Seconds mean that no packet comes back, as in a
+/// VPC without a gateway endpoint for S3.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time for one attempt: 16 MiB at 1 MiB a second, some ten times slower than the slowest function.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(16);
 
-/// Objects in S3. Cheap to clone; build it once, for its connections are kept.
+/// Objects in S3. It is cheap to clone. Build it once, because it keeps its connections.
 #[derive(Clone, Debug)]
 pub struct Objects {
     client: Client,
@@ -84,11 +85,11 @@ impl Objects {
         Self { client: Client::from_conf(config) }
     }
 
-    /// Writes an object within that time, over one of the same key if there is any. When it returns `Ok`, S3 has stored
-    /// all of it.
+    /// Writes an object within that time, and replaces any with the same key. When it returns `Ok`,
+    /// S3 has stored all of it.
     ///
     /// # Errors
-    /// [`PutError`]; the object may be there all the same, if the answer was lost.
+    /// If the response was lost, the object may still exist.
     ///
     /// # Cancellation
     /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half object.
@@ -96,7 +97,8 @@ impl Objects {
         let put = self.client.put_object().bucket(object.bucket).key(object.key);
         let put = put.content_type(object.content_type).body(ByteStream::from(object.body));
         let put = put.customize().config_override(within(time)).send().await?;
-        // Whatever else answers 200, such as a proxy's page, has stored nothing.
+        // A 200 without an ETag comes from something else, such as a proxy, which has stored
+        // nothing.
         if put.e_tag().is_none() {
             let answer =
                 HttpResponse::new(StatusCode::try_from(200).expect("a status"), SdkBody::empty());
@@ -108,7 +110,7 @@ impl Objects {
         Ok(())
     }
 
-    /// Asks whether a bucket is there and may be looked at. It proves no permission to write.
+    /// Checks that a bucket exists and may be listed. That proves no permission to write.
     ///
     /// # Errors
     /// [`HeadError`]; S3 gives it no code but the status.
@@ -123,11 +125,12 @@ impl Objects {
         !get.config_override(within(time)).send().await.is_ok_and(|it| it.status.is_none())
     }
 
-    /// Asks after how many days the bucket deletes whatever begins with that prefix; `None` if it keeps it. With versioning, expiry
-    /// only hides an object, so a rule must delete the old versions too.
+    /// Reads after how many days the bucket deletes the objects under that prefix, or `None` if it
+    /// keeps them. With versioning, expiry only hides an object, so a rule must delete the old
+    /// versions too.
     ///
     /// # Errors
-    /// [`LifecycleError`]: writing needs no permission to ask this.
+    /// [`LifecycleError`], even for a role that may write, because this needs another permission.
     pub async fn days_until_deletion(
         &self,
         bucket: &str,
@@ -193,8 +196,9 @@ fn within(time: Duration) -> aws_sdk_s3::config::Builder {
     Config::builder().timeout_config(TimeoutConfig::builder().operation_timeout(time).build())
 }
 
-/// Whether the requests go somewhere else than to AWS, where a bucket is no host name: `http://localhost/bucket/key`.
-/// The SDK tells nobody which endpoint it has settled on, so the same places are asked here.
+/// Whether requests go to an endpoint other than AWS, which needs the bucket in the path:
+/// `http://localhost/bucket/key`. The SDK doesn't expose the endpoint that it chose, so this reads
+/// the same settings.
 fn has_own_endpoint(config: &SdkConfig) -> bool {
     let key = ServiceConfigKey::builder()
         .service_id("S3")

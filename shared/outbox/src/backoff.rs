@@ -12,15 +12,15 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The attempt that an outage's failures wait like. Their attempts are given back, so counting them
-    /// would send a whole backlog against a dead destination once a second.
+    /// Failures during an outage wait as long as this attempt would. They use up no attempts, so
+    /// going by the real count would send a whole backlog to a dead destination once a second.
     const OUTAGE_ATTEMPT: u32 = 5;
 
     /// The wait after failed attempt number `attempt` (1 is the first).
     ///
-    /// `jitter` is a random number from 0 to 1 of the caller's. Full jitter spreads the wait over the
-    /// whole range from nothing to the exponential step, which keeps rows that failed together from
-    /// coming back together; a tenth of the step is the floor, so that no retry is immediate.
+    /// `jitter` is a random number from 0 to 1. It spreads the wait over the whole exponential
+    /// step, so that rows which failed together don't retry together. The wait is at least a tenth
+    /// of the step, so no retry is immediate.
     #[must_use]
     pub fn delay(&self, attempt: u32, jitter: f64) -> Duration {
         // Saturating all the way: attempt 1100 must not overflow.

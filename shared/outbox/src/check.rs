@@ -1,8 +1,8 @@
 //! What can never be sent: the character, attribute, group and size rules of SQS and SNS.
 //!
-//! A message that breaks one would be refused on every attempt, and a whole request with it, so it is
-//! found before it is sent and is dead at once. The rules are those of the SQS pages "Message quotas"
-//! and "Message metadata", and of the SNS page "Message attributes", read in November 2026.
+//! AWS would refuse a message that breaks one on every attempt, and its whole request with it. So
+//! it is marked dead before it is sent. The rules come from the SQS pages "Message quotas" and
+//! "Message metadata", and the SNS page "Message attributes", as of November 2026.
 
 use std::collections::BTreeMap;
 use std::collections::HashSet;
@@ -31,7 +31,7 @@ pub(crate) fn size(bytes: usize, destination: &Destination) -> Result<(), Defect
     Ok(())
 }
 
-/// A group that is sent must be a legal `MessageGroupId`; one that only orders our own work need not be.
+/// A group must be a valid `MessageGroupId` only if it is sent to the target.
 pub(crate) fn group(group: Option<&str>, destination: &Destination) -> Result<(), Defect> {
     let is_sent = destination.target.is_fifo() || destination.fair;
     let Some(group) = group.filter(|_| is_sent) else { return Ok(()) };
@@ -48,7 +48,8 @@ pub(crate) fn group(group: Option<&str>, destination: &Destination) -> Result<()
     Err(Defect::Group { problem })
 }
 
-/// The headers as attributes, numbers digit for digit as stored: a parse into a float would print 1.10 as 1.1.
+/// The headers as attributes. Numbers keep their stored digits, because a float would print 1.10 as
+/// 1.1.
 pub(crate) fn headers(headers: &str) -> Result<Vec<Attribute>, Defect> {
     if headers == "{}" {
         return Ok(Vec::new());
@@ -76,9 +77,9 @@ fn header(name: String, value: &str) -> Result<Attribute, Defect> {
     Err(Defect::AttributeValue { name: shortened(&name), problem })
 }
 
-/// What SQS takes as a `Number`: 38 digits that count, from 1e-128 to 1e126. It drops zeros at both ends, which
-/// changes no value. A number outside is a defect and is not sent as a `String` instead: a subscription's numeric
-/// filter would drop it without a word.
+/// SQS accepts a `Number` of up to 38 significant digits, from 1e-128 to 1e126. Zeros at either end
+/// don't count. Any other number is a defect. It is not sent as a `String` instead, because a
+/// subscription's numeric filter would silently drop it.
 fn number_problem(number: &str) -> Option<&'static str> {
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let mantissa = mantissa.trim_start_matches('-');
@@ -88,7 +89,7 @@ fn number_problem(number: &str) -> Option<&'static str> {
     let first = digits.find(|digit| digit != '0')?;
     let out_of_range = Some("is a number outside the range 1e-128 to 1e126; send it as a string");
     let Ok(exponent) = exponent.parse::<i64>() else { return out_of_range };
-    // The power of ten of the first digit that counts.
+    // The power of ten of the first significant digit.
     let magnitude = exponent.saturating_add(place(whole.len()) - 1 - place(first));
     if digits_that_count.len() > MAX_NUMBER_DIGITS {
         Some("is a number of more than 38 digits; send it as a string")
@@ -103,7 +104,7 @@ fn place(at: usize) -> i64 {
     i64::try_from(at).unwrap_or(i64::MAX)
 }
 
-/// A consumer that reads bodies from S3 takes one for a pointer by these names alone.
+/// These names alone make a consumer treat the body as a pointer to S3.
 pub(crate) fn no_reserved_attributes(attributes: &[Attribute]) -> Result<(), Defect> {
     match attributes.iter().find(|it| RESERVED_ATTRIBUTES.contains(&it.name.as_str())) {
         Some(Attribute { name, .. }) => {
@@ -153,7 +154,7 @@ pub(crate) fn name_problem(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Bounds what a name that is not known to be one can add to `last_error`.
+/// Shortens a name that may be invalid, so that it can't flood `last_error`.
 fn shortened(name: &str) -> String {
     name.chars().take(64).collect()
 }

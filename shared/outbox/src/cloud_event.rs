@@ -1,7 +1,7 @@
 //! The envelope `cloudevents`: a message as one JSON object, in the structured mode of `CloudEvents` 1.0.
 //!
-//! What the object tells of a message is in the row, so that each attempt sends the same bytes. The payload is never parsed
-//! and printed: as JSON it goes in as it is stored.
+//! Every value comes from the row, so each attempt sends the same bytes. A JSON payload is inserted
+//! as it is stored, and never reformatted.
 
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -15,8 +15,8 @@ use crate::message::Message;
 /// The media type of the body, and so of the attribute `content_type`.
 pub(crate) const CONTENT_TYPE: &str = "application/cloudevents+json";
 
-/// The attributes of an event by their names, in the order of the specification; those of the extensions "distributed
-/// tracing" and "partitioning" after them.
+/// An event's attributes in the order of the specification, followed by those of the extensions
+/// "distributed tracing" and "partitioning".
 #[derive(Serialize)]
 struct Context<'a> {
     specversion: &'static str,
@@ -44,7 +44,7 @@ struct Context<'a> {
 /// A [`Defect`] if the payload is not the JSON that its content type says it is, or if an attribute has a character that
 /// SQS and SNS do not carry, or that `CloudEvents` does not allow.
 pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect> {
-    // Neither may an attribute of an event be empty, and an empty text says no more than none.
+    // An event's attribute must not be empty, so an empty text counts as absent.
     fn given(text: Option<&String>) -> Option<&str> {
         text.map(String::as_str).filter(|text| !text.is_empty())
     }
@@ -57,7 +57,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
         datacontenttype: given(Some(&message.content_type)),
         time: message.created_at.and_then(crate::Timestamp::rfc3339),
         traceparent,
-        // It belongs to a trace, and says nothing alone.
+        // A trace state means nothing without its traceparent.
         tracestate: traceparent.and_then(|_| given(message.tracestate.as_ref())),
         correlationid: given(message.correlation_id.as_ref()),
         partitionkey: given(message.message_group.as_ref()),
@@ -79,7 +79,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
             check_json(&message.payload).map(|()| true)?
         }
         Some(_) => false,
-        // Without a type data is JSON, says the JSON format. What is none can only be a text.
+        // The JSON format says that data without a type is JSON. Anything else goes as a string.
         None => check_json(&message.payload).is_ok(),
     };
     let mut event = Vec::with_capacity(message.payload.len() + 640);
@@ -95,7 +95,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
     Ok(String::from_utf8(event).expect("JSON of texts is UTF-8"))
 }
 
-/// `CloudEvents` has no control characters in the attributes of an event; SQS and SNS carry some.
+/// `CloudEvents` forbids control characters in attributes, although SQS and SNS allow some.
 fn attribute(place: &str, text: &str) -> Result<(), Defect> {
     check::characters(text, || place.to_owned())?;
     match text.char_indices().find(|(_, c)| c.is_control()) {
@@ -114,7 +114,7 @@ fn says_json(content_type: &str) -> bool {
     subtype == "json" || subtype.ends_with("+json")
 }
 
-/// A value alone, with space around it at most. As deep as it likes: nothing is built of it.
+/// Checks that the payload is one JSON value. Any depth is fine, because no tree is built.
 fn check_json(payload: &str) -> Result<(), Defect> {
     match serde_json::from_str::<&RawValue>(payload) {
         Ok(_) => Ok(()),

@@ -4,8 +4,8 @@ use thiserror::Error;
 
 use crate::limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
 
-/// Why a message can never be sent as it is. The text goes into `last_error`: it names place and number,
-/// never the payload or a header's value.
+/// Why a message can never be sent as it is. The text goes into `last_error`. It gives positions
+/// and sizes, but never the payload or a header's value.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Defect {
     /// The relay's settings have no such destination. Only rows of earlier versions have it: today such a message waits.
@@ -57,7 +57,7 @@ pub enum Defect {
     /// Also a payload for an event bus that is not a JSON object, or that has the reserved key `_outbox`.
     #[error("{}", not_json(*.line, *.column))]
     NotJson {
-        /// The line in which it ceases to be JSON, from 1. It is 0 for an event bus.
+        /// The line of the syntax error, from 1. It is 0 for an event bus.
         line: usize,
         /// The column there.
         column: usize,
@@ -98,7 +98,7 @@ pub enum Defect {
         /// Which rule.
         problem: String,
     },
-    /// The message was claimed more often than it may be, and sent alone: it ends its relay each time.
+    /// The message has used up its attempts by crashing its relay, even when it was sent alone.
     #[error(
         "claimed {attempts} times (limit {max_attempts}) without an outcome, even when sent \
          alone; check the relay's logs for crashes and timeouts"

@@ -1,4 +1,4 @@
-//! A destination: where messages of one logical name go, and how much it takes.
+//! A destination: the target behind a logical name, and its limits.
 
 use serde::Deserialize;
 
@@ -17,9 +17,9 @@ pub struct Destination {
     pub max_bytes: usize,
     /// Whether a standard queue is sent the message group too (SQS fair queues).
     pub fair: bool,
-    /// In what each payload is sent.
+    /// The envelope around each payload.
     pub envelope: Envelope,
-    /// Where bodies go that are too large for it.
+    /// Where bodies go that are too large for the target.
     pub claim_check: Option<ClaimCheck>,
     /// What becomes of a group when one of its messages dies.
     pub on_dead: OnDead,

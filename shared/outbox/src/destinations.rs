@@ -127,7 +127,7 @@ impl FromIterator<Destination> for Destinations {
     }
 }
 
-/// The entries of a JSON object as they stand there, a repeated name included.
+/// The entries of a JSON object in their order, including repeated names.
 struct Pairs(Vec<(String, Box<RawValue>)>);
 
 impl<'de> Deserialize<'de> for Pairs {

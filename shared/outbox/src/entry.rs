@@ -25,7 +25,8 @@ pub struct Entry {
     pub message: Message,
     /// The body, where it is not the payload itself: its envelope, or a pointer to where it is.
     pub envelope: Option<String>,
-    /// What must be in S3 before the entry is sent. The payload is in here then, and no more in the message.
+    /// What must be in S3 before the entry is sent. The payload has then moved here from the
+    /// message.
     pub to_store: Option<Box<StoredBody>>,
     /// The message attributes: the relay's own, the most needed first, then the row's headers.
     pub attributes: Vec<Attribute>,
@@ -73,8 +74,8 @@ impl Entry {
     /// `type_attribute`, `subject_from` and `binary_headers`. The relay takes them from its [`Destinations`](crate::Destinations).
     ///
     /// # Errors
-    /// [`Rejected`] gives the message back with the first [`Defect`] found; it would be refused by AWS
-    /// on every attempt, and together with its neighbours.
+    /// [`Rejected`] has the message and its first [`Defect`]. AWS would refuse it on every attempt,
+    /// together with the rest of its request.
     pub fn prepare(message: Message, destination: &Destination) -> Result<Self, Box<Rejected>> {
         Self::prepare_in(EntryContext::default(), message, destination)
     }
@@ -177,7 +178,8 @@ impl Entry {
         let mut pointer = None;
         if let Some(claim_check) = &destination.claim_check {
             check::no_reserved_attributes(&attributes.headers)?;
-            // Without room for one more attribute it goes whole, if it may.
+            // If there is no room for the pointer's attribute, the message goes whole as long as it
+            // fits.
             let has_room = attributes.headers.len() + N_REQUIRED < MAX_ATTRIBUTES;
             if bytes > claim_check.above && (has_room || bytes > destination.max_bytes) {
                 attributes.headers.push(size_attribute(body_bytes));
@@ -222,7 +224,7 @@ impl Entry {
     }
 }
 
-/// What is made of a message for the wire.
+/// The parts of a message as they are sent.
 struct Parts {
     envelope: Option<String>,
     pointer: Option<Pointer>,
@@ -231,7 +233,7 @@ struct Parts {
     bytes: usize,
 }
 
-/// What stands for a body in S3.
+/// The pointer that replaces a body in S3.
 struct Pointer {
     key: String,
     content_type: String,
@@ -253,7 +255,7 @@ const N_REQUIRED: usize = 2;
 /// Names the source of a message, where a relay serves many.
 const SOURCE_ATTRIBUTE: &str = "outbox_source";
 
-/// What a consumer takes a payload for that comes without a content type.
+/// The content type that consumers assume if a message has none.
 const USUAL_CONTENT_TYPE: &str = "application/json";
 
 impl Attributes {
@@ -275,7 +277,7 @@ impl Attributes {
             // Consumers assume JSON, so its content type is dropped first.
             optional.rotate_left(1);
         }
-        // An attribute can't be empty, and an empty text here says no more than none.
+        // An attribute can't be empty, so an empty text counts as absent.
         for (name, value) in optional {
             if let Some(value) = value.filter(|value| !value.is_empty()) {
                 own.push(Attribute::string(name, value));
@@ -293,8 +295,8 @@ impl Attributes {
         Ok(Self { own, headers })
     }
 
-    /// Drops the least needed of the relay's own, until there are no more than the limit. `outbox.enqueue` knows the order,
-    /// too: it counts the bytes of what is left.
+    /// Drops the least needed of the relay's own attributes until the rest fits the limit.
+    /// `outbox.enqueue` uses the same order to count a message's bytes.
     fn make_room(&mut self) -> Result<(), Defect> {
         let count = N_REQUIRED + self.headers.len();
         if count > MAX_ATTRIBUTES {
@@ -322,9 +324,9 @@ impl Attributes {
     }
 }
 
-/// FIFO targets demand a group. A message without one asks for no order, so it is a group of its own:
-/// one shared default group would hold all of them back behind any that fails. Standard queues are sent
-/// the group only where the destination is `fair`.
+/// FIFO targets require a group. A message without one needs no order, so it gets a group of its
+/// own. With a shared default group, one failure would hold them all back. A standard queue gets
+/// the group only if the destination is `fair`.
 fn group_id(message: &Message, destination: &Destination) -> Option<String> {
     if destination.target.is_fifo() {
         Some(message.message_group.clone().unwrap_or_else(|| message.message_id.to_string()))
@@ -335,7 +337,8 @@ fn group_id(message: &Message, destination: &Destination) -> Option<String> {
     }
 }
 
-/// SNS and a Custom Event Bus take no trace header. A `traceparent` that is not well formed is sent as it is, and has no other form.
+/// SNS and a Custom Event Bus take no trace header. A malformed `traceparent` gives none either,
+/// and is only sent as an attribute.
 fn trace_header(message: &Message, destination: &Destination) -> Option<String> {
     let target = &destination.target;
     if matches!(target, Target::Topic { .. }) && !target.bus().is_some_and(Bus::is_classic) {

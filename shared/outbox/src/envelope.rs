@@ -4,16 +4,16 @@ use std::fmt::Write as _;
 
 use thiserror::Error;
 
-/// Most bytes of a source: it goes with each message.
+/// The longest source. It is sent with every message.
 const MAX_SOURCE_BYTES: usize = 1_024;
 
-/// In what the payload is sent.
+/// The envelope around a payload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Envelope {
-    /// In nothing: the body is the payload.
+    /// No envelope: the body is the payload.
     #[default]
     Raw,
-    /// In an event of `CloudEvents` 1.0, in the JSON format.
+    /// A `CloudEvents` 1.0 event, in the JSON format.
     CloudEvents {
         /// The attribute `source` of all its events.
         source: Source,
@@ -24,7 +24,7 @@ pub enum Envelope {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source(String);
 
-/// A text that is no source. It is not shown: it may be a secret that went astray.
+/// An invalid source. The error doesn't show it, because it may be a misplaced secret.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "source {problem}; allowed: a URI or a path of 1 to {MAX_SOURCE_BYTES} bytes, for example \
@@ -35,7 +35,7 @@ pub struct SourceError {
 }
 
 impl Source {
-    /// Reads the source that somebody chose.
+    /// Parses the option `source`.
     ///
     /// # Errors
     /// [`SourceError`] says what is wrong with it and what is allowed.
@@ -54,7 +54,7 @@ impl Source {
         Err(SourceError { problem })
     }
 
-    /// The source of a destination for which nobody chose one: `/outbox/` and its name.
+    /// A destination's default source: `/outbox/` and its name.
     #[must_use]
     pub fn of_destination(name: &str) -> Self {
         let mut source = "/outbox/".to_owned();

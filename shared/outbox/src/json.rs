@@ -1,7 +1,8 @@
-//! What is wrong with a text that should be JSON, for whoever wrote it.
+//! Describes errors in JSON that a user wrote.
 
-/// What serde says, in one line, without the place and without the value that it repeats: a secret may have gone astray into
-/// it. `offending` is the byte at that place; some tell the cause better than serde does.
+/// Serde's message in one line, without the position and without the quoted value, which may be a
+/// misplaced secret. `offending` is the byte at that position. Some bytes show the cause better
+/// than serde's message does.
 #[must_use]
 pub fn json_problem(error: &serde_json::Error, offending: Option<u8>) -> String {
     let text = error.to_string().replace(char::is_control, " ");
@@ -31,7 +32,7 @@ fn without_value(text: &str, start: &str) -> Option<String> {
     Some(format!("{before}{start}{kind}, expected {after}"))
 }
 
-/// The same of a whole text, with line and column.
+/// The same for a whole text, with line and column.
 pub(crate) fn problem_in(text: &str, error: &serde_json::Error) -> String {
     if error.line() == 0 {
         return json_problem(error, None);

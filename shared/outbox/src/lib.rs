@@ -1,9 +1,8 @@
 //! The vocabulary of the outbox relay, and every decision it takes.
 //!
-//! This crate is pure: no input or output, no async, no clock and no randomness of its own. What a
-//! message is, whether it can be sent, what travels in one request, what an answer means for a row
-//! and how long a retry waits: all of it is decided here, and so all of it is tested without a
-//! database or a network.
+//! This crate is pure: it has no I/O, async, clock or randomness. It decides whether a message can
+//! be sent, what goes into one request, what a response means for a row, and how long a retry
+//! waits. So all of that is tested without a database or a network.
 //!
 //! Read in the order of the modules: a [`Message`] is claimed, its [`Destination`] is looked up, it
 //! becomes an [`Entry`] (or is found to have a [`Defect`]), a [`Packer`] hands entries out request by

@@ -6,8 +6,8 @@ pub(crate) const MAX_ENTRIES: usize = 10;
 /// Most entries of a request to a Custom Event Bus.
 pub(crate) const MAX_CUSTOM_BUS_ENTRIES: usize = 100;
 
-/// Most attributes of a message: SQS refuses more. SNS takes more, but its raw delivery to SQS then drops
-/// the message without a word, so the limit holds for both.
+/// The most attributes that SQS accepts. SNS accepts more, but its raw delivery to SQS then
+/// silently drops the message, so the limit holds for both.
 pub const MAX_ATTRIBUTES: usize = 10;
 
 /// Most characters of `MessageGroupId`.

@@ -10,8 +10,8 @@ use crate::timestamp::Timestamp;
 
 /// A message to enqueue; the fields are the named arguments of the SQL function `outbox.enqueue`.
 ///
-/// Also one line of an `outbox enqueue --file` input. A field of another name is refused, so that a
-/// misspelt `message_grup` cannot silently lose an ordering.
+/// It is also one line of `outbox enqueue --file`. Unknown fields are refused, so that a misspelt
+/// `message_grup` can't silently lose the order.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewMessage {
@@ -19,12 +19,13 @@ pub struct NewMessage {
     pub destination: String,
     /// Logical, versioned name of what happened, such as `order.placed.v1`.
     pub message_type: String,
-    /// The body, which leaves byte for byte as given here.
+    /// The body, which is sent byte for byte.
     pub payload: String,
     /// Ordering key: messages of one group of a destination are published in `id` order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    /// Identity that every copy carries, unique per destination. Left out, the database makes one.
+    /// The id that every copy carries, unique per destination. By default, the database generates
+    /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
     /// Further message attributes: a JSON string is sent as `String`, a JSON number as `Number`.
@@ -33,7 +34,7 @@ pub struct NewMessage {
     /// Earliest time of publication, as Postgres reads a `timestamptz` (`2026-12-24T18:00:00Z`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available_at: Option<String>,
-    /// What this message belongs to, for people and for consumers.
+    /// Links the message to something larger, such as a request or an order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
     /// W3C trace context of the producer, sent on as it is.
@@ -132,7 +133,7 @@ impl NewMessage {
 pub struct Message {
     /// Order of publication inside a group.
     pub id: i64,
-    /// Identity that every copy carries.
+    /// The id that every copy carries.
     pub message_id: Uuid,
     /// Logical name of the destination.
     pub destination: String,
@@ -146,7 +147,7 @@ pub struct Message {
     pub content_type: String,
     /// The `headers` column: the text of a JSON object.
     pub headers: String,
-    /// What the message belongs to.
+    /// The producer's correlation id.
     pub correlation_id: Option<String>,
     /// The producer's trace context.
     pub traceparent: Option<String>,
@@ -164,7 +165,8 @@ pub struct Message {
     pub has_failed: bool,
 }
 
-/// The fence of one claim: fresh each time, so that a relay that lost its lease can mark nothing.
+/// Identifies one claim. Each claim has a new one, so a relay that lost its lease can't mark
+/// anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClaimToken(Uuid);
 

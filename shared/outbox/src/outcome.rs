@@ -1,4 +1,4 @@
-//! From what the broker said of an entry to what becomes of the row.
+//! Turns the broker's response for an entry into the mark for its row.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::policy::RunPolicy;
 /// What became of one entry of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// SQS or SNS listed the entry as taken, under this id of its own.
+    /// The broker accepted the entry, and gave it this id.
     Accepted {
         /// The broker's message id.
         broker_message_id: String,
@@ -23,7 +23,7 @@ pub enum Outcome {
 pub struct Failure {
     /// What kind of failure, which decides what happens next.
     pub class: FailureClass,
-    /// Whether it was said of this entry, or of the whole request.
+    /// Whether it concerns this entry or the whole request.
     pub scope: Scope,
     /// The error's code, of low cardinality: `InternalError`, `timeout`.
     pub code: String,
@@ -43,16 +43,17 @@ pub enum FailureClass {
     /// The destination is down, missing, or not permitted; the message is not at fault.
     /// Also a fault of the relay itself: see [`Failure::is_relay_fault`].
     DestinationFault,
-    /// Nobody knows whether it was accepted: a time-out, or an answer that does not list the entry.
+    /// It may or may not have been accepted: the request timed out, or the response omits the
+    /// entry.
     Unknown,
 }
 
-/// What a failure was said of.
+/// What a failure concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Scope {
     /// This entry.
     Entry,
-    /// The request that carried it, and so nothing about the message itself.
+    /// The whole request, which says nothing about the message itself.
     Request,
 }
 
@@ -95,8 +96,8 @@ impl Failure {
             && RELAY_FAULT_CODES.contains(&self.code.as_str())
     }
 
-    /// Whether the message's attempts stay as they were: only its own failures count, so that an outage
-    /// of an hour kills nothing.
+    /// Whether the failure uses up no attempt. Only a message's own failures count, so that even a
+    /// long outage kills no message.
     pub fn gives_attempt_back(&self) -> bool {
         match self.class {
             FailureClass::Throttled | FailureClass::DestinationFault => true,
@@ -136,7 +137,8 @@ pub enum Mark {
         /// Whether the rest of its group waits for a person.
         holds_group: bool,
     },
-    /// It was never sent, or by a relay that can't: claimable again at once, with its attempt given back.
+    /// It was not sent, or the relay itself was at fault. It can be claimed again at once, and
+    /// keeps its attempt.
     Released,
 }
 
@@ -147,7 +149,7 @@ pub enum DeadReason {
     Defect,
     /// The broker refused it for good.
     Refused,
-    /// It failed on its own as often as it may.
+    /// Its own failures have used up its attempts.
     AttemptsExhausted,
 }
 
@@ -164,7 +166,7 @@ impl DeadReason {
 
 /// Turns an outcome into the mark of its row.
 ///
-/// `attempts` counts this one; `jitter` is a random number from 0 to 1 of the caller's.
+/// `attempts` includes this one. `jitter` is a random number from 0 to 1.
 #[must_use]
 pub fn decide(
     outcome: Outcome,

@@ -23,9 +23,9 @@ pub struct Packer {
     batches_groups: bool,
     /// Messages without a group, and the first message of each group that may go on.
     ready: VecDeque<Entry>,
-    /// Whose bodies must be in S3 before they are ready.
+    /// Entries whose bodies must be uploaded before they are ready.
     to_store: VecDeque<Entry>,
-    /// How many of them were handed out, and nobody said yet what became of them.
+    /// How many of those are being uploaded.
     n_storing: usize,
     groups: HashMap<String, Group>,
     stopped: Vec<Entry>,
@@ -50,7 +50,7 @@ struct Request {
 
 impl Request {
     fn has_room_for(&self, entry: &Entry) -> bool {
-        // The first entry always goes: it is within the limit, or it would be no entry.
+        // The first entry always fits, because preparing it has checked its size.
         self.entries.is_empty()
             || (self.entries.len() < self.max_entries && entry.bytes <= self.bytes_left)
     }
@@ -163,27 +163,27 @@ impl Packer {
         queue.push_back(entry);
     }
 
-    /// The next entry whose body is to be put into S3, which nothing ready waits for.
+    /// The next entry whose body must be uploaded to S3. Ready entries don't wait for it.
     pub fn next_to_store(&mut self) -> Option<Entry> {
         let entry = self.to_store.pop_front()?;
         self.n_storing += 1;
         Some(entry)
     }
 
-    /// Takes back an entry whose body is in S3 now: it is ready.
+    /// Takes back an entry whose body is uploaded, and makes it ready.
     pub fn stored(&mut self, entry: Entry) {
         self.n_storing -= 1;
         self.ready.push_back(entry);
     }
 
-    /// Takes back an entry that is not worth its body any more, as the time to send it is over: it stays unsent, and so does
-    /// the rest of its group.
+    /// Takes back an entry whose upload ran out of time. It stays unsent, and so does the rest of
+    /// its group.
     pub fn gave_up(&mut self, entry: Entry) {
         self.not_stored(entry.message.message_group.as_deref());
         self.stopped.push(entry);
     }
 
-    /// Tells that the body of an entry of this group could not be put there: the rest of the group stays unsent.
+    /// Reports a failed upload. The rest of that entry's group stays unsent.
     pub fn not_stored(&mut self, group: Option<&str>) {
         self.n_storing -= 1;
         if let Some(group) = group {
@@ -201,8 +201,8 @@ impl Packer {
         !self.ready.is_empty()
     }
 
-    /// How many messages were not handed out yet and may still be: those of stopped groups are not, nor, while something is
-    /// on its way to S3, what may stand behind it.
+    /// How many messages may still be handed out. Stopped groups don't count. While any upload is
+    /// pending, the later messages of groups don't count either.
     pub fn n_waiting(&self) -> usize {
         let is_storing = self.n_storing > 0 || !self.to_store.is_empty();
         let behind = self.groups.values().map(|group| group.behind.len()).sum::<usize>();
@@ -240,9 +240,9 @@ impl Packer {
         }
     }
 
-    /// Tells that an entry of this group was not accepted: the rest of the group stays unsent, also when
-    /// the failure was permanent. Were the followers sent and the dead mark then fenced off, they would
-    /// have overtaken it.
+    /// Reports that an entry of this group was not accepted. The rest of the group stays unsent,
+    /// even after a permanent failure. If the dead mark were fenced, the later messages would
+    /// otherwise have overtaken it.
     pub fn stopped(&mut self, group: &str) {
         if let Some(group) = self.groups.get_mut(group) {
             self.stopped.extend(group.behind.drain(..));

@@ -9,7 +9,7 @@ use crate::backoff::Backoff;
 /// The engine counts them within a run. `requests_failed.sql` counts them across all relays.
 pub const FAILURES_TO_OPEN: u32 = 3;
 
-/// The relay's settings that are not about where things are. Each is documented in `.env.example`.
+/// The relay's limits and timings. Each is documented in `.env.example`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunPolicy {
     /// Most messages of one claim.

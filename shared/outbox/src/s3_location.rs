@@ -11,7 +11,7 @@ pub struct S3Location {
     prefix: String,
 }
 
-/// An address that is no bucket's with a prefix.
+/// An invalid S3 address.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "{given} is {problem}; allowed: s3://BUCKET or s3://BUCKET/PREFIX, for example \
@@ -22,16 +22,18 @@ pub struct S3LocationError {
     problem: &'static str,
 }
 
-/// Room for what is put behind it: a key of S3 has 1,024 bytes at most.
+/// Leaves room for the object's name, because an S3 key has at most 1,024 bytes.
 const MAX_PREFIX_BYTES: usize = 512;
 
 impl S3Location {
     /// Reads `s3://bucket` or `s3://bucket/prefix`, with or without a slash at the end.
     ///
     /// # Errors
-    /// [`S3LocationError`] says what is wrong with the value and what is allowed, and shows the value if it is an address.
+    /// [`S3LocationError`] says what is wrong and what is allowed. It shows the value only if that
+    /// is an address.
     pub fn parse(given: &str) -> Result<Self, S3LocationError> {
-        // What is no address may be a secret that went astray, and a signed or authorised URL holds one.
+        // Anything but a plain address may be a misplaced secret, or a URL with a login or a
+        // signature.
         let is_shown = given.starts_with("s3://") && !given.contains(['@', '?']);
         let shown =
             || if is_shown { format!("{given:?}") } else { "the value (not shown)".to_owned() };
@@ -86,7 +88,7 @@ fn is_bucket(name: &str) -> bool {
         && !name.contains("..")
 }
 
-/// Characters that need no escaping anywhere, and no step up or to the same place.
+/// Allows only characters that never need escaping, and refuses `.` and `..`.
 fn is_segment(segment: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "!-_.*=".contains(c);
     !segment.is_empty() && segment.chars().all(is_plain) && !matches!(segment, "." | "..")

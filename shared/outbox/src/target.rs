@@ -15,7 +15,7 @@ pub enum Target {
     Queue {
         /// The queue's URL, passed to SQS unchanged.
         url: String,
-        /// The queue's region where the URL or ARN tells it; else the client's own.
+        /// The queue's region, if its URL or ARN names one. Otherwise the client's region is used.
         region: Option<String>,
     },
     /// An SNS topic, or an event bus. Read a bus with [`Target::bus`], not from these fields.
@@ -54,7 +54,7 @@ impl Target {
         } else if given.starts_with("https://") || given.starts_with("http://") {
             Self::from_queue_url(given).map_err(refuse)
         } else {
-            // It may be anything, a secret that has gone astray too.
+            // It may be a misplaced secret, so it is not shown.
             Err(TargetError {
                 given: "(not shown)".to_owned(),
                 problem: "neither a URL nor an ARN".to_owned(),
@@ -158,7 +158,7 @@ impl Target {
     }
 }
 
-/// What may be repeated in an error, in quotes: a URL with credentials in it is a secret, and so is one that was signed.
+/// The value for an error, in quotes, and without the login or signature that a URL may have.
 fn without_secrets(given: &str) -> String {
     let (before, plain) = given.rsplit_once('@').map_or(("", given), |(_, plain)| ("…@", plain));
     let shown = match plain.find(['?', '#']) {

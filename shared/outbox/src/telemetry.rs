@@ -1,7 +1,7 @@
-//! Names of spans and of their attributes, once: for the code that makes them, for the document and for the tests.
+//! The names of spans and their attributes, shared by the code, the manual and the tests.
 //!
-//! They are those of OpenTelemetry's semantic conventions for messaging, where these have one, and ours under `outbox.`
-//! where not. `make docs` lists the spans in the manual's `metrics.md`.
+//! They follow OpenTelemetry's semantic conventions for messaging. Our own names start with
+//! `outbox.`. `make docs` lists the spans in the manual's `metrics.md`.
 
 /// The version of the semantic conventions that the names are taken from. Messaging is in development there.
 pub const CONVENTIONS: &str = "1.45.0";

@@ -1,4 +1,4 @@
-//! A moment of the database's clock, as it comes, and as a text only where somebody is told of it.
+//! A time from the database's clock. It stays a number until it has to be printed.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,14 +10,14 @@ pub struct Timestamp(i64);
 const END_MICROS: u64 = 253_402_300_800_000_000;
 
 impl Timestamp {
-    /// The moment so many microseconds after the beginning of 1970, UTC.
+    /// The time this many microseconds after the start of 1970, in UTC.
     #[must_use]
     pub const fn from_unix_micros(micros: i64) -> Self {
         Self(micros)
     }
 
-    /// In the words of RFC 3339, in UTC: `2026-12-24T18:00:00.000000Z`. `None` before 1970 and after 9999, where no message
-    /// comes from; Postgres' `infinity` is such a moment.
+    /// As RFC 3339 text in UTC: `2026-12-24T18:00:00.000000Z`. `None` before 1970 and after 9999,
+    /// which includes Postgres's `infinity`.
     #[must_use]
     pub fn rfc3339(self) -> Option<String> {
         Some(humantime::format_rfc3339_micros(self.system_time()?).to_string())

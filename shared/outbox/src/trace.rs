@@ -1,7 +1,8 @@
-//! A producer's trace context: read, never changed, for what the text itself can't do.
+//! Parses a producer's trace context, and never changes it.
 //!
-//! The row's `traceparent` is the context that the message was created in. It is sent on as it is, well formed or not. A
-//! well-formed one is also told in X-Ray's own words, and linked from the span of the request that sends it.
+//! A row's `traceparent` is the context in which the message was created. It is sent unchanged,
+//! even if it is malformed. A valid one is also sent in X-Ray's format, and the request's span
+//! links to it.
 
 /// A W3C trace context, read from a well-formed `traceparent`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,14 +30,15 @@ impl<'a> TraceContext<'a> {
         if !is_known || !is_an_id(trace_id, 32) || !is_an_id(span_id, 16) || !is_hex(flags, 2) {
             return None;
         }
-        // The lowest bit of the flags; the others say nothing that X-Ray knows.
+        // The lowest bit of the flags. X-Ray has no use for the others.
         let is_sampled = u8::from_str_radix(flags, 16).ok()? & 1 == 1;
         Some(Self { trace_id, span_id, is_sampled })
     }
 
-    /// The same context as X-Ray writes it, for the system attribute `AWSTraceHeader`: version 1, the first eight digits of the
-    /// trace id, the rest, as OpenTelemetry's own propagator for X-Ray writes it. Of ids that X-Ray makes the first eight are a
-    /// time; whether it still shows a trace whose id has none there has not been tried on AWS.
+    /// The context in X-Ray's format, for the system attribute `AWSTraceHeader`. As in
+    /// OpenTelemetry's propagator for X-Ray, the root is version 1, the trace id's first eight
+    /// digits, and its rest. In X-Ray's own ids, those eight digits are a time. It is untested on
+    /// AWS whether X-Ray shows a trace where they aren't.
     pub fn x_ray_header(&self) -> String {
         let (first, rest) = self.trace_id.split_at(8);
         let sampled = u8::from(self.is_sampled);

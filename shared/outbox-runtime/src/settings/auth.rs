@@ -61,7 +61,7 @@ impl Auth {
         matches!(self, Self::Secret { .. })
     }
 
-    /// What a URL must not say beside this way to sign in.
+    /// Refuses a URL with a password, unless the login uses one.
     pub(super) fn check_url(&self, reader: &mut Reader, setting: &Setting, connection: &Config) {
         if *self != Self::Password && connection.get_password().is_some() {
             let problem = format!(

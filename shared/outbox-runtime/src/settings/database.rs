@@ -186,9 +186,11 @@ impl Database {
         let mut connection = source.connection;
         connection
             .ssl_mode(if security == Security::Plain { SslMode::Disable } else { SslMode::Require })
-            // For each address: of two, the second gets its turn when the first does not answer.
+            // The limit is for each address. Half of the time leaves the other half for a second
+            // one.
             .connect_timeout(connect_timeout / 2)
-            // A firewall drops what is idle for minutes; the system's own first probe comes after two hours.
+            // Firewalls drop connections after some idle minutes, but the system's first keepalive
+            // comes after two hours.
             .keepalives_idle(Duration::from_secs(30))
             .keepalives_interval(Duration::from_secs(5))
             .keepalives_retries(3)
@@ -285,7 +287,7 @@ fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
     if value.is_none() && !auth.may_name_place() {
         reader.refuse(setting, "is not set, but is required when there is no database URL");
     }
-    // It would be in every error as the name of the database or the user, password and all.
+    // A URL here would appear in every error as the database's or user's name, with its password.
     if !setting.is_secret && value.as_ref().is_some_and(|value| value.contains("://")) {
         reader.refuse(setting, "is a URL (put it in OUTBOX_DATABASE_URL instead)");
         return None;
@@ -293,7 +295,7 @@ fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
     value
 }
 
-/// `host:port` and a whole URL are what people put here by mistake.
+/// Refuses the usual mistakes: `host:port`, or a whole URL.
 pub(super) fn is_host(host: &str) -> bool {
     let is_name = !host.contains([':', '/', '@', ',', '?']) && !host.contains(char::is_whitespace);
     is_name || host.starts_with('/') || host.parse::<IpAddr>().is_ok()

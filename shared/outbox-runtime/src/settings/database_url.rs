@@ -1,7 +1,7 @@
 //! Reads a connection URL: the driver's own syntax, and what other libraries write into the same variable.
 //!
-//! Nothing of the URL is repeated in a problem but names of options that are known. Where a password holds a character that
-//! should have been escaped, pieces of it turn up as host, port or option.
+//! An error never quotes the URL, except the names of known options. If a password has an unescaped
+//! character, pieces of it end up in the host, the port or an option.
 
 use std::error::Error as _;
 use std::path::PathBuf;
@@ -20,7 +20,8 @@ pub(super) struct Source {
     pub(super) ca_file: Option<PathBuf>,
 }
 
-/// What an address of Postgres begins with, beside `jdbc:` before it and the `+psycopg` of a driver behind it.
+/// The schemes of a Postgres URL. `jdbc:` may precede them, and a driver such as `+psycopg` may
+/// follow.
 const SCHEMES: [&str; 4] = ["postgres", "postgresql", "postgis", "pgsql"];
 
 /// Options that the driver knows. Those of TLS are read here.
@@ -45,8 +46,9 @@ const OF_THE_DRIVER: [&str; 18] = [
     "user",
 ];
 
-/// How options begin, in small letters and without hyphens, that only others read: Prisma, JDBC, `SQLAlchemy`, Django, Rails,
-/// node-postgres, pgx, Doctrine and hosted databases. They size pools and tune statements, and none makes a connection safer.
+/// Prefixes of options that only other libraries read, in lower case and without hyphens. They come
+/// from Prisma, JDBC, `SQLAlchemy`, Django, Rails, node-postgres, pgx, Doctrine and hosted
+/// databases. They size pools and tune statements, so ignoring them weakens no connection.
 const OF_OTHERS: [&str; 45] = [
     "adapter",
     "advisorylocks",
@@ -103,7 +105,7 @@ const UNSUPPORTED: &str = "gssdelegation gsslib keepalives_count krbsrvname oaut
 
 /// Reads `postgres://USER:PASSWORD@HOST:PORT/NAME?OPTIONS`.
 pub(super) fn parse(url: &str, auth: &Auth) -> Result<Source, String> {
-    // One that is put together from secrets has their line ends in it. Its own are escaped.
+    // A URL that was assembled from secrets may contain their line ends. Intended ones are escaped.
     let url = url.replace(['\r', '\n', '\t'], "");
     let Some((_, address)) = url.split_once("://").filter(|(scheme, _)| is_postgres(scheme)) else {
         return Err("does not begin with postgres://".to_owned());
@@ -148,7 +150,7 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     fn take(&mut self, number: usize, option: &'a str) -> Result<(), String> {
-        // A plus is a plus here, other than in a form.
+        // Unlike in a form, a plus doesn't mean a space here.
         let decoded = option.replace('+', "%2B");
         let Some((name, value)) = form_urlencoded::parse(decoded.as_bytes()).next() else {
             return Ok(());
@@ -231,8 +233,9 @@ fn what_is_wrong_with_sslmode(mode: &str) -> String {
     format!("has {problem} (use disable, require or verify-full)")
 }
 
-/// The driver would fill the gaps from the operating system's user, and fail at the first connection.
-/// Only the user may be the secret's: whoever writes a URL knows the place.
+/// The driver would fill the gaps from the operating system's user, and fail at the first
+/// connection. A secret may supply only the user, because a URL should name its own host and
+/// database.
 fn check_complete(connection: &Config, auth: &Auth) -> Result<(), String> {
     let has_no_host = connection.get_hosts().is_empty()
         || connection.get_hosts().contains(&Host::Tcp(String::new()));

@@ -1,7 +1,7 @@
 //! Reads single settings, and gathers what is wrong with them.
 //!
-//! A setting that is refused reads as its default, so that the rest is still checked. No complaint
-//! repeats a secret.
+//! A refused setting reads as its default, so that the rest is still checked. No error quotes a
+//! secret.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,7 +12,7 @@ use crate::settings::setting::{Allowed, Setting, WhenUnset};
 use crate::settings::value::{is_of_kubernetes, unwrapped, without_line_end};
 use crate::settings::{aws, table};
 
-/// Names that may be misspelt: a variable that begins so and is no setting is refused.
+/// A variable with this prefix that is not a setting is refused as misspelt.
 const PREFIX: &str = "OUTBOX_";
 
 /// Everything that is wrong with the settings: one line for each, with the setting's name, the value
@@ -149,7 +149,7 @@ impl Reader {
         self.refuse_within(setting, problem, &setting.range(), setting.example);
     }
 
-    /// The same for a value that other settings leave less room for.
+    /// The same for a value whose range depends on other settings.
     pub(super) fn refuse_within(
         &mut self,
         setting: &Setting,
@@ -194,8 +194,8 @@ fn is_known(name: &str) -> bool {
     name == table::PLAIN_DATABASE_URL.name || table::ALL.iter().any(|known| known.name == name)
 }
 
-/// A value with an @ may be a connection URL that went into the wrong variable, also one cut off before it, and one that speaks
-/// of a password the content of a secret.
+/// Hides a value that may be a misplaced secret: a connection URL, a part of one, or a text that
+/// mentions a password.
 fn may_be_shown(setting: &Setting, value: &str) -> bool {
     const SIGNS: [&str; 4] = ["@", "password", "postgres://", "postgresql://"];
     let value = value.to_ascii_lowercase();

@@ -21,16 +21,16 @@ pub struct Relay {
     pub enabled: bool,
     /// Whether a lingering run listens to the doorbell, where that is safe.
     pub has_doorbell: bool,
-    /// When a run of the function invokes helpers; `None`: never.
+    /// When the function starts extra relays. With `None`, it never does.
     pub fan_out: Option<FanOut>,
 }
 
-/// When a run of the function invokes helpers, and how many.
+/// When the function starts extra relays, and how many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FanOut {
-    /// Due messages for each relay at work.
+    /// It starts one for this many due messages.
     pub threshold: u32,
-    /// Most helpers of a run.
+    /// The most extra relays that one run starts.
     pub max_helpers: u32,
 }
 
@@ -137,8 +137,8 @@ fn concurrency(reader: &mut Reader) -> usize {
     }
 }
 
-/// A sixteenth of the function's memory: two claims, each byte up to three times, are less than half of it. Never so little
-/// that a request can't be filled many times over.
+/// A sixteenth of the function's memory. A run holds two claims, and each byte up to three times,
+/// which stays under half of it. Even the smallest function can still fill many requests.
 fn claim_bytes(memory_mib: Option<u64>) -> u64 {
     match memory_mib {
         Some(mib) => (mib << 20) / 16,
@@ -147,7 +147,7 @@ fn claim_bytes(memory_mib: Option<u64>) -> u64 {
     .clamp(4 << 20, 64 << 20)
 }
 
-/// What no single range can say.
+/// Checks the rules that involve several settings.
 fn check_together(reader: &mut Reader, policy: &RunPolicy) {
     if policy.backoff.max < policy.backoff.base {
         let base = policy.backoff.base.as_millis();
@@ -159,11 +159,11 @@ fn check_together(reader: &mut Reader, policy: &RunPolicy) {
     }
 }
 
-/// A run ends with its function, that many seconds after it began.
+/// Checks the settings against the function's timeout, in seconds.
 fn check_timeout(reader: &mut Reader, policy: &RunPolicy, timeout: u32) {
     let run = Duration::from_secs(timeout.into());
     let name = table::FUNCTION_TIMEOUT.name;
-    // A run that outlives its leases sends again what the next relay has claimed.
+    // A run that outlives its leases would resend what another relay has claimed.
     if policy.lease < run {
         let problem = format!(
             "is shorter than the function's timeout ({name}={timeout}), so messages could be \

@@ -11,8 +11,8 @@ use crate::settings::database_url::Source;
 use crate::settings::reader::Reader;
 use crate::settings::table;
 
-/// Whether the connection is encrypted. There is no third way: encryption that does not verify whom
-/// it talks to keeps out nobody who can reach the wire.
+/// Whether the connection is encrypted. TLS is always verified, because unverified TLS stops no
+/// attacker on the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Security {
     /// No TLS.
@@ -61,7 +61,7 @@ pub(super) fn is_local(connection: &Config) -> bool {
         }
         Host::Unix(_) => true,
     };
-    // Where a secret is to name the host, it may be anywhere.
+    // If a secret names the host, it may be anywhere.
     !connection.get_hosts().is_empty()
         && connection.get_hosts().iter().all(is_local_host)
         && connection.get_hostaddrs().iter().all(IpAddr::is_loopback)

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// One setting: an entry of the table that reading, complaints and `.env.example` go by.
+/// One entry of the table of settings. Parsing, errors and `.env.example` all use it.
 #[derive(Debug)]
 pub struct Setting {
     /// The environment variable.
@@ -12,7 +12,7 @@ pub struct Setting {
     pub about: &'static str,
     /// The unit of its value; empty for a word or a text.
     pub unit: &'static str,
-    /// What counts when it is not given.
+    /// Its default.
     pub default: WhenUnset,
     /// The values it takes.
     pub allowed: Allowed,
@@ -22,12 +22,12 @@ pub struct Setting {
     pub is_secret: bool,
 }
 
-/// What counts when a setting is not given.
+/// A setting's default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WhenUnset {
     /// This value.
     Value(&'static str),
-    /// Nothing, or something that depends on other settings: said in words.
+    /// A description, if there is no default or it depends on other settings.
     Described(&'static str),
 }
 

@@ -15,7 +15,7 @@ pub(super) const DATABASE_URL: Setting = Setting::text(
 .example("postgres://outbox_relay:PASSWORD@db.example.com:5432/shop")
 .secret();
 
-/// What other tools read too; not listed, because it is none of ours.
+/// Other tools read this variable too, so it is not listed among ours.
 pub(super) const PLAIN_DATABASE_URL: Setting = Setting { name: "DATABASE_URL", ..DATABASE_URL };
 
 pub(super) const DATABASE_HOST: Setting = Setting::text(

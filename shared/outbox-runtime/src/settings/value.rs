@@ -1,7 +1,7 @@
-//! Values as tools hand them over: with quotes, blanks and line ends that nobody meant.
+//! Removes the quotes, spaces and line ends that tools add to values.
 
-/// A value without the blanks, the line end and the quotes around it. `docker --env-file` keeps quotes, `echo` adds a line
-/// feed, an editor on Windows a carriage return or a byte order mark.
+/// A value without surrounding spaces, line ends and quotes. `docker --env-file` keeps quotes,
+/// `echo` adds a line feed, and Windows editors add a carriage return or a byte order mark.
 pub(crate) fn unwrapped(value: &str) -> &str {
     let value = trimmed(value);
     let inner = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
@@ -12,7 +12,7 @@ fn trimmed(value: &str) -> &str {
     value.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
-/// A password without the line end behind it. Blanks and quotes may be its own.
+/// Removes only a password's line end, because spaces and quotes may be part of it.
 pub(crate) fn without_line_end(password: &str) -> &str {
     password.trim_end_matches(['\r', '\n'])
 }

@@ -50,7 +50,7 @@ pub fn init_function(logs: &Logs, traces: &Traces) {
 }
 
 fn start(layers: Vec<DynLayer>) {
-    // An error says only that this process logs already.
+    // It fails only if this process already has a logger.
     drop(tracing_subscriber::registry().with(layers).try_init());
 }
 
@@ -71,7 +71,7 @@ where
         LogFormat::Json => lines.event_format(Line::new()).fmt_fields(JsonFields::new()).boxed(),
         LogFormat::Text => lines.event_format(TextLine::default()).boxed(),
     };
-    // Without spans: where nobody else takes them, they are never made.
+    // This layer ignores spans, so they are never created unless tracing is on.
     lines.with_filter(filter(logs.level).and(filter_fn(is_no_span))).boxed()
 }
 
@@ -79,7 +79,8 @@ fn is_no_span(it: &Metadata<'_>) -> bool {
     !it.is_span()
 }
 
-/// A panic as one line, in place of Rust's own lines on standard error, which no search by request finds.
+/// Logs a panic as one line. A search by request id wouldn't find Rust's own lines on standard
+/// error.
 fn log_panic(panic: &PanicHookInfo<'_>) {
     let error = constant_text(panic.payload())
         .unwrap_or("the panic message is not shown, as it may quote a payload");
@@ -87,8 +88,8 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
     tracing::error!(error.r#type = "panic", error, location, "panicked");
 }
 
-/// The text of a panic, if it was there when the program was built. One made by `unwrap` shows the error, which may quote what
-/// could not be read.
+/// A panic's text, if it is a constant. A panic from `unwrap` shows the error, which may quote a
+/// payload.
 fn constant_text(panic: &dyn Any) -> Option<&'static str> {
     panic.downcast_ref().copied()
 }
@@ -96,9 +97,9 @@ fn constant_text(panic: &dyn Any) -> Option<&'static str> {
 fn filter(level: LevelFilter) -> Targets {
     Targets::new()
         .with_default(level.min(LevelFilter::WARN))
-        // The pool warns of each connection that it replaces; after a freeze that is business as usual.
+        // The pool warns about each connection that it replaces, which is normal after a freeze.
         .with_target("deadpool", LevelFilter::OFF)
-        // The runtime repeats, in a form of its own, what a function has said of its failed run, or of a panic.
+        // The runtime would repeat what the function has already logged about a failure or a panic.
         .with_target("lambda_runtime::layers::panic", LevelFilter::OFF)
         .with_targets(OWN.map(|own| (own, level)))
 }

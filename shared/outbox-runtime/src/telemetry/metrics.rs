@@ -1,5 +1,5 @@
-//! Metrics: each run of a function writes them to standard output, from where Lambda brings them to `CloudWatch`
-//! without a call, a permission or an endpoint.
+//! Metrics. Each run of a function writes them to standard output, and Lambda passes them to
+//! `CloudWatch`. That needs no call, permission or endpoint.
 //!
 //! ```text
 //! let run = metrics.start();
@@ -7,8 +7,8 @@
 //! run.relayed(&measured);     // one line for the run, and one for the age of each destination
 //! ```
 //!
-//! A run that is dropped instead, by an error, a panic or a cancellation, has written a line that says so. Names and
-//! units are in `table.rs`, what may be in a line in `line.rs`; the format is metrique's.
+//! A run that is dropped instead, by an error, a panic or a cancellation, writes a line that
+//! reports a failure. `table.rs` has the names and units, and `line.rs` the rules for a line.
 
 mod line;
 mod table;
@@ -24,7 +24,7 @@ use table::dimension;
 
 use crate::settings::{Program, Settings, wake_queue};
 
-/// Most destinations of a run that have a line of their own: each is a metric to pay for.
+/// The most destinations that get a line of their own, because each is a metric to pay for.
 const MAX_DESTINATIONS: usize = 50;
 
 /// Where a function writes its metrics. It has no state: a run's values are gone with its lines.
@@ -77,7 +77,8 @@ pub struct RunMetrics {
     pub open_breakers: Option<u64>,
     /// Destinations whose breaker is open and that are not paused.
     pub unpaused_breakers: u64,
-    /// Those that are to have a line of their own; of too many, the ones with the oldest messages have.
+    /// The destinations that get a line of their own. If there are too many, those with the oldest
+    /// messages do.
     pub destinations: Vec<DestinationMetrics>,
 }
 
@@ -137,11 +138,11 @@ impl Metrics {
         render(namespace, SystemTime::now(), &dimensions, values)
     }
 
-    /// The lines of the destinations, and how many are left out: the oldest come first, so that those are the least of
-    /// a worry.
+    /// The destinations' lines, and how many are left out. Those with the youngest messages are
+    /// left out first.
     fn destination_lines(&self, destinations: &[DestinationMetrics]) -> (Vec<String>, usize) {
         let age = |of: &&DestinationMetrics| of.oldest_due_seconds.unwrap_or_default();
-        // One without a name would be counted among the ages of all.
+        // A destination without a name would count towards the overall age.
         let is_named = |of: &&DestinationMetrics| !of.name.trim().is_empty();
         let mut oldest_first: Vec<_> = destinations.iter().filter(is_named).collect();
         oldest_first.retain(|of| !self.omits_zeros || age(of) > 0.0);
@@ -197,7 +198,7 @@ impl Run<'_> {
         write(lines);
     }
 
-    /// Ends a purge that has deleted so many messages.
+    /// Ends a purge that has deleted this many messages.
     pub fn purged(mut self, n_messages: u64) {
         self.end(false, &[(&table::PURGED, Count(n_messages))]);
     }
@@ -226,7 +227,7 @@ impl Run<'_> {
 }
 
 impl Drop for Run<'_> {
-    /// Nobody has ended it: it has failed, whatever the way.
+    /// A run that was never ended has failed.
     fn drop(&mut self) {
         if !self.has_ended {
             self.end(true, &[]);
@@ -234,7 +235,7 @@ impl Drop for Run<'_> {
     }
 }
 
-/// Lambda takes a line without a level, as those of the metrics are, for `INFO`.
+/// Metric lines have no level, so Lambda treats them as `INFO` and drops them at a higher level.
 fn warn_of_dropped_metrics() {
     let level = std::env::var("AWS_LAMBDA_LOG_LEVEL").unwrap_or_default();
     if ["WARN", "ERROR", "FATAL"].contains(&level.to_ascii_uppercase().as_str()) {
@@ -246,7 +247,8 @@ fn warn_of_dropped_metrics() {
     }
 }
 
-/// Each line in one piece, so that no other line gets between. If it can't be written, nor can a log say so.
+/// Writes each line in one piece, so that no other can interleave. Errors are ignored, because a
+/// log line would fail too.
 fn write(lines: impl IntoIterator<Item = String>) {
     let mut stdout = io::stdout().lock();
     for line in lines {

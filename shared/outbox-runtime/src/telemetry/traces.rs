@@ -24,8 +24,9 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// Makes ready what the standard variables ask for (`OTEL_EXPORTER_OTLP_ENDPOINT` and its kin); touches no network.
-    /// What is wrong with them is told when the logs start, and there are no traces then.
+    /// Sets up the exporter from the standard variables, such as `OTEL_EXPORTER_OTLP_ENDPOINT`,
+    /// without connecting. If they are invalid, tracing stays off, and the problem is logged once
+    /// the logs start.
     pub fn start(program: Program) -> Self {
         match Exporter::from_env(program) {
             Ok(exporter) => Self { exporter, problem: None },
@@ -33,27 +34,27 @@ impl Traces {
         }
     }
 
-    /// None.
+    /// No tracing.
     pub fn off() -> Self {
         Self { exporter: None, problem: None }
     }
 
-    /// Exports the spans that have ended, before the answer freezes the function: within two seconds, and in half of the
-    /// time that is left at most. A collector that fails costs its spans and nothing else.
+    /// Exports the finished spans before the response freezes the function. It takes at most two
+    /// seconds, or half of the time that is left. If the collector fails, only the spans are lost.
     pub async fn flush(&self, deadline: Instant) {
         if let Some(exporter) = &self.exporter {
             exporter.flush(deadline).await;
         }
     }
 
-    /// Says why there are none, where they were asked for. The logs have started by now.
+    /// Logs why tracing is off although it was configured. Call it after the logs have started.
     pub(crate) fn tell_problem(&self) {
         if let Some(error) = &self.problem {
             tracing::error!(error, "tracing is off because an OTEL variable is invalid");
         }
     }
 
-    /// What takes the spans in.
+    /// The layer that collects the spans.
     pub(crate) fn layer(&self) -> Option<DynLayer> {
         self.exporter.as_ref().map(Exporter::layer)
     }

@@ -34,7 +34,7 @@ pub enum DestinationError {
         /// The name as given.
         name: String,
     },
-    /// A name that is given more than once; whichever counted, the other would be lost without a word.
+    /// A name that is given twice. Accepting it would silently drop one of the entries.
     #[error("destination {name:?} is given twice; allowed: each name once, for example {EXAMPLE}")]
     Twice {
         /// The name.
@@ -59,7 +59,7 @@ pub enum DestinationError {
         /// The size as given.
         given: u64,
     },
-    /// A source that no event can have.
+    /// An invalid `source`.
     #[error("destination {name:?}: {source}")]
     Source {
         /// The destination's name.
@@ -67,7 +67,7 @@ pub enum DestinationError {
         /// What is wrong with it.
         source: SourceError,
     },
-    /// A place for large bodies that is none.
+    /// An invalid `claim_check`.
     #[error("destination {name:?}: {source}")]
     ClaimCheck {
         /// The destination's name.
@@ -75,7 +75,7 @@ pub enum DestinationError {
         /// What is wrong with it.
         source: ClaimCheckError,
     },
-    /// A limit above which a message goes to S3, without a place there or out of range.
+    /// A `claim_check_above` that is out of range, or lacks a `claim_check`.
     #[error(
         "destination {name:?}: claim_check_above {given} needs claim_check to be set, and must not exceed max_bytes; \
          allowed: 0 to max_bytes ({max_bytes}), for example 262144"
@@ -88,7 +88,7 @@ pub enum DestinationError {
         /// The most that it may be.
         max_bytes: usize,
     },
-    /// A source for messages that are sent without one.
+    /// A `source` for a destination whose messages have none.
     #[error(
         "destination {name:?}: source applies only to CloudEvents, so remove it or set the envelope; allowed: source with the \
          envelope \"cloudevents\", for example {{\"target\": \"...\", \"envelope\": \

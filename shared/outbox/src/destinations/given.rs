@@ -130,7 +130,8 @@ fn has_placeholder(text: &str) -> bool {
 }
 
 impl Given {
-    /// Reads by the first character: serde would take an array for an object, and of two equal keys the last.
+    /// Chooses the form by the first character. Serde's own detection would accept an array as an
+    /// object, and keep the last of two equal keys.
     fn read(value: &RawValue) -> Option<Self> {
         match value.get().as_bytes().first() {
             Some(b'"') => serde_json::from_str(value.get()).map(Self::plain).ok(),
@@ -188,7 +189,7 @@ impl Given {
         max_bytes.ok_or_else(|| DestinationError::MaxBytes { name: name(), given })
     }
 
-    /// Where large bodies go: by default those of messages that the destination does not take.
+    /// Where large bodies go. By default, a message is large if it exceeds `max_bytes`.
     fn claim_check(
         &self,
         name: &str,

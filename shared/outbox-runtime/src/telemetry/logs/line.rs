@@ -11,8 +11,8 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::invocation;
 
-/// `timestamp`, `level`, `message`, `target` and the event's fields side by side; during an invocation `requestId`, by which
-/// Lambda and Logs Insights know it, and `faas.coldstart` before them.
+/// A flat object with `timestamp`, `level`, `message`, `target` and the event's fields. During an
+/// invocation it starts with `faas.coldstart` and `requestId`, which Lambda and Logs Insights use.
 pub(super) struct Line(Format<Json>);
 
 impl Line {

@@ -1,9 +1,9 @@
-//! One metric line, in `CloudWatch`'s embedded metric format: one JSON object, with nothing before or after it. The format
-//! is metrique's; what is here decides what goes in.
+//! One line in `CloudWatch`'s embedded metric format, which is a single JSON object. This file
+//! decides what goes in, and metrique writes it.
 //!
-//! `CloudWatch` says nothing about a line that it cannot take; it only counts it in a metric of its own. So whatever
-//! would spoil one is left out here: a value that is no finite number (metrique would make a huge one of an infinite
-//! one), a dimension without a value, a character outside ASCII.
+//! `CloudWatch` silently drops an invalid line, and only counts it in a metric of its own. So we
+//! leave out whatever would spoil one: a dimension without a value, a character outside ASCII, and
+//! a number that isn't finite. Metrique would turn infinity into a huge number.
 
 use std::time::SystemTime;
 
@@ -16,7 +16,8 @@ use metrique_writer_format_emf::Emf;
 
 use crate::telemetry::metrics::table::{Metric, Unit};
 
-/// A quarter of what `CloudWatch` takes: a destination's name has 128 at most, and more only when escaped.
+/// A quarter of `CloudWatch`'s limit. A destination's name has at most 128 characters before
+/// escaping.
 const MAX_DIMENSION_CHARS: usize = 255;
 
 /// A measured value.
@@ -54,7 +55,7 @@ pub(super) fn render(
     if line.values.is_empty() {
         return None;
     }
-    // One writer a line: which dimensions there are is decided by the line.
+    // Each line needs its own writer, because the dimensions differ.
     let set = line.dimensions.iter().map(|(name, _)| (*name).to_owned()).collect();
     let mut written = Vec::new();
     match Emf::builder(namespace.to_owned(), vec![set]).build().format(&line, &mut written) {
@@ -102,8 +103,8 @@ impl Value for Point {
     }
 }
 
-/// A value as `CloudWatch` takes it: printable ASCII, bounded, and not only blanks. What else a name holds is
-/// escaped, so that two names stay two.
+/// A value that `CloudWatch` accepts: printable ASCII, limited in length, and not blank. Other
+/// characters are escaped, so that different names stay different.
 fn dimension_value(name: &str) -> Option<String> {
     let is_printable = |c: char| c.is_ascii_graphic() || c == ' ';
     let mut value = String::new();

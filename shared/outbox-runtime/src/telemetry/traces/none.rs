@@ -1,11 +1,11 @@
-//! No exporter: what stands in for it without the feature `otel`.
+//! Stands in for the exporter without the feature `otel`.
 
 use std::time::Instant;
 
 use crate::settings::Program;
 use crate::telemetry::layer::DynLayer;
 
-/// There is none, and never will be.
+/// It has no variants, so no exporter can exist.
 #[derive(Debug)]
 pub(super) enum Exporter {}
 

@@ -1,7 +1,7 @@
 //! Spans by OpenTelemetry: kept until a run ends, then exported in one request.
 //!
-//! The SDK's own batches are sent by a thread, at times of its choosing: a function is frozen between its runs, and nothing
-//! of it may go on in the background then.
+//! The SDK's own batching sends from a background thread at any time. That doesn't work in a
+//! function, which is frozen between runs.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -22,13 +22,13 @@ use crate::invocation;
 use crate::settings::Program;
 use crate::telemetry::layer::{DynLayer, is_own};
 
-/// Most spans kept of a run, some megabytes; of more, the later ones are dropped and counted.
+/// The most spans to keep for a run, which is a few megabytes. Later ones are dropped and counted.
 const MOST_SPANS: usize = 4_096;
 
 /// Time to export. A collector is beside the function, and answers in milliseconds.
 const LONGEST_EXPORT: Duration = Duration::from_secs(2);
 
-/// Keeps spans, and exports them when told.
+/// Collects spans until `flush` exports them.
 #[derive(Debug)]
 pub(super) struct Exporter {
     provider: SdkTracerProvider,
@@ -88,7 +88,8 @@ impl Exporter {
     }
 }
 
-/// Who the spans are of: what `OTEL_SERVICE_NAME` or `OTEL_RESOURCE_ATTRIBUTES` says, or else the function.
+/// The service that the spans belong to: from `OTEL_SERVICE_NAME` or `OTEL_RESOURCE_ATTRIBUTES`, or
+/// else the function.
 fn resource(program: Program) -> Resource {
     let given = Resource::builder().build();
     let name = given.get(&Key::from_static_str("service.name"));
@@ -117,7 +118,7 @@ impl Ended {
 }
 
 impl SpanProcessor for Ended {
-    /// A span without a parent is a run: it tells of which invocation.
+    /// A span without a parent is a run, and gets the invocation's id.
     fn on_start(&self, span: &mut Span, parent: &Context) {
         if !parent.has_active_span()
             && let Some(invocation) = invocation::current()
