@@ -16,7 +16,7 @@ use crate::status::Status;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// How much waits where, what ran, and whether anybody has to look.
+    /// The backlog, the latest runs, and whether an operator must act.
     Status(StatusOptions),
     /// Whether the database and the login are as they should be.
     Doctor(Doctor),
@@ -30,7 +30,7 @@ pub enum Command {
     Discard(Operation),
     /// Leave a destination, or all, out of all claims.
     Pause(Pause),
-    /// Let claims take it again, or a message group that a dead message holds.
+    /// Resume a destination, or a message group that a dead message holds.
     Resume(Resume),
 }
 
@@ -48,7 +48,7 @@ pub struct Request {
 /// Verbs of the command line that are no [`Command`]. `FullRequest` reads `migrate`.
 const ONLY_TYPED: [&str; 5] = ["tail", "migrate", "enqueue", "relay", "bench"];
 
-/// What came of it; in JSON the object of the verb.
+/// A command's result. In JSON it is that verb's object.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub enum Reply {

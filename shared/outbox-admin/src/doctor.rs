@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// How an examination is asked for.
+/// The options of `doctor`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Doctor {
-    /// Whose rights the login is judged by; by the roles that it is a member of, if left out.
+    /// The role to check the login for. The default is the role that it is a member of.
     #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
 }

@@ -13,18 +13,19 @@ pub enum Error {
     /// The database was not reached, or refused.
     #[error(transparent)]
     Store(#[from] outbox_store::Error),
-    /// There is too much to read for an answer: the server gave up. Nothing was changed.
+    /// The server cancelled the query, because there is too much to read. Nothing was changed.
     #[error(
         "{0}; too many pending messages to search: filter by destination, or drop the status \
          filter"
     )]
     TooMuch(outbox_store::Error),
-    /// The database failed, or the time was up, when a part was done, which stays so. The same command goes on with the rest.
+    /// The database failed or the time ran out halfway. The finished part stays, and the same
+    /// command does the rest.
     #[error("{interrupted}; {}", so_far(*action, interrupted))]
     Interrupted {
         /// What was being done.
         action: Action,
-        /// How far it came, and what it failed at.
+        /// How far it got, and why it stopped.
         interrupted: Interrupted,
     },
 }

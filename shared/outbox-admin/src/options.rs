@@ -13,40 +13,42 @@ use crate::replies::Preview;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Those that are there now.
+    /// Only messages that are in this state now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<State>,
     /// This destination only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// This type only; in JSON also `type`, as on the command line.
+    /// This type only. JSON also accepts `type`, as on the command line.
     #[serde(default, alias = "type", skip_serializing_if = "Option::is_none")]
     pub message_type: Option<String>,
-    /// This message group only, of whatever destination; in JSON also `group`, as on the command line.
+    /// This message group only, in any destination. JSON also accepts `group`, as on the command
+    /// line.
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    /// What belongs to this only.
+    /// This correlation id only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
-    /// The message with this message id, at each of its destinations; goes with nothing else.
+    /// The message with this message id, in each of its destinations. It can't be combined with
+    /// other filters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
-    /// Those whose last error has this code only.
+    /// Only messages whose last error has this code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// Those enqueued at that time or later only.
+    /// Only messages enqueued at this time or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
-    /// Those enqueued at that time or earlier only.
+    /// Only messages enqueued at this time or earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Moment>,
-    /// Whether the oldest come first, and not the newest.
+    /// Lists the oldest first, instead of the newest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub oldest_first: bool,
-    /// Only what comes after the message with this id: the `next` of the page before.
+    /// Starts after the message with this id. Pass the previous page's `next`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<i64>,
-    /// Most messages; 50 if left out.
+    /// The most messages to return. The default is 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<i64>,
 }
@@ -61,7 +63,7 @@ impl List {
     }
 }
 
-/// Which message, and whether what is in it is wanted, too.
+/// Which message to show, and whether with its content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Show {
@@ -93,7 +95,7 @@ impl Show {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// This one only; all if left out.
+    /// The destination to pause. By default, all are paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// Why; it is kept in `outbox.audit`.
@@ -116,7 +118,7 @@ impl Pause {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
-    /// This one only; left out, the pause of all.
+    /// The destination to resume. Without one, it ends the pause of all destinations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// This group of the destination, and not the destination itself. Its dead messages stay dead. In JSON also `group`, as
@@ -149,29 +151,31 @@ pub struct Operation {
     /// This destination only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// Those whose last error has this code only.
+    /// Only messages whose last error has this code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// This message group only, of whatever destination; in JSON also `group`, as on the command line.
+    /// This message group only, in any destination. JSON also accepts `group`, as on the command
+    /// line.
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    /// Those that died longer ago than this only.
+    /// Only messages that died longer ago than this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_before: Option<Age>,
-    /// Those that died no longer ago than this only.
+    /// Only messages that died within this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_after: Option<Age>,
     /// Allows a selection without ids or filters, which nobody should make by accident.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
-    /// For a redrive: how many messages of each destination fall due a second; all at once if left out.
+    /// For a redrive: how many messages of each destination become due per second. By default, all
+    /// are due at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<i64>,
-    /// For a redrive: whether each message gets a fresh message id, so that a FIFO target does not take it for a copy of
-    /// one from the last five minutes. Nor do consumers then.
+    /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer
+    /// then sees it as a duplicate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub new_dedup_id: bool,
-    /// Only tell what is selected; nothing is changed or written down, and no reason is needed.
+    /// Only counts the selected messages. It writes nothing, and needs no reason.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     /// Why; it is kept in `outbox.audit`.

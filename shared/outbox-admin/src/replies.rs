@@ -13,8 +13,8 @@ use crate::convert::{FixedText, convert, fixed_text};
 pub struct Redriven {
     /// Messages that are pending again, or wait for another destination now.
     pub redriven: u64,
-    /// Messages that match and stay as they were: somebody else held their rows, or, of pending ones, a relay has tried them or
-    /// one before them in their group stays. `None` if they could not be counted.
+    /// Messages that match but were left alone: locked, already attempted, or behind such a message
+    /// in their group. `None` if they could not be counted.
     pub skipped: Option<u64>,
     /// Its name in the `selection` of `outbox.audit`.
     pub operation: Uuid,
@@ -25,7 +25,7 @@ pub struct Redriven {
 pub struct Discarded {
     /// Messages that are gone.
     pub discarded: u64,
-    /// Messages that match and are still there, because somebody else held their rows; `None` if they could not be
+    /// Messages that match but were locked, and so still exist. `None` if they could not be
     /// counted.
     pub skipped: Option<u64>,
     /// Its name in the `selection` of `outbox.audit`.
@@ -41,12 +41,12 @@ pub struct Preview {
     pub dead_letters: Vec<DeadCount>,
 }
 
-/// What there is to know.
+/// The reply to `show`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Shown {
     /// The messages; none if they are not in the outbox.
     pub messages: Vec<ShownMessage>,
-    /// What operators did, the latest first, as far as the latest rows of `outbox.audit` say.
+    /// What operators did to it, newest first. Only the latest rows of `outbox.audit` are searched.
     pub audit: Vec<Deed>,
     /// What to do if there is no message.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,7 +66,7 @@ pub struct ShownMessage {
     pub status: String,
     /// What it waits for, a sentence each; nothing if it is finished.
     pub waits_for: Vec<String>,
-    /// What can be typed next.
+    /// Commands that may help.
     pub next: Vec<String>,
     pub attempts: i32,
     pub lost_claims: i32,

@@ -13,13 +13,13 @@ use crate::error::Error;
 /// What an operator sees on one screen.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Status {
-    /// Whether nobody has to look: there are no problems.
+    /// Whether there are no problems.
     pub healthy: bool,
-    /// What somebody has to look at, a sentence each and what to do next.
+    /// What needs a person, each with a sentence and the next step.
     pub problems: Vec<Problem>,
     /// What is worth knowing, and no problem.
     pub notes: Vec<Problem>,
-    /// Messages that a relay may claim now, or could but for their group's order or a pause.
+    /// Messages that are ready to send, even if their group's order or a pause holds them back.
     pub due: i64,
     /// Messages that failed and wait for their next attempt.
     pub retrying: i64,
@@ -33,7 +33,7 @@ pub struct Status {
     pub oldest_due_seconds: f64,
     /// Message groups that wait behind a dead message.
     pub held_groups: i64,
-    /// Messages that wait in those; they are among those due, retrying and scheduled.
+    /// Messages in those groups. They also count as due, retrying or scheduled.
     pub held: i64,
     /// The dead ones by destination and code.
     pub dead_letters: Vec<DeadCount>,
@@ -47,17 +47,17 @@ pub struct Status {
 pub struct Facts {
     /// The destinations that have unfinished or dead messages, by name.
     pub destinations: Vec<DestinationStatus>,
-    /// The pauses, those of destinations without messages too; `*` is that of all.
+    /// The pauses, including those of destinations without messages. `*` pauses all.
     pub pauses: Vec<ActivePause>,
     /// The open circuit breakers.
     pub breakers: Vec<OpenBreaker>,
     /// The latest run of the relay and of the purge.
     pub last_runs: LastRuns,
-    /// What the outbox lives on.
+    /// The state of the database.
     pub database: DatabaseStatus,
 }
 
-/// What somebody has to look at, or may like to know.
+/// A problem, or a note.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// The kind of problem, as a label of few values.

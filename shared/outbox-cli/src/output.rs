@@ -32,7 +32,7 @@ impl Output {
         print(&shown.expect("an answer has string keys and writes to memory"))
     }
 
-    /// Shows an answer that is a list at heart: as NDJSON it takes a line for each item.
+    /// Shows an answer that is mainly a list. As NDJSON, each item gets a line.
     pub(crate) fn show_list<T: Serialize>(
         self,
         answer: &impl Serialize,
@@ -56,12 +56,13 @@ pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>
     aligned(header, rows, CellAlignment::Right)
 }
 
-/// A table as wide as its contents, of texts: a line for each row, behind two of the header.
+/// A table of left-aligned texts, as wide as its contents. It has two lines of header, and one for
+/// each row.
 pub(crate) fn text_table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     aligned(header, rows, CellAlignment::Left)
 }
 
-/// The text on one line and without what a terminal would obey: some of it is a producer's.
+/// The text on one line, with control characters escaped, because it may come from a producer.
 pub(crate) fn plain(text: &str) -> String {
     let plain = |c: char| {
         let is_plain = !c.is_control() && !('\u{202a}'..='\u{202e}').contains(&c);
@@ -93,7 +94,8 @@ fn aligned(
     table.trim_fmt()
 }
 
-/// The terminal's width, or that of `COLUMNS`; without either, text is for a program or a file, and a line may be of any length.
+/// The width from `COLUMNS` or the terminal. Without either, the text goes to a program or a file,
+/// and lines may have any length.
 pub(crate) fn width() -> usize {
     let asked = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     let size = || terminal_size::terminal_size_of(io::stdout());
@@ -102,7 +104,7 @@ pub(crate) fn width() -> usize {
     width.map_or(usize::MAX, |width| width.max(40))
 }
 
-/// Lines of at most so many characters, broken between words, without what a terminal would obey.
+/// Wraps the text between words to that width, and escapes control characters.
 pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
     let text = plain(text);
     if text.chars().count() <= width {
@@ -123,14 +125,14 @@ pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// The text behind what begins its first line, in lines of that width; the others begin below it.
+/// Wraps the text after `beginning`, and indents the further lines to match.
 pub(crate) fn hanging(beginning: &str, text: &str, width: usize) -> String {
     let indent = beginning.chars().count();
     let lines = wrapped(text, width.saturating_sub(indent));
     beginning.to_owned() + &lines.join(&format!("\n{:indent$}", ""))
 }
 
-/// A reader that has seen enough, such as `head`, is no failure.
+/// A closed pipe, as after `head`, is no failure.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     match writeln!(io::stdout(), "{}", text.trim_end()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {

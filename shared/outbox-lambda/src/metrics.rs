@@ -32,7 +32,8 @@ pub struct RunMetrics {
     pub held_groups: Option<u64>,
     /// Destinations whose breaker is open; `None` if unknown.
     pub open_breakers: Option<u64>,
-    /// Those that are to have a line of their own; of too many, the ones with the oldest messages have.
+    /// The destinations that get a line of their own. If there are too many, those with the oldest
+    /// messages do.
     pub destinations: Vec<DestinationMetrics>,
 }
 

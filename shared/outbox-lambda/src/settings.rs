@@ -9,7 +9,7 @@ pub use outbox_runtime::settings::{
     SettingsError, WhenUnset, all, database_setting, run_interval, via, wake_queue,
 };
 
-/// What a program has to know about its surroundings.
+/// A program's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The database, and how to sign in.
@@ -35,7 +35,7 @@ pub struct Relay {
     pub policy: RunPolicy,
     /// The kill switch: whether runs do anything at all.
     pub enabled: bool,
-    /// When a run of the function invokes helpers; `None`: never.
+    /// When the function starts extra relays. With `None`, it never does.
     pub fan_out: Option<FanOut>,
 }
 

@@ -6,7 +6,7 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schema(String);
 
-/// A name that can't be a schema's.
+/// An invalid name for a schema.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "schema name {name:?} is not allowed; allowed: 1 to 63 bytes without a single quote or control character, for example \"outbox\""
@@ -22,7 +22,7 @@ impl Schema {
     /// [`SchemaError`] for an empty name, one over Postgres's 63 bytes, or one with a character that can't be quoted.
     pub fn new(name: impl Into<String>) -> Result<Self, SchemaError> {
         let name = name.into();
-        // The name also stands in comments of SQL, in literals and behind `--`, where quoting does not help.
+        // The name also appears in SQL's literals and comments, where quoting doesn't protect it.
         let breaks_out = |c: char| c == '\'' || c.is_control();
         if name.is_empty() || name.len() > 63 || name.contains(breaks_out) {
             return Err(SchemaError { name });
@@ -41,8 +41,8 @@ impl Schema {
         format!("\"{}\"", self.0.replace('"', "\"\""))
     }
 
-    /// Puts this schema in place of `outbox` in the SQL of this project, which writes the schema only as
-    /// `outbox.object` and `SCHEMA [IF NOT EXISTS] outbox`, so that psql can read the files as they are.
+    /// Replaces the schema `outbox` in this project's SQL. That SQL names the schema only as
+    /// `outbox.object` or `SCHEMA [IF NOT EXISTS] outbox`, so psql can run the files unchanged.
     #[doc(hidden)]
     pub fn render(&self, sql: &str) -> String {
         let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '.';

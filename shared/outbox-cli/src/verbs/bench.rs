@@ -8,7 +8,7 @@
 //!   report.rs        medians, ratios, and what they do not tell
 //! ```
 //!
-//! Whatever happens after the schema was made, it is dropped at the end, on a new connection if need be.
+//! The schema is always dropped at the end, on a new connection if necessary.
 
 mod load;
 mod null;
@@ -39,7 +39,7 @@ use progress::Progress;
 use report::Report;
 use rounds::{Bed, Ended};
 
-/// How long the schema's end may take: a statement that was given up is awaited first.
+/// The time limit for dropping the schema, which first waits for any abandoned statement.
 const REMOVE_WITHIN: Duration = Duration::from_mins(1);
 
 pub(crate) async fn run(args: &args::Bench, output: Output) -> Result<Exit, Failure> {
@@ -87,7 +87,7 @@ pub(crate) async fn run(args: &args::Bench, output: Output) -> Result<Exit, Fail
     Ok(Exit::Ok)
 }
 
-/// What would only fail later, in words that help less.
+/// Refuses now what would fail later with a less helpful error.
 fn check(server: &BenchServer) -> Result<(), Failure> {
     if !server.takes_writes {
         return Err(Failure::problem(outbox_store::Error::ReadOnly.to_string()));
@@ -111,11 +111,11 @@ fn check(server: &BenchServer) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What killed benches have left behind: a person decides about it.
+/// Names the schemas that killed benches have left, so that the operator can drop them.
 fn tell(left_over: &[LeftOver]) {
     for LeftOver { name, bytes, drop_statement } in left_over {
         let bytes = size(*bytes);
-        // That nobody listens is no failure.
+        // A closed standard error is no failure.
         _ = writeln!(
             io::stderr(),
             "a killed bench left the schema {name} behind ({bytes}); drop it with {drop_statement}"
@@ -151,7 +151,7 @@ async fn remove(context: &Context, bench: &mut Bench) -> Result<(), Failure> {
     })
 }
 
-/// What ended it early means to the user.
+/// Explains why the bench ended early.
 fn failure(context: &Context, load: &Load, ended: &Ended) -> Failure {
     match ended {
         Ended::Store(error) => context.store_failure(error),

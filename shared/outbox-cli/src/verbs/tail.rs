@@ -70,7 +70,7 @@ async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Fail
                         return Ok(Exit::Ok);
                     }
                 }
-                // A burst is caught up with at once.
+                // Catch up with a burst without pausing.
                 if is_full {
                     continue;
                 }

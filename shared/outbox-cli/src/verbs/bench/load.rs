@@ -1,4 +1,4 @@
-//! The load of a bench: what is sent through, and what that costs the server.
+//! A bench's load: the messages that it sends, and what they cost the server.
 
 use std::time::Duration;
 
@@ -7,16 +7,17 @@ use outbox_ops::Failure;
 
 use crate::args;
 
-/// A few batches are in memory side by side, so one is bounded in bytes too.
+/// Several batches are in memory at once, so each is limited in bytes too.
 const MAX_BATCH_BYTES: u64 = 64 << 20;
 
-/// What one statement of the server inserts: a few seconds of work on a slow one, so that a stop needs no longer.
+/// The most that one statement inserts. That takes a few seconds on a slow server, so a stop never
+/// waits longer.
 const FILL_BYTES: u64 = 8 << 20;
 const FILL_MESSAGES: u64 = 20_000;
 
-/// Bytes beside the payload: WAL of a message from its insert to its mark, and what a row takes on disk before the table's
-/// fill factor, and in the indexes. Measured on Postgres 15 without full page images. The estimate of the disk is an upper
-/// bound, because most payloads are stored outside the row.
+/// A message's overhead beyond its payload: its WAL from insert to mark, its row before the table's
+/// fill factor, and its index entries. Measured on Postgres 15 without full page images. The
+/// estimate for the disk is an upper bound, because most payloads are stored outside the row.
 const WAL_BYTES: u64 = 1_100;
 const ROW_BYTES: u64 = 250;
 const INDEX_BYTES: u64 = 150;
@@ -33,7 +34,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// The load that is asked for; each number by itself has been checked.
+    /// The requested load. Each number's own range is already checked.
     pub(crate) fn new(args: &args::Bench, policy: &RunPolicy) -> Result<Self, Failure> {
         let batch_size = args.batch_size.unwrap_or(policy.batch_size);
         let batch_bytes = u64::from(batch_size) * u64::from(args.payload_bytes);
@@ -51,7 +52,7 @@ impl Load {
         Ok(Self { messages, payload_bytes, groups: args.groups.unwrap_or(0), batch_size, rounds })
     }
 
-    /// The relay's settings, but for what the load decides.
+    /// The relay's settings, with the load's batch size and no lingering.
     pub(crate) fn policy(&self, policy: &RunPolicy) -> RunPolicy {
         RunPolicy { batch_size: self.batch_size, linger: Duration::ZERO, ..policy.clone() }
     }
@@ -63,7 +64,7 @@ impl Load {
         u32::try_from(messages).expect("it is no more than the bound above")
     }
 
-    /// What it asks of the server, in words.
+    /// Describes what the load costs the server.
     pub(crate) fn cost(&self) -> String {
         let messages = u64::from(self.messages);
         let payload = u64::from(self.payload_bytes);
@@ -83,7 +84,7 @@ pub(crate) fn size(bytes: u64) -> String {
     }
 }
 
-/// A payload of that many bytes that no compression makes smaller: what is stored is what was asked for.
+/// A random payload of that size, so that compression doesn't shrink what is stored.
 pub(crate) fn payload(n_bytes: u32) -> String {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let random = std::iter::repeat_with(uuid::Uuid::new_v4).flat_map(uuid::Uuid::into_bytes);

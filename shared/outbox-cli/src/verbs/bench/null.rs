@@ -1,4 +1,5 @@
-//! A publisher that accepts everything at once: what is left is the relay and the database.
+//! A publisher that accepts everything at once, so that only the relay and the database are
+//! measured.
 
 use indicatif::ProgressBar;
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
@@ -6,7 +7,7 @@ use outbox_publish::Publish;
 use uuid::Uuid;
 
 pub(crate) struct Null {
-    /// Moves with what is accepted.
+    /// Advances with each accepted message.
     pub(crate) progress: ProgressBar,
 }
 
@@ -24,7 +25,7 @@ impl Publish for Null {
     }
 }
 
-/// As long as those of SQS and SNS, since it is written to the row.
+/// It has the length of SQS's and SNS's ids, because it is written to the row.
 pub(crate) fn broker_message_id() -> String {
     Uuid::new_v4().to_string()
 }

@@ -1,4 +1,4 @@
-//! How far a bench is: a bar on a terminal, plain lines elsewhere; both on standard error.
+//! A bench's progress on standard error: a bar on a terminal, and plain lines elsewhere.
 
 use std::io::{self, Write};
 
@@ -8,22 +8,21 @@ use indicatif::{ProgressBar, ProgressStyle};
 pub(crate) struct Progress(ProgressBar);
 
 impl Progress {
-    /// For so many messages, each counted when it is there and when it is dispatched.
+    /// Each message counts once when it is inserted, and once when it is dispatched.
     pub(crate) fn new(n_messages: u64) -> Self {
         let style = ProgressStyle::with_template("{bar:32} {percent}%  {msg}  {eta} left");
         let style = style.expect("the template is well formed");
         Self(ProgressBar::new(n_messages).with_style(style))
     }
 
-    /// One that tells nobody of anything.
     pub(crate) fn hidden() -> Self {
         Self(ProgressBar::hidden())
     }
 
-    /// Says what is done now.
+    /// Shows the current step.
     pub(crate) fn tell(&self, what: &str) {
         if self.0.is_hidden() {
-            // That nobody listens is no failure.
+            // A closed standard error is no failure.
             _ = writeln!(io::stderr(), "{what}");
         } else {
             self.0.set_message(what.to_owned());
@@ -34,7 +33,7 @@ impl Progress {
         self.0.inc(n_messages);
     }
 
-    /// For somebody who knows nothing of benches.
+    /// The plain bar, for the publisher.
     pub(crate) fn bar(&self) -> ProgressBar {
         self.0.clone()
     }

@@ -1,4 +1,4 @@
-//! The report of a bench: medians of the rounds, and what they tell and do not tell.
+//! A bench's report: the medians of the rounds, and notes on their limits.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::output::{hanging, table, width};
 const NOT_MEASURED: &str =
     "not measured: SQS and SNS, the network to them, request signing and Lambda";
 
-/// A way to the server that shows in a claim or a mark: the relay goes it twice for each.
+/// From this round trip on, the network shows in the figures. A claim and a mark each make two.
 const FAR_MS: f64 = 1.0;
 
 /// What `outbox bench` answers.
@@ -22,9 +22,10 @@ pub(crate) struct Report {
     load: LoadOf,
     /// The statements of a claim and a mark, one after another.
     database: Statements,
-    /// The relay from its first look to its last, with several claims side by side.
+    /// The whole relay, from its first scan to its last, with several claims at once.
     relay: Whole,
-    /// The median of the rounds' own ratios: what else goes on hits both parts of a round.
+    /// The median of each round's own ratio, because other load affects both parts of a round
+    /// alike.
     relay_over_database: f64,
     rounds: Vec<RoundOf>,
     notes: Vec<String>,
@@ -69,7 +70,8 @@ struct Whole {
 struct RoundOf {
     database: Part<Statements>,
     relay: Part<Whole>,
-    /// Transactions of others that wrote while the database's part was on; absent if the server does not tell.
+    /// Other clients' writing transactions during the database's part. Absent if the server doesn't
+    /// report them.
     other_transactions: Option<u64>,
 }
 
@@ -230,7 +232,7 @@ impl From<LeftOver> for LeftOverOf {
     }
 }
 
-/// What a person should know besides.
+/// Caveats for reading the figures.
 fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measured) -> Vec<String> {
     let mut notes = vec![NOT_MEASURED.to_owned()];
     notes.push(
@@ -295,7 +297,7 @@ fn wal(drained: &Drained) -> Option<f64> {
     drained.wal_bytes.map(|bytes| rounded(bytes as f64 / drained.dispatched as f64))
 }
 
-/// The smallest time that so many percent of all do not exceed, in milliseconds; 0 if there is none.
+/// That percentile in milliseconds, or 0 without any times.
 fn percentile_ms(times: &[Duration], percent: usize) -> f64 {
     let mut sorted = times.to_vec();
     sorted.sort_unstable();

@@ -12,10 +12,10 @@ use super::null::Null;
 use super::progress::Progress;
 use super::statements::{DESTINATION, Statements, claim_and_mark};
 
-/// How often the way to the server is timed.
+/// How many round trips to the server are timed.
 const ROUND_TRIPS: usize = 50;
 
-/// What the rounds are made on.
+/// Everything that the rounds run on.
 pub(crate) struct Bed<'a> {
     pub(crate) bench: &'a mut Bench,
     pub(crate) store: Store,
@@ -38,7 +38,8 @@ pub(crate) struct Round {
     pub(crate) database: Drained,
     pub(crate) claims: Vec<Duration>,
     pub(crate) marks: Vec<Duration>,
-    /// Transactions of others that have written beside the database's part; `None` if the server does not tell.
+    /// Other clients' writing transactions during the database's part. `None` if the server doesn't
+    /// report them.
     pub(crate) other_transactions: Option<u64>,
     pub(crate) relay: Drained,
 }
@@ -48,7 +49,7 @@ pub(crate) struct Round {
 pub(crate) struct Drained {
     pub(crate) dispatched: u64,
     pub(crate) time: Duration,
-    /// Of the whole server; `None` if it does not tell.
+    /// For the whole server. `None` if it doesn't report that.
     pub(crate) wal_bytes: Option<u64>,
 }
 
@@ -73,7 +74,8 @@ impl From<Error> for Ended {
 }
 
 impl Bed<'_> {
-    /// Makes the schema, and measures in it. It is not dropped here, but nobody uses it any more at the end.
+    /// Creates the schema and measures in it. Afterwards nothing uses the schema, and the caller
+    /// drops it.
     pub(crate) async fn measure(self) -> Result<Measured, Ended> {
         self.bench.create().await?;
         let payload = payload(self.load.payload_bytes);
@@ -83,7 +85,8 @@ impl Bed<'_> {
         self.warm_up(&relay, &payload).await?;
         for number in 1..=self.load.rounds {
             let of = format!("round {number} of {}", self.load.rounds);
-            // Who comes first changes, so that a load which grows or falls favours neither.
+            // The two parts alternate in going first, so that a rising or falling load favours
+            // neither.
             let relay_first = if number % 2 == 0 {
                 Some(self.through_relay(&relay, &payload, &of).await?)
             } else {
@@ -123,7 +126,7 @@ impl Bed<'_> {
         Ok(times)
     }
 
-    /// A batch through both, so that neither pays for new connections and for what the server reads for the first time.
+    /// Sends one batch through both parts, so that neither pays for new connections or cold caches.
     async fn warm_up(&self, relay: &Relay<Null>, payload: &str) -> Result<(), Ended> {
         self.progress.tell("warming up");
         let few = Load { messages: self.load.batch_size.min(self.load.messages), ..self.load };

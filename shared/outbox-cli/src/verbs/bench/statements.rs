@@ -14,17 +14,17 @@ use super::progress::Progress;
 
 pub(crate) const DESTINATION: &str = "bench";
 
-/// As the relay claims what it has no suspicion of.
+/// The relay's range for messages that are not suspects.
 const LOST_CLAIMS: RangeInclusive<i32> = 0..=1;
 
-/// Groups visited in one look, as by the relay.
+/// The groups that one query visits, as in the relay.
 const VISITED: u32 = 2_000;
 
 /// What was done, and how long each statement took.
 #[derive(Debug, Default)]
 pub(crate) struct Statements {
     pub(crate) dispatched: u64,
-    /// Where there are groups, a claim includes the look for those that are free.
+    /// With groups, a claim includes the search for free ones.
     pub(crate) claims: Vec<Duration>,
     pub(crate) marks: Vec<Duration>,
     /// Transactions that have written.
@@ -98,7 +98,7 @@ impl Groups {
         Ok(Wanted { groups: groups.collect(), ..Wanted::default() })
     }
 
-    /// Looks on from the last group visited, and after the end from the first.
+    /// Continues the search after the last group visited, and wraps around at the end.
     async fn look(&mut self, store: &Store) -> Result<(), Error> {
         let is_from_first = self.from.is_empty();
         self.visit(store).await?;
@@ -113,7 +113,7 @@ impl Groups {
         let from = GroupsFrom { destination: DESTINATION.to_owned(), group: self.from.clone() };
         let visited = store.groups(&[from], VISITED).await?;
         let last = visited.iter().map(|visited| &visited.message_group).max();
-        // No text lies between one and the same with U+0001 behind it.
+        // This is the next possible name, because text in Postgres has no U+0000.
         self.from = last.map(|last| format!("{last}\u{1}")).unwrap_or_default();
         let is_free = visited.into_iter().filter(|visited| visited.lost_claims.is_some());
         self.free.extend(is_free.map(|visited| visited.message_group));

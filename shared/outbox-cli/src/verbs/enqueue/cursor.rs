@@ -1,8 +1,9 @@
-//! The bytes of a file of messages, one after another, and where in the file they stand.
+//! Reads a file of messages byte by byte, and tracks the position.
 
 use std::io::{self, BufRead, ErrorKind};
 
-/// An input whose line ends of any kind are line feeds. What is skipped or read as one object is bounded.
+/// An input that turns every kind of line end into a line feed. Each object and each gap between
+/// objects has a size limit.
 pub(super) struct Cursor<R> {
     input: R,
     /// The current line, from 1.
@@ -35,7 +36,7 @@ impl<R: BufRead> Cursor<R> {
         }
     }
 
-    /// Begins a new stretch, which may have so many bytes.
+    /// Begins a new stretch with this limit in bytes.
     pub(super) fn begin(&mut self, limit: u64) {
         self.limit = limit;
         self.n_left = limit;
@@ -46,7 +47,7 @@ impl<R: BufRead> Cursor<R> {
         if self.column == 0 { self.line - 1 } else { self.line }
     }
 
-    /// The next byte, which stays.
+    /// The next byte, without consuming it.
     pub(super) fn peek(&mut self) -> io::Result<Option<u8>> {
         loop {
             let buffer = self.input.fill_buf();

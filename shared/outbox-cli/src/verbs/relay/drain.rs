@@ -30,10 +30,10 @@ use outbox_runtime::aws_access::{own_fault, sign_in_for};
 /// Between two runs.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How often to look whether another relay is through with what it has claimed.
+/// How often to check whether another relay has finished its claim.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// How long to go on without getting any further. Leases are waited for however long they last.
+/// How long to continue without progress. It waits for leases however long they last.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// What was done, and what is left.
@@ -160,14 +160,14 @@ fn is_meant_to_wait(reason: Reason) -> bool {
     matches!(reason, Reason::Scheduled | Reason::Newer)
 }
 
-/// Says on standard error what is waited for, once for each reason of a destination.
+/// Reports each wait on standard error, once for each destination and reason.
 fn tell_of_waits(left: &[NotSent], told: &mut BTreeSet<(String, Reason, Option<String>)>) {
     let is_waited_for = |of: &&NotSent| {
         matches!(of.reason, Reason::Claimed | Reason::Retrying | Reason::BreakerOpen)
     };
     for of in left.iter().filter(is_waited_for) {
         if told.insert((of.destination.clone(), of.reason, of.error_code.clone())) {
-            // That nobody listens is no failure.
+            // A closed standard error is no failure.
             _ = writeln!(io::stderr(), "waiting: {}", plain(&left::sentence(of)));
         }
     }

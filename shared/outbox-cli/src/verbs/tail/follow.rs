@@ -1,9 +1,9 @@
-//! What a tail knows: how far it has come, which ids below that may still be committed, and what was last seen of each message
-//! that it follows.
+//! A tail's state: its position, the lower ids that may still commit, and the last known state of
+//! each message that it follows.
 //!
-//! An id is given out when a row is inserted and is seen when its transaction commits, so a lower one can come later. Those
-//! that were passed over are asked for by name, for as long as there are not too many newer ones. All of it is in memory: a
-//! high-water mark that is kept would lose messages.
+//! A row gets its id on insert but becomes visible on commit, so a lower id can appear later. Each
+//! poll therefore also names the skipped ids, until there are too many newer ones. All of this
+//! stays in memory, because a stored position would lose messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
@@ -12,7 +12,8 @@ use outbox_store::{Followed, Seen};
 use serde::Serialize;
 use uuid::Uuid;
 
-/// Messages and ids that are asked for by name, at most so many of each: the newest.
+/// Each poll names at most this many followed messages and this many skipped ids, the newest of
+/// each.
 const MOST: usize = 1_000;
 
 /// What has happened to a message.
@@ -47,7 +48,7 @@ pub(super) struct Following {
 }
 
 impl Following {
-    /// Begins behind the latest messages; what is missing among them may still come.
+    /// Starts after the latest messages. Ids that are missing among them may still commit.
     pub(super) fn new(latest: &[i64], kept: impl IntoIterator<Item = i64>) -> Self {
         let after = latest.iter().copied().max().unwrap_or_default();
         let first = latest.iter().copied().min().unwrap_or_default();
@@ -62,26 +63,26 @@ impl Following {
         following
     }
 
-    /// What to ask for: what is new, and what is followed.
+    /// The arguments of the next poll: the position, and the messages to check.
     pub(super) fn question(&self) -> (i64, Vec<Followed>) {
         let known = self.known.iter().map(|(&id, state)| Followed { id, state: state.clone() });
         let missing = self.missing.iter().map(|&id| Followed { id, state: String::new() });
         (self.after, known.chain(missing).collect())
     }
 
-    /// Takes in what was there at the start, and tells nothing of it.
+    /// Records the state at the start, without reporting any event.
     pub(super) fn learn(&mut self, seen: Vec<Seen>) {
         let (old, new): (Vec<Seen>, Vec<Seen>) =
             seen.into_iter().partition(|seen| self.known.contains_key(&seen.id));
         for seen in old {
             self.keep(&seen);
         }
-        // What came in between is new at the next look.
+        // Messages that arrived meanwhile count as new in the next poll.
         drop(new);
         self.known.retain(|_, state| !state.is_empty());
     }
 
-    /// Takes in what was seen, in order of id, and tells what has happened.
+    /// Records a poll's result, which is in order of id, and returns the events.
     pub(super) fn take(&mut self, seen: Vec<Seen>) -> Vec<Event> {
         let mut events = Vec::new();
         for seen in seen {
@@ -97,7 +98,7 @@ impl Following {
         events
     }
 
-    /// Goes on to that id, and keeps in mind those between.
+    /// Advances to that id, and remembers the skipped ones.
     fn pass(&mut self, id: i64) {
         let most = i64::try_from(MOST).unwrap_or(i64::MAX);
         let from = (self.after + 1).max(id.saturating_sub(most));
@@ -121,7 +122,7 @@ impl Following {
     }
 }
 
-/// From what was known to what is seen.
+/// The events between a message's known state and its new one.
 fn happened(seen: &Seen) -> Vec<&'static str> {
     let now = match seen.state.as_str() {
         "pending" => None,
