@@ -1,4 +1,4 @@
 -- outbox.serves_since
--- Read since which migration programs work with this outbox. Only an outbox of version 5 or later tells.
+-- Read the oldest schema version whose programs work with this outbox. That needs an outbox of version 5 or later.
 -- Returns version.
 SELECT outbox.serves_since() AS version

@@ -1,5 +1,5 @@
 -- outbox.pause
--- Leave a destination out of all claims from now on, and write down who asked for it and why.
+-- Leave a destination out of all claims from now on, and record who asked for it and why.
 --   $1 text  destination; * for all
 --   $2 text  actor
 --   $3 text  reason

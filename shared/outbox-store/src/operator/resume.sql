@@ -1,5 +1,5 @@
 -- outbox.resume
--- Let claims take a destination again that is paused or whose breaker is open, and write down who asked for it and why.
+-- End a destination's pause and close its breaker, and record who asked for it and why.
 --   $1 text  destination; * for the pause of all, which leaves those of single destinations
 --   $2 text  actor
 --   $3 text  reason

@@ -1,5 +1,5 @@
 -- outbox.resume_group
--- Let a message group go on that dead messages hold, without them, and write down who asked for it and why.
+-- Resume a message group without the dead messages that hold it, and record who asked for it and why.
 --   $1 text  destination
 --   $2 text  message group
 --   $3 text  actor

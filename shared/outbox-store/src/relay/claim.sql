@@ -1,20 +1,22 @@
 -- outbox.claim
 -- Lease due messages without a group: of each destination at most its quota, fresh and retrying ones in turns.
 --   $1 uuid      claim token, fresh
---   $2 text      who claims, for people
+--   $2 text      the relay's name, for operators
 --   $3 bigint    lease, in milliseconds
 --   $4 integer   fewest claims in a row, before this one, that a message may have lost
 --   $5 integer   most of them
 --   $6 text[]    destinations
 --   $7 integer[] quota of each: most messages to lease
---   $8 bigint[]  of each the id to go on after, for fresh messages. Whatever lies before it waits for a claim that begins
+--   $8 bigint[]  of each the id to continue after, for fresh messages. Whatever lies before it waits for a claim that begins
 --                there: a lower id can commit later. It skips the messages that this run has claimed already.
 --   $9 bigint    most bytes of payloads and headers; the first message comes in any case
 --   $10 boolean  whether to return created_at and age_seconds (see expire.sql); else they are NULL
--- Returns the leased messages in no order, with their attempt number; lost_claims counts the claims in a row before
--- this one that ended without an outcome (a lease that stands in the row is that of one), was_alone tells whether
--- isolate.sql announced it, has_failed whether an attempt failed since it was enqueued or redriven, is_fresh whether it was never
--- put back; is_cut tells of all whether there were more than the bytes allow.
+-- Returns the leased messages in no order, with their attempt number, and:
+--   lost_claims  earlier claims in a row that ended without an outcome. A lease that is still in the row counts as one.
+--   was_alone    isolate.sql has noted that it was sent alone
+--   has_failed   an attempt has failed since it was enqueued or redriven
+--   is_fresh     it was never put back
+--   is_cut       the limit on bytes has left messages out (the same in every row)
 -- A NULL payload, which only a load with disabled triggers leaves, is returned empty, so that only its message becomes dead.
 -- Uses message_fresh_idx, message_scheduled_idx, message_pkey.
 -- Never leases more than the quotas, nor a row that another relay holds, nor one of a destination that is paused or whose

@@ -1,7 +1,7 @@
 -- outbox.claim_groups
 -- Lease the first due messages of message groups, of each group without a gap.
 --   $1 uuid      claim token, fresh
---   $2 text      who claims, for people
+--   $2 text      the relay's name, for operators
 --   $3 bigint    lease, in milliseconds
 --   $4 integer   fewest claims in a row, before this one, that a message may have lost
 --   $5 integer   most of them

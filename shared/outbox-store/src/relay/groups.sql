@@ -1,5 +1,5 @@
 -- outbox.groups
--- Visit message groups and tell which of them have a head that can be claimed: free, due and not dead.
+-- Visit message groups, and find those whose first message can be claimed: free, due and not dead.
 --   $1 text[]  destinations, each once
 --   $2 text[]  of each the group to start at, in order of their names; the empty text for the first
 --   $3 integer most groups to visit of each destination

@@ -1,6 +1,6 @@
 -- outbox.isolate
--- Announce that a claimed message is about to be sent alone, because its last claims ended without an outcome. If this one
--- does too, the message itself ends its relays.
+-- Record that a claimed message is about to be sent alone, because its last claims ended without an outcome. If this claim is lost too, the
+-- message itself crashes its relays.
 --   $1 uuid   claim token
 --   $2 bigint id
 -- Returns the id, if this claim still holds it.

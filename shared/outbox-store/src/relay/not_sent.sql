@@ -1,5 +1,5 @@
 -- outbox.not_sent
--- Say how many messages are neither dispatched nor dead, by destination and by what keeps them.
+-- Count the unfinished messages by destination and by the reason why they wait.
 --   $1 text[]  destinations that the relay has in its settings
 --   $2 bigint  most messages to look at, shared among the destinations
 --   $3 bigint  milliseconds since the relay started: what was enqueued later is not waited for
@@ -8,7 +8,7 @@
 -- themselves; NULL if a person must act).
 -- Uses message_fresh_idx, message_age_idx and message_group_idx.
 --
--- The first part finds what keeps all messages of a destination.
+-- The first part finds the reasons that stop a whole destination.
 WITH state AS MATERIALIZED (
     SELECT named.destination COLLATE "C" AS destination, named.fresh_from, named.since_from, named.groups, named.unlisted_from,
            greatest($2::bigint / count(*) OVER (), 100) AS n_rows,
@@ -25,7 +25,7 @@ WITH state AS MATERIALIZED (
     LEFT JOIN outbox.destination AS own ON own.name = named.destination
     LEFT JOIN outbox.destination AS every ON every.name = '*'
 ),
--- The second index has those last that are only scheduled: none of the others hides behind them.
+-- The second index puts merely scheduled messages last, so they can't hide any others.
 unfinished AS MATERIALIZED (
     SELECT state.destination, state.n_rows, state.reason, state.last_error_code, state.probe_at, kept.id,
            CASE WHEN state.is_ordered THEN kept.message_group END AS message_group,

@@ -1,5 +1,5 @@
 -- outbox.probe_unused
--- Give back the right to probe destinations, where the claim that took it got no message to probe with.
+-- Release the probes of destinations for which the claim got no message.
 --   $1 uuid   token of the claim
 --   $2 text[] destinations, in order of their names
 -- Returns nothing.

@@ -1,7 +1,7 @@
 -- outbox.record_run
 -- Record a run that has just ended. Idle runs share a row. It waits half a second for a lock, and no longer.
 --   $1 text   relay or purge
---   $2 text   who ran it, for people
+--   $2 text   who ran it, as operators see it
 --   $3 bigint how long it took, in milliseconds
 --   $4 text   code of the error that ended it, or NULL
 --   $5 jsonb  its report

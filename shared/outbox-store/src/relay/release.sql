@@ -1,9 +1,9 @@
 -- outbox.release
--- Hand back claimed messages that were never sent: claimable at once, their attempt given back.
+-- Release claimed messages that were never sent. They can be claimed at once, and keep their attempt.
 -- It removes the note of isolate.sql, because a message must not die of an attempt that was never made.
 --   $1 uuid     claim token
 --   $2 bigint[] ids, ascending
--- Returns the ids that this claim holds no longer by its own will, those of an earlier try included.
+-- Returns the ids that this claim has released, including those of an earlier try.
 -- Uses message_pkey. mark_dispatched.sql says why there is no join, and why the guard stands in a CASE.
 WITH marked AS (
     UPDATE outbox.message AS m

@@ -1,5 +1,5 @@
 -- outbox.bench_hold
--- Hold the lock that tells a bench at work from one that was killed, until this session ends.
+-- Take the session lock that distinguishes a running bench from a killed one.
 --   $1 bigint  upper half of the lock's key
 --   $2 text    name of the bench's schema, whose oid is the lower one
 -- Returns held.

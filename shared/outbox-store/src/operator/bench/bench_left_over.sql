@@ -1,6 +1,6 @@
 -- outbox.bench_left_over
--- Look for schemas that a bench made and did not drop, because it was killed: no session holds their lock.
---   $1 bigint  upper half of the key of the lock that a bench at work holds, the lower one is the schema's oid
+-- Find the schemas of killed benches, whose lock no session holds.
+--   $1 bigint  upper half of the lock's key. The lower half is the schema's oid.
 -- Returns name, the bytes of its tables with their indexes, and drop_statement. Reads catalogs only.
 SELECT n.nspname::text AS name,
        coalesce(sum(pg_total_relation_size(c.oid)), 0)::bigint AS bytes,

@@ -1,4 +1,4 @@
 -- outbox.bench_round_trip
--- Answer, so that the way to the server and back can be timed.
+-- Do nothing, so that a round trip can be timed.
 -- Returns one.
 SELECT 1 AS one

@@ -1,9 +1,9 @@
 -- outbox.bench_server
--- Look at what a bench depends on: the server, its settings, and whether this login may make a schema and the roles.
+-- Read the server's settings, and whether this login may create a schema and the roles.
 -- Reads catalogs only, and works where there is no outbox.
--- Returns server_version, synchronous_commit, fsync, full_page_writes, takes_writes; may_create tells whether the login
--- may make a schema, and grant_create is the statement that lets it; missing_roles are those of an outbox that the cluster
--- lacks, may_create_roles tells whether the login may make them.
+-- Returns server_version, synchronous_commit, fsync, full_page_writes and takes_writes. may_create says whether the login may create a
+-- schema, and grant_create is the statement that allows it. missing_roles are the outbox's roles that the cluster lacks, and
+-- may_create_roles says whether the login may create them.
 SELECT current_setting('server_version') AS server_version,
        current_setting('synchronous_commit') AS synchronous_commit,
        current_setting('fsync') AS fsync,

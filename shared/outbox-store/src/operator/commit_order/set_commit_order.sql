@@ -1,5 +1,5 @@
 -- outbox.set_commit_order
--- Turn commit order on or off for a destination, and write down who asked for it and why.
+-- Turn commit order on or off for a destination, and record who asked for it and why.
 --   $1 text     destination
 --   $2 boolean  whether it is to be on
 --   $3 text     actor

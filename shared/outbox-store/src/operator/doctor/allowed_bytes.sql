@@ -1,6 +1,6 @@
 -- outbox.allowed_bytes
--- List how large a message outbox.enqueue takes, for the destinations where somebody has said it. For operators.
--- Returns name and max_bytes: most bytes of a message, with all attributes.
+-- List the size limit of outbox.enqueue for each destination that has its own.
+-- Returns name and max_bytes, which includes a message's attributes.
 SELECT name, max_bytes
 FROM outbox.destination
 WHERE max_bytes IS NOT NULL

@@ -1,4 +1,4 @@
 -- outbox.backend
--- Tell which of the server's connections this is.
+-- Identify the server's process for this connection.
 -- Returns pid, the process that serves it.
 SELECT pg_backend_pid() AS pid

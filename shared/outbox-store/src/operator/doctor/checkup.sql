@@ -1,12 +1,18 @@
 -- outbox.checkup
--- Look at what can harm an outbox though every statement works: settings, users' triggers and rules, and rights of the login.
+-- Find what can harm an outbox even though every statement works: settings, users' triggers and rules, and the login's rights.
 -- Reads catalogs only, and works where there is no outbox too.
 --   $1 text  name of the outbox's schema
--- Returns facts: aspect, name, and value. Of aspect 'setting' the value in this session; of 'trigger' and 'rule' those that users have
--- added to the message table; of 'autovacuum' that table, if it is off there; of 'too_many' the rights that a relay must not have, if
--- the login has the relay's role and not the admin's; of 'tls' the protocol and the cipher, or none; of 'login' superuser or owner; of
--- 'age' how many transactions old the oldest row of the database is; of 'cache' how many ids a session reserves, if over one; of
--- 'shut_out' an application's role and the table whose row security has no policy for it ('login_shut_out' if that stops this login).
+-- Returns one row for each fact: aspect, name and value. The aspects are:
+--   setting         a setting's value in this session
+--   trigger, rule   one that a user has added to the message table
+--   autovacuum      the message table, if autovacuum is off there
+--   too_many        a right that a relay must not have, if the login has the relay's role and not the admin's
+--   tls             the protocol and the cipher, or none
+--   login           superuser or owner
+--   age             the age of the database's oldest row, in transactions
+--   cache           how many ids a session reserves, if more than one
+--   shut_out        an application's role, and the table whose row security has no policy for it
+--   login_shut_out  the same, if that stops this login
 WITH place AS (
     SELECT n.oid, n.nspowner, m.oid AS message
     FROM pg_catalog.pg_namespace AS n

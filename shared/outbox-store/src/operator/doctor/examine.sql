@@ -1,7 +1,7 @@
 -- outbox.examine
--- Look at the server and at the role that asks, whether there is an outbox or not. Reads catalogs only.
--- Returns server version, encoding, database, role, whether the server takes writes, its clock in milliseconds since
--- 1970, and which of the outbox's roles it is a member of; a superuser is one of all.
+-- Read facts about the server and the login. It reads only catalogs, so it also works without an outbox.
+-- Returns the server's version, encoding, database, role, whether it accepts writes, its clock in milliseconds since 1970, and the outbox's
+-- roles that the login is a member of. A superuser is a member of all.
 SELECT
     current_setting('server_version') AS server_version,
     current_setting('server_encoding') AS encoding,

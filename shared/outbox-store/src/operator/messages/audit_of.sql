@@ -1,13 +1,12 @@
 -- outbox.audit_of
--- Tell what operators did to a message, as far as the latest rows of the audit say.
+-- Find what operators did to a message, among the audit's latest rows.
 --   $1 bigint[] its id, or those of its copies
 --   $2 text[]   its message id
---   $3 text[]   its destinations; an operation on all of one, or on all of them, may have been on it
+--   $3 text[]   its destinations, because an operation on a whole destination or on all may have affected it
 --   $4 text[]   its message groups
---   $5 bigint   when it was enqueued, in milliseconds since 1970; NULL if there is no such message any more, which leaves
---               those that name it
--- Returns acted_ms, actor, db_user, action, reason and names_it: whether the row names the message, or may be about it; the
--- latest first, 20 at most out of the latest 1,000 rows.
+--   $5 bigint   when it was enqueued, in milliseconds since 1970. NULL for a deleted message, which leaves only the rows that name it.
+-- Returns acted_ms, actor, db_user, action, reason and names_it, newest first: at most 20 of the latest 1,000 rows. names_it is false for a
+-- row that only may concern the message.
 -- Searching details for a message id is slow. A message that still exists is found by its id, and the search only adds its
 -- discarded copies. For such a message, large details are searched only within the latest 2 MB.
 -- The message's own row shows which replay inserted it. An erasure names every message that it changed.

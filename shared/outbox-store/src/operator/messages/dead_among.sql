@@ -4,9 +4,9 @@
 --   $2 text     destination, or NULL for any
 --   $3 text     last error code, or NULL for any
 --   $4 text     message group, or NULL for any
---   $5 bigint   latest death that counts, in microseconds since 1970
+--   $5 bigint   latest dead_at to select, in microseconds since 1970
 --   $6 bigint   earliest, or NULL for any
--- Returns destination and id, in no order. Locks nothing: redrive.sql and discard.sql look again.
+-- Returns destination and id, in no order. Locks nothing: redrive.sql and discard.sql check again.
 -- Uses message_pkey, or message_dead_idx where a destination is given.
 SELECT m.destination, m.id
 FROM outbox.message AS m

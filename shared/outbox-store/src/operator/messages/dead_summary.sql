@@ -4,10 +4,9 @@
 --   $2 text     destination, or NULL for any
 --   $3 text     last error code, or NULL for any
 --   $4 text     message group, or NULL for any
---   $5 bigint   latest death that counts, in microseconds since 1970
+--   $5 bigint   latest dead_at to select, in microseconds since 1970
 --   $6 bigint   earliest, or NULL for any
--- Returns destination, code (NULL if nothing told one), n_messages and oldest_dead_seconds (since the oldest of them
--- died), in no order.
+-- Returns destination, code (NULL if they have none), n_messages and oldest_dead_seconds, in no order.
 -- Uses message_dead_idx, or message_pkey for ids.
 SELECT m.destination,
        m.last_error_code AS code,

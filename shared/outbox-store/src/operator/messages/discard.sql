@@ -1,14 +1,14 @@
 -- outbox.discard
--- Delete dead messages for good, and write down who asked for it and why.
+-- Delete dead messages for good, and record who asked for it and why.
 --   $1 bigint[] ids
---   $2 bigint   when the operation began, in microseconds since 1970: what died later is another matter
+--   $2 bigint   when the operation began, in microseconds since 1970: messages that died later are skipped
 --   $3 text     actor
 --   $4 jsonb    the selection as asked, for the audit
 --   $5 text     reason
 -- Returns n_messages. Deletes nothing that is pending, claimed or dispatched; a group that one of them held goes on. Their
 -- message ids are kept in the audit.
 -- Uses message_pkey, or message_dead_idx where the server skips through it for the ids (PostgreSQL 18). Waits for no
--- lock: a row that somebody else holds stays.
+-- lock: a locked row stays.
 WITH locked AS MATERIALIZED (
     SELECT m.id
     FROM outbox.message AS m

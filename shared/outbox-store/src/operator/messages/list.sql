@@ -1,5 +1,5 @@
 -- outbox.list
--- List the messages that match, out of so many that follow one another in order of id.
+-- List the matching messages within one window of rows, in order of id.
 --   $1 text      state: pending, claimed, dispatched, dead, or of the pending ones due, retrying, scheduled; NULL for any
 --   $2 text      destination, or NULL for any
 --   $3 text      message type, or NULL for any
@@ -9,12 +9,12 @@
 --   $7 bigint    latest time of enqueueing, in milliseconds since 1970, or NULL for any
 --   $8 bigint    earliest, or NULL for any
 --   $9 boolean   whether the newest come first
---   $10 bigint   id to go on after
+--   $10 bigint   id to continue after
 --   $11 bigint   most rows to return
---   $12 bigint   most rows to look at
--- Returns the messages, in order; with each the number of rows looked at and the last id of those. If none matches, one row
--- with no id has these two. No payload and no header.
--- Uses message_pkey. Walks it on purpose, but no further than $12 says: no index serves all that may be asked for.
+--   $12 bigint   most rows to read
+-- Returns the messages in order, without payloads and headers. Each row also has the number of rows read and the last id among them. If
+-- nothing matches, one row without an id has those two.
+-- Uses message_pkey. Walks it on purpose, but no further than $12 says: no index serves every filter.
 WITH looked_at AS (
     (
         SELECT id, destination, message_type, message_group, correlation_id, last_error_code, created_at, available_at,

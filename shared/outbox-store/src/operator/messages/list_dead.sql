@@ -9,7 +9,7 @@
 --   $7 bigint    latest time of enqueueing, in milliseconds since 1970, or NULL for any
 --   $8 bigint    earliest, or NULL for any
 --   $9 boolean   whether the newest come first
---   $10 bigint   id to go on after
+--   $10 bigint   id to continue after
 --   $11 bigint   most rows to return
 -- Returns the messages as list.sql does.
 -- Uses message_dead_idx and message_pkey. Reads every dead message's entry, of one destination if it is given.

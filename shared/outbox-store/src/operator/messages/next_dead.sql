@@ -3,12 +3,12 @@
 --   $1 text    destination, or NULL for any
 --   $2 text    last error code, or NULL for any
 --   $3 text    message group, or NULL for any
---   $4 bigint  latest death that counts, in microseconds since 1970
+--   $4 bigint  latest dead_at to select, in microseconds since 1970
 --   $5 bigint  earliest, or NULL for any
 --   $6 text    destination to go on in; the empty text at first
 --   $7 bigint  id in it to go on after
 --   $8 bigint  most rows to return
--- Returns destination and id. Locks nothing: redrive.sql and discard.sql look again.
+-- Returns destination and id. Locks nothing: redrive.sql and discard.sql check again.
 -- Uses message_dead_idx, and begins there after $6 and $7. One destination is a range and no equality, for the reason that
 -- claim.sql gives.
 SELECT m.destination, m.id

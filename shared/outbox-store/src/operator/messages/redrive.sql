@@ -1,7 +1,7 @@
 -- outbox.redrive
--- Make dead messages of one destination pending again, and write down who asked for it and why.
+-- Make dead messages of one destination pending again, and record who asked for it and why.
 --   $1 bigint[] ids
---   $2 bigint   when the operation began, in microseconds since 1970: what died later is another matter
+--   $2 bigint   when the operation began, in microseconds since 1970: messages that died later are skipped
 --   $3 integer  messages a second, or NULL for all at once
 --   $4 bigint   how many messages of the destination the operation has redriven before
 --   $5 boolean  whether each gets a fresh message id
@@ -14,7 +14,7 @@
 -- At a rate the messages fall due in order of id, so that a group keeps its order. Those without a group take turns with
 -- fresh ones, as retries do, so that a large redrive does not hold live traffic back.
 -- Uses message_pkey, or message_dead_idx where the server skips through it for the ids (PostgreSQL 18). Waits for no
--- lock: a row that somebody else holds stays dead. So does an erased one.
+-- lock: a locked row stays dead. So does an erased one.
 WITH locked AS MATERIALIZED (
     SELECT m.id, coalesce(m.sent_as, m.message_id) AS message_id
     FROM outbox.message AS m

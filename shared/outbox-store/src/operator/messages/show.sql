@@ -1,10 +1,10 @@
 -- outbox.show
--- Tell all about one message, and what it may be waiting for: its destination's pause and breaker, and its group's head.
+-- Read one message and what it may be waiting for: its destination's pause and breaker, and its group's first message.
 --   $1 bigint   id, or NULL
 --   $2 uuid     message id, for all that have it; or NULL
 --   $3 boolean  whether the values of the headers are wanted
 --   $4 boolean  whether the payload is wanted
--- Returns a row for each message; times in milliseconds since 1970. Without $3 and $4 neither leaves the database.
+-- Returns a row for each message, with times in milliseconds since 1970. Header values and the payload are fetched only with $3 and $4.
 -- Uses message_pkey, message_identity_idx and message_group_idx.
 SELECT
     m.id, m.message_id, m.destination, m.message_type, m.message_group,

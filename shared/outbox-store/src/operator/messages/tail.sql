@@ -1,10 +1,10 @@
 -- outbox.tail
--- Look for messages that are new, and for those of the given ones that have come further.
---   $1 bigint   id to go on after
+-- Find the new messages, and the followed ones whose state has changed.
+--   $1 bigint   id to continue after
 --   $2 bigint[] ids that are followed, or that may still be committed
 --   $3 text[]   what was last known of each: as the column state has it, or the empty text
 --   $4 bigint   most rows of new messages
--- Returns the messages whose state is another than the one known, in order of id.
+-- Returns the messages whose state differs from the known one, in order of id.
 -- Uses message_pkey. Walks it on purpose, after $1 and no further than $4 says.
 WITH new AS MATERIALIZED (
     SELECT id
@@ -29,7 +29,7 @@ seen AS (
                ELSE 'pending'
            END AS state
     FROM wanted
-    -- Each by itself: without statistics a join took the whole table instead.
+    -- Look each up separately. Without statistics, a join would read the whole table.
     CROSS JOIN LATERAL (
         SELECT by_id.*
         FROM outbox.message AS by_id

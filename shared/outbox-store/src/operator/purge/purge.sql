@@ -1,9 +1,9 @@
 -- outbox.purge
--- Look at the next rows in order of id, and delete those dispatched and past their retention: one bounded batch.
+-- Delete the dispatched messages past their retention among the next rows, in order of id.
 --   $1 bigint  retention, in milliseconds since the message was dispatched
---   $2 bigint  id after which to look
---   $3 bigint  how many rows to look at
--- Returns n_deleted; n_left, those that somebody holds or deleted meanwhile; and last_id, of the last row looked at, NULL if there was no row.
+--   $2 bigint  id after which to start
+--   $3 bigint  how many rows to read
+-- Returns n_deleted, n_left (locked, or deleted meanwhile) and last_id (of the last row read, or NULL if there was none).
 -- Uses message_pkey. Walks it on purpose, after $2 and no further than $3 says. Deletes nothing that is pending, claimed
 -- or dead, at any age, and waits for no lock.
 WITH looked_at AS MATERIALIZED (

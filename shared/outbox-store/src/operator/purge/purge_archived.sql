@@ -4,7 +4,7 @@
 --   $2 bigint[]  ids of archived messages
 --   $3 text[]    the version of each row as purgeable returned it, in the same order
 -- Returns the ids of the deleted rows.
--- Uses message_pkey. A row that was written since stays, as does one that somebody holds: it waits for no lock.
+-- Uses message_pkey. A row that was written since stays, as does a locked one: it waits for no lock.
 -- Deletes nothing that is pending, claimed or dead, whatever the ids.
 -- mark_dispatched.sql says why there is no join.
 DELETE FROM outbox.message

@@ -1,13 +1,12 @@
 -- outbox.purge_window
--- Look at the next rows in order of id, for the first one that was dispatched and is past its retention.
+-- Find the first dispatched message past its retention among the next rows, in order of id.
 --   $1 bigint  retention, in milliseconds since the message was dispatched
---   $2 bigint  id after which to look
---   $3 bigint  how many rows to look at
--- Returns first_id, NULL if there is none among them; last_id, of the last row looked at, NULL if there was no row; and
--- is_last: whether a purge ends here, as there are no further rows or all of these were enqueued and dispatched within the retention.
--- Where a row says that it was enqueued in the future (an hour allows for a standby's clock before a fail-over), a producer wrote it
--- there by hand, and that proves nothing.
--- Rows are enqueued about in order of id: an older one behind these, of a transaction that took long, is met later.
+--   $2 bigint  id after which to start
+--   $3 bigint  how many rows to read
+-- Returns first_id (NULL if there is none), last_id (of the last row read, or NULL if there was none) and is_last.
+-- is_last ends the purge: no rows follow, or all of these were enqueued and dispatched within the retention. Ids follow time only roughly,
+-- so an older row may follow after a long transaction. A later purge gets it.
+-- A created_at in the future was set by hand and proves nothing. The extra hour allows for a standby's clock before a failover.
 -- Uses message_pkey. Walks it on purpose, after $2 and no further than $3 says.
 SELECT
     min(looked_at.id) FILTER (WHERE looked_at.dispatched_at < now() - $1::bigint * interval '1 millisecond') AS first_id,

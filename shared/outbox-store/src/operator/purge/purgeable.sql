@@ -2,7 +2,7 @@
 -- Read dispatched messages past their retention for the archive, in order of id: those of one day, bounded.
 --   $1 bigint  retention, in milliseconds since the message was dispatched
 --   $2 bigint  id from which on to read
---   $3 bigint  most rows to look at
+--   $3 bigint  most rows to read
 --   $4 bigint  most rows to return
 --   $5 bigint  most bytes of text to return; the first row comes in any case
 -- Returns the messages, the day in UTC on which they were dispatched, and the version of each row for purge_archived.

@@ -1,9 +1,10 @@
 -- outbox.database_status
--- Look at what the outbox lives on: whether the database takes writes, what holds back vacuum, and how large the table is.
--- Returns takes_writes, schema_version; of the oldest open transaction age_seconds, pid, state and application_name, and
--- how many sessions the schema's owner can't look at; of the oldest prepared transaction its name and age; of the
--- replication slot that holds back vacuum most its name, whether it is in use, and its age in transactions; of
--- outbox.message live and dead row versions, bytes of the table (payloads included) and of its indexes, and when it was vacuumed last.
+-- Read whether the database accepts writes, what holds back vacuum, and how large the table is.
+-- Returns takes_writes and schema_version, and:
+--   the oldest open transaction's age_seconds, pid, state and application_name, and how many sessions the schema's owner can't see
+--   the oldest prepared transaction's name and age
+--   the replication slot that holds back vacuum most: its name, whether it is in use, and its age in transactions
+--   the message table's live and dead row versions, its bytes with payloads, its indexes' bytes, and its last vacuum
 -- A login that is itself set read-only says nothing about the relay's login, so that setting is ignored.
 SELECT NOT pg_is_in_recovery()
            AND (current_setting('transaction_read_only') = 'off'

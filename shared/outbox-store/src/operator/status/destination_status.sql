@@ -1,15 +1,17 @@
 -- outbox.destination_status
--- Count, per destination and up to a bound, what is due, retrying, scheduled, claimed, dead and held, and tell for how long
--- the oldest has been due: a status must answer at once, however long the backlog is.
+-- Count each destination's due, retrying, scheduled, claimed, dead and held messages, and find how long the oldest has been due. The counts
+-- stop at a limit, because a status must be quick however long the backlog is.
 --   $1 bigint  how many rows of each kind of index to look at in all, shared among the destinations
--- Returns the columns of the view outbox.backlog; is_bounded tells whether there is more of any kind than was counted.
--- age_is_bounded tells whether an older one may be among what was not counted.
--- And oldest_waiting_seconds since the oldest unfinished message was enqueued, one held_group, and dead_codes: an array
--- of code, messages, oldest_dead_seconds and first_id.
--- And is_unknown: messages are due, and no relay has the destination in its settings. Each run writes down the due
--- destinations that it lacks. What counts is the latest run of each function or machine since the oldest message fell due.
--- And is_unrecorded: in the last seven days, relays have recorded their destinations, but none has recorded this one.
--- And failures: for each error code among the counted unfinished messages, the first id that has it.
+-- Returns the columns of the view outbox.backlog, and:
+--   is_bounded              counting stopped at the limit for some kind
+--   age_is_bounded          an uncounted message may be older
+--   oldest_waiting_seconds  the time since the oldest unfinished message was enqueued
+--   held_group              one of the held groups
+--   dead_codes              an array of code, messages, oldest_dead_seconds and first_id
+--   is_unknown              messages are due, but no relay has the destination in its settings. Each run records the due destinations
+--                           that it lacks. Only each function's or machine's latest run since the oldest message became due counts.
+--   is_unrecorded           relays have recorded their destinations in the last seven days, but not this one
+--   failures                for each error code among the counted unfinished messages, the first id that has it
 -- Uses run_latest_idx, message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx,
 -- message_held_idx and message_group_idx.
 WITH RECURSIVE with_dead (destination) AS (
@@ -86,7 +88,7 @@ SELECT named.destination,
         ORDER BY m.destination, m.message_group
         LIMIT 1) AS held_group,
        ended.codes AS dead_codes,
-       -- Ids tell no age: of what was not looked at, some may be older.
+       -- Ids don't show age, so an uncounted message may be older.
        waiting.n_fresh > share.n_rows AS age_is_bounded,
        waiting.due_since IS NOT NULL AND coalesce((
            SELECT bool_and(latest.lacks_it)
