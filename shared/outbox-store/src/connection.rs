@@ -1,4 +1,5 @@
-//! One statement on a pooled connection: bounded in time, under a plan that does not depend on statistics.
+//! Runs statements on a pooled connection, with a time limit and with plans that don't depend on
+//! statistics.
 
 pub(crate) mod direct;
 mod kept;
@@ -23,7 +24,7 @@ use crate::store::Store;
 use lent::{IfAbandoned, Lent};
 use route::Route;
 
-/// A parameter and its type: with types given, a statement needs no name and no preparing, so that it goes
+/// A parameter and its type. With types, a statement needs no name and no preparing, so it works
 /// through a transaction pooler.
 pub(crate) type Param<'a> = (&'a (dyn ToSql + Sync), Type);
 
@@ -49,7 +50,7 @@ impl Store {
         connection.give_back(answer)
     }
 
-    /// Takes a connection and runs statements in one guarded transaction: all of them or none.
+    /// Takes a connection and runs statements in one guarded transaction.
     ///
     /// Everything is sent at once and answered in order, so that the transaction costs one round trip. The server
     /// turns the COMMIT into a rollback if a statement failed.
@@ -94,7 +95,7 @@ impl Store {
         let queries: Vec<_> = std::iter::zip(&texts, statements)
             .map(|(sql, (_, params))| connection.query_typed(sql, params))
             .collect();
-        // Joined futures are first polled in order, and a statement is on its way once it was polled.
+        // Joined futures are first polled in order, and the first poll sends the statement.
         let begin = connection.batch_execute(BEGIN_GUARDED);
         let (opened, rows) = future::join(begin, run_and_commit(connection, queries)).await;
         opened?;
@@ -113,7 +114,7 @@ impl Store {
     }
 }
 
-/// Takes back the settings of kept statements, so that they affect no other statement.
+/// Resets the settings of kept statements, so that they affect no other statement.
 async fn reset_settings(connection: &mut Lent<'_>) -> Result<(), Error> {
     if connection.session.has_settings {
         connection.batch_execute("RESET ALL").await?;

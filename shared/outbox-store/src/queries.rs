@@ -333,10 +333,14 @@ macro_rules! guards {
     };
 }
 
-/// Opens the transaction of a guarded statement. The settings leave only index scans and nested loops, because the
-/// statistics of an outbox lie: they are mostly taken when it is drained, and a plan for an empty table took
-/// minutes on a full one. The server gives a single statement up before we give the call up,
-/// does not wait long for a lock that somebody else holds, and frees the rows of a relay that vanished before its COMMIT.
+/// Opens the transaction of a guarded statement.
+///
+/// The settings allow only index scans and nested loops, because an outbox's statistics mislead.
+/// They are mostly taken while it is drained, and a plan for an empty table takes minutes on a full
+/// one.
+///
+/// The timeouts make the server cancel a statement before we abandon the call, and limit the wait
+/// for a lock. They also free the rows of a relay that vanished before its COMMIT.
 pub const BEGIN_GUARDED: &str =
     concat!("BEGIN ISOLATION LEVEL READ COMMITTED; ", guards!("SET LOCAL"));
 

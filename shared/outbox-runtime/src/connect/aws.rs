@@ -12,10 +12,11 @@ use crate::settings::unwrapped;
 
 pub(crate) use profile::advice;
 
-/// What the AWS SDKs need to know. Touches no network; credentials are fetched at the first request.
+/// The configuration for the AWS SDKs. It makes no request, and credentials are fetched on first
+/// use.
 ///
-/// The region comes from the environment or the profile alone: the SDK would go on to ask the metadata
-/// service of a virtual machine, and where there is none that takes seconds.
+/// The region comes only from the environment or the profile. The SDK would also query a virtual
+/// machine's metadata service, which takes seconds where there is none.
 pub async fn aws_config() -> SdkConfig {
     let region = match region(EnvironmentVariableRegionProvider::new()).await {
         None => region(ProfileFileRegionProvider::new()).await,
@@ -47,7 +48,7 @@ async fn region(from: impl ProvideRegion) -> Option<Region> {
 /// Fetches credentials once, so that a program which has none ends before its work.
 ///
 /// # Errors
-/// One sentence with what mends it, and no secret.
+/// One sentence that says how to fix it, without any secret.
 pub async fn sign_in(config: &SdkConfig) -> Result<(), String> {
     // The settings don't check these for commands that only sometimes call AWS, such as `outbox purge`.
     let vars = std::env::vars_os()
@@ -61,7 +62,7 @@ pub async fn sign_in(config: &SdkConfig) -> Result<(), String> {
     let Ok(credentials) = provider.provide_credentials().await else {
         return Err(advice().await);
     };
-    // What a tool has kept, or what ends the key in a signature.
+    // Characters that a tool has left in the value, or that would end the key in a signature.
     let is_stray = |c: char| c.is_whitespace() || c.is_control() || "\"'/,=".contains(c);
     if credentials.access_key_id().contains(is_stray) {
         return Err(

@@ -1,7 +1,7 @@
-//! Failures of ours on the way through the pool, whose connections may fail only with the driver's own error.
+//! Carries our own errors through the pool, which accepts only the driver's error type.
 //!
-//! The driver passes on whatever a TLS handshake fails with. So a handshake over nothing fails with ours, and
-//! `explain.rs` finds it among the error's sources.
+//! The driver passes on any error of a TLS handshake. So we run a dummy handshake that fails with
+//! our error, and `explain.rs` finds it among the sources.
 
 use std::future::{Ready, ready};
 
@@ -12,10 +12,10 @@ use tokio_postgres::tls::{NoTlsStream, TlsConnect};
 
 use crate::connect::credentials::CredentialsError;
 
-/// Why a connection was not opened, if it was not the driver who failed.
+/// Why a connection was not opened, if the driver itself didn't fail.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unopened {
-    /// Nobody to sign in as.
+    /// There are no credentials.
     #[error("no credentials: {0}")]
     Credentials(#[from] CredentialsError),
     /// The source of credentials did not answer in time.

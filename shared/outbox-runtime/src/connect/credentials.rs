@@ -1,8 +1,8 @@
-//! Who signs in to the database, asked anew for every connection that is opened.
+//! The database's credentials, which are requested again for each new connection.
 //!
-//! A container lives for hours, a token of IAM for fifteen minutes, a rotated password until its next rotation. So
-//! nothing here is fetched at the start: a connection that is to be opened asks its [`Credentials`], and one that is
-//! open stays, whatever becomes of what it has signed in with. `database.rs` calls this.
+//! A container lives for hours, but an IAM token lasts fifteen minutes, and a password only until
+//! its rotation. So nothing is fetched at the start. Each new connection requests its
+//! [`Credentials`], and an open one keeps working when they change. `database.rs` calls this.
 
 mod iam;
 mod secret;
@@ -18,7 +18,7 @@ use tokio_postgres::Config;
 
 use crate::settings::{Auth, Database};
 
-/// What an asked source answers with, in its own time.
+/// The future that a source of credentials returns.
 pub type Asked<'a, T> = Pin<Box<dyn Future<Output = Result<T, CredentialsError>> + Send + 'a>>;
 
 /// A source of credentials.
@@ -26,8 +26,8 @@ pub trait Credentials: Send + Sync {
     /// What the next connection signs in with.
     fn login(&self) -> Asked<'_, Login>;
 
-    /// Another login in place of one that the server has just refused with 28P01 or 28000, or a pooler in its own words;
-    /// `None` if the source has no other, which is the default.
+    /// Another login, after the server (28P01 or 28000) or a pooler has refused this one. The
+    /// default is `None`, for a source that has no other.
     fn renewed<'a>(&'a self, refused: &'a Login) -> Asked<'a, Option<Login>> {
         let _ = refused;
         Box::pin(async { Ok(None) })
@@ -37,11 +37,11 @@ pub trait Credentials: Send + Sync {
 /// What one connection signs in with. Its `Debug` form shows no password.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Login {
-    /// The role, if the source names it; it is then this one and not that of the settings, because the password is
-    /// this one's.
+    /// The role, if the source names one. It overrides the settings, because the password belongs
+    /// to it.
     user: Option<String>,
     password: Option<String>,
-    /// Where the settings do not say it.
+    /// Fills in what the settings leave out.
     address: DatabaseAddress,
 }
 
@@ -53,7 +53,7 @@ struct DatabaseAddress {
     database: Option<String>,
 }
 
-/// No login could be had. Its text is one sentence and shows no secret.
+/// The credentials could not be fetched. The text is one sentence and shows no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}")]
 pub struct CredentialsError {
@@ -69,7 +69,7 @@ impl Login {
         Self { user, password, address: DatabaseAddress::default() }
     }
 
-    /// What the driver is to connect with: the settings, and this login in them.
+    /// The driver's configuration: the settings, with this login filled in.
     pub(crate) fn fill(&self, settings: &Config) -> Result<Config, CredentialsError> {
         let mut config = settings.clone();
         if let Some(user) = &self.user {
@@ -105,12 +105,12 @@ impl fmt::Debug for Login {
 }
 
 impl CredentialsError {
-    /// What only a person can put right: a grant, a setting, the content of a secret.
+    /// An error that a person must fix, in a grant, a setting or a secret.
     pub fn permanent(problem: impl Into<String>) -> Self {
         Self { problem: problem.into(), is_transient: false }
     }
 
-    /// What may be over in a while.
+    /// An error that may pass by itself.
     pub fn transient(problem: impl Into<String>) -> Self {
         Self { problem: problem.into(), is_transient: true }
     }
@@ -127,7 +127,7 @@ fn absent(key: &str, setting: &str) -> CredentialsError {
     ))
 }
 
-/// The source that the settings name. It touches no network before it is asked.
+/// The source that the settings name. It makes no request until it is used.
 pub(crate) fn source(database: &Database) -> Arc<dyn Credentials> {
     Shared::default().source(database)
 }

@@ -1,4 +1,4 @@
-//! Connections to the database: a small pool for what runs again and again, one connection for the
+//! Connections to the database: a small pool for repeated work, and a single connection for the
 //! command line.
 //!
 //! Everything here ends in bounded time, well under the 10 seconds that Lambda gives a cold start,
@@ -44,12 +44,12 @@ pub(super) const CLOSE_WITHIN: Duration = Duration::from_millis(200);
 /// The wait between attempts to reach a database that is resuming.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// A pool of at most two connections, signed in as the settings say. It opens none, and fetches no
-/// credentials, before the first is asked for.
+/// A pool of at most two connections, with the settings' login. It connects and fetches credentials
+/// only on first use.
 ///
-/// A connection that has not been used for a second is asked for a sign of life before it is handed out: a thawed function
-/// finds its own closed by the server or forgotten by a firewall, and that must not cost a run. While a run is at
-/// work, the question would double the round trips of each claim and mark.
+/// A connection that was idle for a second is probed before it is used. During a function's freeze,
+/// the server or a firewall may have closed it, and that must not cost a run. A busy connection is
+/// not probed, because that would double the round trips of each claim and mark.
 ///
 /// Connections are replaced after 30 seconds, so that they follow the host name to another database.
 ///
@@ -108,7 +108,7 @@ pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) ->
     });
     // Both connections may be waiting for the database to resume.
     let resuming = database.idle_timeout.map_or(Duration::ZERO, |_| database.connect_timeout);
-    // The connector bounds the time to open one: it knows who did not answer.
+    // The connector sets the time limit for opening one, because it knows which step hung.
     Pool::builder(manager)
         .max_size(CONNECTIONS)
         // The one used last is the one most likely alive.
@@ -154,7 +154,7 @@ pub(super) fn with_option(config: &Config, setting: &str) -> Config {
     config
 }
 
-/// `PgBouncer` says 08P01, RDS Proxy 0A000, and both name what they do not take.
+/// `PgBouncer` returns 08P01 and RDS Proxy 0A000. Both mention the option in their message.
 pub(super) fn refuses_options(error: &tokio_postgres::Error) -> bool {
     error.as_db_error().is_some_and(|answer| {
         [SqlState::PROTOCOL_VIOLATION, SqlState::FEATURE_NOT_SUPPORTED].contains(answer.code())
@@ -162,7 +162,7 @@ pub(super) fn refuses_options(error: &tokio_postgres::Error) -> bool {
     })
 }
 
-/// Opens connections, each as whoever the source of credentials names at that moment.
+/// Opens connections, each with the credentials that are current at that moment.
 pub(super) struct Connector {
     tls: MakeRustlsConnect,
     credentials: Arc<dyn Credentials>,
@@ -250,7 +250,8 @@ impl Connector {
         self.open(settings).await
     }
 
-    /// Opens one. Where the server refuses the login, it asks once for another.
+    /// Opens a connection. If the server refuses the login, it tries once more with renewed
+    /// credentials.
     pub(super) async fn open(&self, settings: &Config) -> Opened {
         let login = self.ask(self.credentials.login()).await?;
         let error = match self.open_as(&login, settings).await {

@@ -1,5 +1,5 @@
-//! What a failure of the store means to whoever runs a program: a code and a sentence, the same in an
-//! invoker's answer, in a log line and on a terminal.
+//! Describes a failure of the store as a code and a sentence. They are the same in a function's
+//! response, in the log and on a terminal.
 
 use std::fmt;
 
@@ -14,11 +14,11 @@ use crate::settings::Database;
 pub enum Cause<'a> {
     /// The database was not reached, or does not serve us: [`explain()`] says what to check.
     Connection(Error),
-    /// It answers, and what was asked of it failed: the store's own words say all there is.
+    /// The database is reachable, but a statement failed. The store's own message is enough.
     Statement(&'a outbox_store::Error),
 }
 
-/// Why the store failed, in the words of [`explain()`] where it has some.
+/// Why the store failed, with the advice of [`explain()`] if it has any.
 pub fn describe<'a>(database: &Database, error: &'a outbox_store::Error) -> Cause<'a> {
     explain(database, error).map_or(Cause::Statement(error), Cause::Connection)
 }

@@ -26,7 +26,7 @@ pub enum Error {
         /// What happened, and what to check.
         problem: String,
     },
-    /// The server offers no TLS, or is not the one it should be. Never tried again without.
+    /// The server offers no TLS, or its certificate is wrong. There is no fallback to plain text.
     #[error("TLS connection to the database {database} failed: {problem}")]
     Tls {
         /// Host, port, database and role.
@@ -41,10 +41,10 @@ pub enum Error {
         database: String,
         /// What happened, and what to check.
         problem: String,
-        /// Whether it may be over in a while.
+        /// Whether it may pass by itself.
         is_transient: bool,
     },
-    /// A transaction pooler answers where the server itself has to.
+    /// The host is a transaction pooler, but this work needs a direct connection.
     #[error(
         "the database {database} seems to be behind a transaction pooler, but migrate and bench \
          need a session of their own; put the server's own address in OUTBOX_DATABASE_URL, or in \

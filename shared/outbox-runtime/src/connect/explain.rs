@@ -1,4 +1,4 @@
-//! Turns what a driver says into one sentence for a person: what happened, and what to check.
+//! Turns a driver's error into one sentence: what happened, and what to check.
 
 use std::error::Error as StdError;
 use std::io;
@@ -12,8 +12,8 @@ use crate::connect::error::Error;
 use crate::connect::refusal;
 use crate::settings::{Database, Security};
 
-/// What an error says about the connection, if it says anything: it or any of its sources may be the
-/// driver's or the pool's. `None` if the database was reached and the statement itself failed.
+/// Explains a connection problem, if the error or any of its sources is one from the driver or the
+/// pool. `None` if the database was reached and the statement itself failed.
 pub fn explain(database: &Database, error: &(dyn StdError + 'static)) -> Option<Error> {
     chain(error).find_map(|error| {
         if let Some(error) = error.downcast_ref::<PoolError>() {
@@ -31,7 +31,7 @@ pub(crate) fn explain_failure(database: &Database, error: &tokio_postgres::Error
     of_driver(database, error).unwrap_or_else(|| unreachable(database, with_sources(error)))
 }
 
-/// A failure of ours, on its way through the driver.
+/// Explains one of our own errors that the driver has carried.
 pub(super) fn of_unopened(database: &Database, failure: &Unopened) -> Error {
     let seconds = database.connect_timeout.as_secs();
     match failure {
@@ -77,8 +77,8 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
     if let Some(cause) = cause.downcast_ref::<io::Error>() {
         return Some(of_network(database, cause));
     }
-    // The driver has no code for these, only its own English, which may change with its version:
-    // `tests/it/connect.rs` and `connect/tls.rs` hold the sentences to what it says.
+    // The driver has no codes for these, and its texts may change with its version.
+    // `tests/it/connect.rs` and `connect/tls.rs` check that they still match.
     match cause.to_string().as_str() {
         "server does not support TLS" => Some(tls(
             database,
@@ -100,8 +100,8 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
     }
 }
 
-/// The server's own answer, by its SQLSTATE. Its message is shown, its detail is not: that may quote
-/// a row.
+/// Explains the server's error by its SQLSTATE. It shows the message, but not the detail, which may
+/// quote a row.
 fn of_answer(database: &Database, answer: &DbError) -> Option<Error> {
     let state = answer.code();
     let said = format!("{} (SQLSTATE {})", answer.message(), state.code());
@@ -132,7 +132,8 @@ fn of_answer(database: &Database, answer: &DbError) -> Option<Error> {
     })
 }
 
-/// Whether it is the role or its password that is refused: wrong, or one that may not sign in (any more).
+/// Whether the server refused the login itself: a wrong role or password, or a role that may not
+/// sign in.
 pub(crate) fn refuses_login(answer: &DbError) -> bool {
     let states = [SqlState::INVALID_PASSWORD, SqlState::INVALID_AUTHORIZATION_SPECIFICATION];
     states.contains(answer.code()) || is_poolers_refusal(answer)
@@ -150,8 +151,8 @@ pub(crate) fn may_be_resuming(error: &tokio_postgres::Error) -> bool {
         )
 }
 
-/// `PgBouncer` has one SQLSTATE for whatever it refuses; of a login it says "SASL authentication failed" (1.18), or
-/// "password authentication failed".
+/// `PgBouncer` uses one SQLSTATE for all refusals. For a login, its message is "SASL authentication
+/// failed" (1.18) or "password authentication failed".
 fn is_poolers_refusal(answer: &DbError) -> bool {
     *answer.code() == SqlState::PROTOCOL_VIOLATION
         && answer.message().contains("authentication failed")
@@ -179,7 +180,8 @@ fn of_tls(database: &Database, error: &rustls::Error) -> Error {
         UnknownIssuer,
     };
     let advice = match error {
-        // An authority of the same name with another key is another one.
+        // A bad signature means an authority with the same name but another key, so it is unknown
+        // too.
         rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
             return tls(database, format!("{} ({error})", unknown_issuer(&database.security)));
         }

@@ -1,11 +1,13 @@
-//! Whether a pooled connection has been idle for so long that it may be dead, told across a freeze of the whole machine.
+//! Decides whether a pooled connection has been idle long enough to be dead, even across a freeze
+//! of the whole machine.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::Metrics;
 
-/// Used within that time, a connection is taken to be alive: the longest that firewalls and poolers never are short of.
+/// A connection that was used within this time counts as alive. No firewall or pooler closes one
+/// sooner.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
 /// When the pool was used last, by the clock that goes on while a function is frozen.
@@ -19,7 +21,8 @@ pub(crate) struct Idle {
 #[derive(Debug, Default)]
 struct Used {
     last: Option<SystemTime>,
-    /// The end of the last pause in which nothing was used, by the clock that connections are told by.
+    /// When the last idle period ended, on the monotonic clock that the pool uses for its
+    /// connections.
     woken_at: Option<Instant>,
     /// The same for the last pause that was longer than the timeout.
     expired_at: Option<Instant>,
@@ -49,7 +52,7 @@ impl Idle {
 
     fn is_stale(&self, used_at: Instant, now: Instant, clock: SystemTime) -> bool {
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
-        // A clock that was set back tells nothing, and is taken for a pause.
+        // If the clock was set back, assume a pause.
         let pause = used.last.map(|last| clock.duration_since(last).unwrap_or(Duration::MAX));
         if pause.is_none_or(|pause| pause > TRUSTED_FOR) {
             used.woken_at = Some(now);

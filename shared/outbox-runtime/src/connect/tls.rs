@@ -14,10 +14,10 @@ use crate::settings::Security;
 
 mod roots;
 
-/// How a single certificate begins that is not in PEM, as Windows exports it.
+/// The start of a certificate in DER instead of PEM, as Windows exports it.
 const DER_START: &[u8] = &[0x30, 0x82];
 
-/// What the driver needs to speak TLS, if this database is to be spoken to so.
+/// The driver's TLS connector for these settings.
 pub(crate) fn connector(security: &Security) -> Result<MakeRustlsConnect, Error> {
     let roots = trusted(security)?;
     // The provider is named here, so that no program has to install one for the whole process first.
@@ -39,7 +39,7 @@ fn trusted(security: &Security) -> Result<RootCertStore, Error> {
     })
 }
 
-/// The file's authorities, and no others: whoever names his own does not want those that are built in.
+/// Trusts only the file's authorities. A user who names their own doesn't want the built-in ones.
 fn read_roots(path: &Path) -> Result<RootCertStore, Error> {
     let refuse = |problem: String| Error::CaFile { path: path.to_owned(), problem };
     let file = file::read(path).map_err(|error| refuse(error.to_string()))?;

@@ -129,7 +129,8 @@ impl Store {
     }
 }
 
-/// What scans have read in vain since the state `before`, or else since Postgres last reset its counters.
+/// How many reads scans have wasted since the state `before`, or else since Postgres last reset its
+/// counters.
 fn wasted_reads(state: &[Row], before: Option<&Row>) -> i64 {
     let growth =
         |column| state[0].get::<_, i64>(column) - before.map_or(0, |it| it.get::<_, i64>(column));

@@ -12,20 +12,22 @@ use crate::store::Store;
 pub struct FailedRequests {
     /// The destination's logical name.
     pub destination: String,
-    /// How many in a row, since the last call of [`Store::requests_failed`].
+    /// How many failed in a row since the last call of [`Store::requests_failed`].
     pub n_requests: u32,
     /// Error code of the latest.
     pub code: String,
-    /// The claim that probed it with one of them.
+    /// The claim's token, if one of the requests was its probe.
     pub probe: Option<ClaimToken>,
 }
 
 impl Store {
-    /// Counts failed requests, which may open a breaker, or keep it open if one was its probe: the next one is due 10 seconds
-    /// later, then 20, 40 and each minute. Returns the names of the destinations whose breaker it opened.
+    /// Counts failed requests, which may open a breaker. After a failed probe, the next is due in
+    /// 10 seconds, then 20, 40, and then every minute. Returns the destinations whose breaker it
+    /// opened.
     ///
     /// # Errors
-    /// See [`Error`]; nothing is counted, but after [`Error::Timeout`] or a lost connection it may be.
+    /// After [`Error::Timeout`] or a lost connection, they may be counted. After any other error,
+    /// they aren't.
     pub async fn requests_failed(&self, failed: &[FailedRequests]) -> Result<Vec<String>, Error> {
         let mut failed: Vec<&FailedRequests> = failed.iter().collect();
         failed.sort_unstable_by_key(|failed| &failed.destination);
@@ -48,11 +50,11 @@ impl Store {
         Ok(rows.iter().map(|row| row.get("name")).collect())
     }
 
-    /// Gives back the right to probe destinations of which the claim with that token, a probe, got no message: another relay, or
-    /// the next claim of this one, may probe them at once.
+    /// Releases the probes of destinations for which this claim got no message, so that any relay
+    /// can probe them at once.
     ///
     /// # Errors
-    /// See [`Error`]; nobody probes them for a minute then.
+    /// After an error, no relay probes them for a minute.
     pub async fn probe_unused(
         &self,
         token: ClaimToken,
@@ -65,11 +67,12 @@ impl Store {
         Ok(())
     }
 
-    /// Closes the breakers of destinations that have accepted something, and forgets their failed requests. Returns the
-    /// names of those whose breaker was open.
+    /// Closes the breakers of destinations that have accepted a message, and resets their failed
+    /// requests. Returns the destinations whose breaker was open.
     ///
     /// # Errors
-    /// See [`Error`]; nothing is closed, but after [`Error::Timeout`] or a lost connection it may be.
+    /// After [`Error::Timeout`] or a lost connection, they may be closed. After any other error,
+    /// they aren't.
     pub async fn recovered(&self, destinations: &[String]) -> Result<Vec<String>, Error> {
         let mut names: Vec<&str> = destinations.iter().map(String::as_str).collect();
         names.sort_unstable();

@@ -20,14 +20,14 @@ use crate::store::Store;
 pub struct Quota {
     /// The destination's logical name.
     pub destination: String,
-    /// Most messages; at least 1 to be of any use.
+    /// The most messages to claim. With 0, it claims nothing.
     pub n_messages: u32,
-    /// Only fresh messages with a higher id: where an earlier claim of the same run ended ([`Claim::ends`]); [`Quota::FIRST`] for
-    /// all.
+    /// Claims only fresh messages with a higher id. Pass the end of an earlier claim of the same
+    /// run ([`Claim::ends`]), or [`Quota::FIRST`] for all.
     ///
-    /// What commits late, with a lower id, is not found from here. Whoever goes on from an id must begin again at
-    /// [`DueDestination::first_fresh_id`](crate::DueDestination::first_fresh_id) every few seconds, and must not keep the id
-    /// beyond a run.
+    /// This skips a lower id that commits late. So the caller must restart at
+    /// [`DueDestination::first_fresh_id`](crate::DueDestination::first_fresh_id) every few seconds,
+    /// and must not keep the id beyond a run.
     pub after: i64,
 }
 
@@ -43,7 +43,7 @@ pub struct GroupQuota {
     pub destination: String,
     /// The group.
     pub message_group: String,
-    /// Most messages, its first ones; at least 1 to be of any use.
+    /// The most messages to claim from the group's start. With 0, it claims nothing.
     pub n_messages: u32,
 }
 
@@ -54,8 +54,8 @@ pub struct Wanted {
     pub ungrouped: Vec<Quota>,
     /// The first messages of groups, each group once.
     pub groups: Vec<GroupQuota>,
-    /// Destinations that the claim is to probe: those whose breaker is open. It gets something of them only if it is time
-    /// for a probe and no other relay makes one.
+    /// Destinations with an open breaker that the claim should probe. It gets their messages only
+    /// if a probe is due and no other relay is making one.
     pub probes: Vec<String>,
 }
 
@@ -71,29 +71,30 @@ impl Wanted {
 pub struct Terms<'a> {
     /// How long the messages are kept from other relays.
     pub lease: Duration,
-    /// What people see on claimed rows.
+    /// The relay's name, which operators see on claimed rows.
     pub claimed_by: &'a str,
-    /// Most bytes of payloads and headers, so that they fit into memory. One message comes whatever its size, or one without
-    /// and one with a group.
+    /// The most bytes of payloads and headers, so that they fit into memory. The first message is
+    /// claimed whatever its size. That applies separately to messages with and without a group.
     pub max_bytes: u64,
     /// Whether each message comes with the time when it was enqueued, which an envelope or a bus needs.
     pub for_envelopes: bool,
 }
 
-/// Leased messages, and the token that a mark must bring.
+/// Leased messages, and the token that marking them requires.
 #[derive(Debug)]
 pub struct Claim {
-    /// The fence of this claim.
+    /// Identifies this claim. A mark changes only rows that still have this token.
     pub token: ClaimToken,
     /// The messages, in order of their ids.
     pub messages: Vec<Message>,
-    /// Destinations that it may probe, of those that were asked for; it may have got no message of them.
+    /// The requested destinations that it may probe. It may still have no message for them.
     pub probes: Vec<String>,
-    /// Of each destination the highest id of its fresh messages without a group: where the next claim may go on.
+    /// Each destination's highest id among the fresh messages without a group. The next claim may
+    /// continue there.
     pub ends: BTreeMap<String, i64>,
-    /// Whether it has fewer messages than asked for because of their bytes, and not because there were no more.
+    /// Whether the limit on bytes cut the claim short, so that more messages are waiting.
     pub is_cut: bool,
-    /// A moment that is not after the end of the lease, on the caller's monotonic clock.
+    /// The lease lasts at least until this moment, on the caller's monotonic clock.
     pub leased_until: Instant,
 }
 
@@ -109,19 +110,22 @@ impl Claim {
 #[doc(hidden)]
 pub type Ages = BTreeMap<i64, Duration>;
 
-/// How long a relay may take to probe a destination: a call with all its attempts, and one more for each entry.
+/// How long a relay may take to probe a destination: one call with all its attempts, and one more
+/// call for each entry.
 const PROBE: Duration = Duration::from_mins(1);
 
 impl Store {
-    /// Leases due messages, in one transaction: of each destination at most its quota without a group, fresh and retrying
-    /// ones in turns; of each group at most its quota of first unfinished messages, without a gap. Destinations that are
-    /// paused give nothing, and those whose breaker is open only to a probe.
+    /// Leases due messages in one transaction. For each destination, it takes up to its quota of
+    /// messages without a group, alternating between fresh and retrying ones. For each group, it
+    /// takes up to its quota from the start, without a gap. It skips paused destinations, and those
+    /// with an open breaker unless it probes them.
     ///
-    /// A claim raises `attempts`, so that a message which kills its relay reaches the cap. Only messages are leased whose
-    /// latest claims in a row, so many of them, ended without an outcome: `0..=i32::MAX` leases any.
+    /// A claim raises `attempts`, so that a message which crashes its relay reaches the limit.
+    /// `lost_claims` selects messages by how many of their latest claims in a row ended without an
+    /// outcome. Pass `0..=i32::MAX` for all.
     ///
     /// # Errors
-    /// See [`Error`]; after any of them, what may have been leased is claimable again when the lease has run out.
+    /// After an error, messages may be leased. They can be claimed again when the lease runs out.
     ///
     /// # Cancellation
     /// A dropped future may leave messages leased until the lease runs out.
@@ -191,7 +195,8 @@ impl Store {
             statements.push((&CLAIM_UNORDERED, &of_unordered));
         }
 
-        // The server starts the lease at its `now()`, which is after this moment: ours ends first.
+        // The server starts the lease at its `now()`, which is later than this, so our lease ends
+        // first.
         let leased_until = Instant::now() + terms.lease;
         let answers = self.kept_all(&statements, IfAbandoned::Cancel).await?;
         let is_probe = usize::from(!probes.is_empty());
@@ -252,7 +257,7 @@ impl<'a> From<&'a Wanted> for Columns<'a> {
     fn from(wanted: &'a Wanted) -> Self {
         let number = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         let Wanted { groups, probes, .. } = wanted;
-        // Two relays lock the rows of destinations in one order.
+        // All relays lock the destinations' rows in the same order, so that they can't deadlock.
         let mut probes: Vec<&str> = probes.iter().map(String::as_str).collect();
         probes.sort_unstable();
         Self {
@@ -277,8 +282,8 @@ fn ends<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<String, i64> {
     ends
 }
 
-/// By the columns' places, which a test compares with the server's answer: their names would be compared for each of them
-/// in each row.
+/// Reads the columns by position, because reading by name would compare strings for every cell. A
+/// test checks the positions against the server.
 pub(crate) fn message(row: &Row) -> Message {
     Message {
         id: cell(row, 0),
@@ -306,21 +311,22 @@ fn age(row: &Row) -> (i64, Duration) {
     (cell(row, 0), Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))
 }
 
-/// A column's value; what is no such value is a bug here or a change there, and told by its name.
+/// A column's value. A wrong type means a bug or a changed schema, so it panics with the column's
+/// name.
 fn cell<'a, T: FromSql<'a>>(row: &'a Row, place: usize) -> T {
     row.try_get(place).unwrap_or_else(|error| panic!("{}: {error}", row.columns()[place].name()))
 }
 
-/// A `timestamptz` as the server sends it: the number is taken over, and no date made of it.
+/// A `timestamptz`, read as the server's number without converting it to a date.
 struct Moment(Timestamp);
 
-/// From 1970 to 2000, where Postgres begins to count.
+/// The time from 1970 to 2000, which is Postgres's epoch.
 const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
 
 impl<'a> FromSql<'a> for Moment {
     fn from_sql(_: &Type, raw: &'a [u8]) -> Result<Self, Box<dyn std::error::Error + Sync + Send>> {
         let micros = i64::from_be_bytes(raw.try_into()?);
-        // `infinity` is the highest number there is, and stays beyond all dates.
+        // `infinity` is the highest number. Saturating keeps it later than all dates.
         Ok(Self(Timestamp::from_unix_micros(micros.saturating_add(POSTGRES_EPOCH_MICROS))))
     }
 

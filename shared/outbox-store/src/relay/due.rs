@@ -1,4 +1,4 @@
-//! Due: which destinations have something to publish, since when, and what stands in the way.
+//! The scan: which destinations have due messages, since when, and what holds them back.
 
 use std::sync::atomic::Ordering;
 
@@ -21,22 +21,22 @@ pub struct DueDestination {
     /// How long its oldest message has been due, in seconds by the database's clock. A failed message has been due since
     /// it first failed.
     pub oldest_due_seconds: f64,
-    /// The lowest id of its messages without a group that are fresh: neither scheduled nor put back. All before it are
-    /// dispatched, dead or not committed yet.
+    /// The lowest id of its fresh messages without a group. A fresh message was neither scheduled
+    /// nor put back. Any such message with a lower id is dispatched, dead or not committed yet.
     pub first_fresh_id: Option<i64>,
     /// Whether messages without a group may be claimed.
     pub has_ungrouped: bool,
-    /// Whether there are message groups; which of them can be claimed, [`Store::groups`] tells.
+    /// Whether it has message groups. [`Store::groups`] says which of them can be claimed.
     pub has_groups: bool,
-    /// Whether there are messages whose last claim, at least, ended without an outcome.
+    /// Whether it has a message whose last claim ended without an outcome.
     pub has_suspects: bool,
-    /// Groups that wait behind a dead message; 1000 stands for more, too.
+    /// Groups that wait behind a dead message, counted up to 1,000.
     pub held_groups: i64,
     /// Whether it is paused, and a claim would get nothing.
     pub paused: bool,
-    /// Requests in a row, of all relays, that have failed as a whole.
+    /// How many requests in a row have failed as a whole, across all relays.
     pub failed_requests: i32,
-    /// Whether a claim would get something for all that has failed.
+    /// The state of its circuit breaker.
     pub breaker: Breaker,
 }
 
@@ -47,21 +47,21 @@ pub enum Breaker {
     Closed,
     /// A claim gets nothing.
     Open,
-    /// A claim gets something if it probes.
+    /// Only a claim that probes gets messages.
     ProbeDue,
 }
 
 impl Breaker {
-    /// Whether it is open, a probe being due or not.
+    /// Whether it is open, even if a probe is due.
     pub fn is_open(self) -> bool {
         self != Self::Closed
     }
 }
 
 impl Store {
-    /// Counts the messages of these destinations that a claim could take now, no further than `most`, and no more
-    /// of a group than `most_of_group`. It costs a
-    /// microsecond or less for each that it counts, and some ten for each group that it visits.
+    /// Counts the messages of these destinations that a claim could take now, up to `most` in all
+    /// and `most_of_group` in each group. It takes at most a microsecond for each message, and
+    /// about ten for each group.
     ///
     /// # Errors
     /// See [`Error`].
@@ -88,8 +88,8 @@ impl Store {
         Ok(u64::try_from(counted.min(most)).unwrap_or_default())
     }
 
-    /// Lists the destinations that have due messages, leased, retrying and held ones included, in order of their names. It
-    /// costs a few index probes for each destination, however long the backlog is.
+    /// Lists the destinations with due messages, sorted by name. Leased, retrying and held messages
+    /// count too. It costs a few index lookups for each destination, however long the backlog is.
     ///
     /// # Errors
     /// See [`Error`].
@@ -101,7 +101,7 @@ impl Store {
     /// Like [`Store::due`], for a relay. It also returns the state of the bookmark.
     ///
     /// # Errors
-    /// See [`Error`]. It fails on a read-only database.
+    /// It fails on a read-only database.
     #[doc(hidden)]
     pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
         // The flag stays cleared if this scan times out, because it may need a bookmark that another relay has started.

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// Most bytes of the figures, enough for about 100 destinations. More would make 50,000 reports slow to read.
+/// The most bytes for the figures, enough for about 100 destinations. More would make 50,000
+/// reports slow to read.
 const MAX_BYTES: usize = 3_500;
 
 /// The table allows 8,192 bytes. The rest is for the keys and spaces that are added to the report.

@@ -1,4 +1,4 @@
-//! Groups: which message groups can be claimed from.
+//! Finds the message groups that can be claimed.
 
 use tokio_postgres::types::Type;
 
@@ -10,7 +10,7 @@ use crate::store::Store;
 pub struct GroupsFrom {
     /// The destination's logical name.
     pub destination: String,
-    /// The group to start at, in order of their names; the empty text for the first.
+    /// The group to start at, in order of name. The empty text starts at the first.
     pub group: String,
 }
 
@@ -21,13 +21,15 @@ pub struct Visited {
     pub destination: String,
     /// The group.
     pub message_group: String,
-    /// Claims in a row of its head that ended without an outcome; `None` if the head can't be claimed now.
+    /// How many claims in a row of its first message ended without an outcome. `None` if that
+    /// message can't be claimed now.
     pub lost_claims: Option<i32>,
 }
 
 impl Store {
-    /// Visits at most `n_groups` groups of each destination in order of their names, and tells which of them can be claimed
-    /// from, unless another relay is quicker. A group costs one step of about 10 us, however many messages wait in it.
+    /// Visits up to `n_groups` groups of each destination in order of name, and returns which can
+    /// be claimed. Another relay may still claim them first. Each group costs about 10
+    /// microseconds, however many messages wait in it.
     ///
     /// # Errors
     /// See [`Error`].

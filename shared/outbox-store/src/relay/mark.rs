@@ -1,4 +1,4 @@
-//! Mark: write what became of claimed messages, where the claim still holds them.
+//! Mark: writes the outcome of each message that the claim still holds.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::connection::{Param, milliseconds};
 use crate::error::Error;
 use crate::store::Store;
 
-/// No wait is longer: an interval added to a time must stay within Postgres's calendar.
+/// Caps a retry's delay, so that the resulting time stays within Postgres's range.
 const LONGEST_DELAY: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// The marks of one claim, sorted into the statements that write them.
@@ -21,7 +21,7 @@ pub struct Marks {
     marks: Vec<(i64, Mark)>,
 }
 
-/// How many messages were marked how.
+/// How many messages got each kind of mark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Accepted by the broker.
@@ -30,9 +30,9 @@ pub struct Tally {
     pub retried: u64,
     /// Given up.
     pub dead: u64,
-    /// Handed back unsent.
+    /// Released unsent.
     pub released: u64,
-    /// Not marked: the claim holds them no longer.
+    /// Not marked, because the claim no longer holds them.
     pub fenced: u64,
 }
 
@@ -68,7 +68,7 @@ impl Marks {
         self.marks.append(&mut other.marks);
     }
 
-    /// Takes out the marks of all messages but these.
+    /// Keeps the marks of these messages, and returns all others.
     #[must_use]
     pub fn split_off_all_but(&mut self, ids: &HashSet<i64>) -> Self {
         let (kept, taken) =
@@ -93,14 +93,14 @@ impl Store {
     /// Writes all marks of a claim in one transaction. A message that another relay has claimed since, or that is
     /// finished, is left alone and counted as fenced.
     ///
-    /// Calling it again with the same marks, after an error that leaves open whether they were written, counts
-    /// what the first call wrote and changes nothing.
+    /// It is safe to repeat after an error. If the first call did write the marks, the second
+    /// counts them and changes nothing.
     ///
     /// # Errors
-    /// See [`Error`]; nothing is marked, or everything.
+    /// After an error, either all marks are written or none.
     ///
     /// # Cancellation
-    /// A dropped future leaves everything marked, or nothing.
+    /// If the future is dropped, either all marks are written or none.
     pub async fn mark(&self, token: ClaimToken, marks: &Marks) -> Result<Tally, Error> {
         let columns = Columns::from(marks);
         let token = token.as_uuid();
@@ -130,14 +130,15 @@ impl Store {
             &[(&token, Type::UUID), (&released.ids, Type::INT8_ARRAY)],
         ];
         let counts = [dispatched.ids.len(), retried.ids.len(), dead.ids.len(), released.ids.len()];
-        // Dead and retried come before released: until they are written, their followers stay behind them.
+        // Write retries and deaths before releases, so that a released message can't overtake an
+        // earlier one of its group.
         let texts = [
             include_str!("mark_dispatched.sql"),
             include_str!("mark_retry.sql"),
             include_str!("mark_dead.sql"),
             include_str!("release.sql"),
         ];
-        // Mostly only the first has rows, and each of the others would be planned for nothing.
+        // Skip the statements without rows. Usually only the first has any.
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
         let statements: Vec<(&str, &[Param<'_>])> =
             places.iter().map(|&place| (texts[place], params[place])).collect();
@@ -158,8 +159,8 @@ impl Store {
 }
 
 impl Store {
-    /// Of the messages to be marked, those whose rows nobody else has locked at this moment. One row that somebody holds
-    /// fails the mark of all ([`Error::is_lock_timeout`]).
+    /// The ids among these marks whose rows no other transaction has locked. One locked row makes
+    /// the whole mark fail ([`Error::is_lock_timeout`]).
     ///
     /// # Errors
     /// See [`Error`].
@@ -170,11 +171,11 @@ impl Store {
         Ok(rows.iter().map(|row| row.get("id")).collect())
     }
 
-    /// Writes to a claimed message's row that it is about to be sent alone, where this claim still holds it. A claim that
-    /// finds this after another lost one knows that it was the message.
+    /// Records that a claimed message is about to be sent alone, if this claim still holds it. If
+    /// the relay then crashes, the next claim knows that this message was the cause.
     ///
     /// # Errors
-    /// See [`Error`]; the row is as it was, or announced.
+    /// After an error, the note may or may not be written.
     pub async fn isolate(&self, token: ClaimToken, id: i64) -> Result<(), Error> {
         let params = [(&token.as_uuid() as _, Type::UUID), (&id as _, Type::INT8)];
         self.guarded([(include_str!("isolate.sql"), &params)]).await?;
@@ -186,8 +187,8 @@ fn n_distinct(rows: &[Row]) -> u64 {
     rows.iter().map(|row| row.get::<_, i64>(0)).collect::<HashSet<_>>().len() as u64
 }
 
-/// The marks as the arrays that the statements take, each in ascending order of ids: all marks lock rows in one
-/// order, so that two of them can't wait for each other.
+/// The marks as the arrays that the statements take. Each is sorted by id, so that all marks lock
+/// rows in the same order and can't deadlock.
 #[derive(Default)]
 struct Columns<'a> {
     dispatched: Dispatched<'a>,

@@ -1,4 +1,4 @@
-//! What is not sent, and why: for a relay that is to stop when nothing is left.
+//! Which messages are unsent and why, for a relay that stops when nothing is left.
 
 use std::time::Duration;
 
@@ -12,31 +12,32 @@ use crate::connection::milliseconds;
 use crate::error::Error;
 use crate::store::Store;
 
-/// Most messages that are looked at. The first of a group is looked up for each, so that this takes up to 0.2 s.
+/// The most messages to examine. Each needs a lookup of its group's first message, so this many
+/// take up to 0.2 s.
 const MOST_MESSAGES: i64 = 10_000;
 
-/// Messages of one destination that are neither dispatched nor dead, and have one reason.
+/// One destination's messages that are unfinished for the same reason.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct NotSent {
     /// The destination's logical name.
     pub destination: String,
-    /// What keeps them.
+    /// Why they are unsent.
     pub reason: NotSentReason,
-    /// Error code of what failed: of the messages, of the dead one before them, or of the destination.
+    /// The error code of the messages, of the dead message before them, or of the destination.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_code: Option<String>,
-    /// How many they are.
+    /// How many there are.
     pub messages: i64,
     /// Whether the destination may have more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_bounded: bool,
     /// Row id of the first of them, or of the message of their group that they wait for.
     pub id: i64,
-    /// Until the first of them may go on by itself, in seconds; `None` if a person must act.
+    /// Seconds until the first of them can be sent. `None` if an operator must act.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_seconds: Option<f64>,
-    /// Until all of them may.
+    /// Seconds until all of them can be sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_seconds: Option<f64>,
 }
@@ -62,17 +63,20 @@ pub enum NotSentReason {
     Scheduled,
     /// They were enqueued after the relay had started, and wait for their turn.
     Newer,
-    /// A relay has claimed them, or those before them in their group. If it was killed, its lease must end first.
+    /// A relay has claimed them, or earlier messages of their group. If that relay was killed, its
+    /// lease must end first.
     Claimed,
-    /// They have failed, or the one before them in their group has, and wait for another attempt.
+    /// They, or an earlier message of their group, have failed and wait for another attempt.
     Retrying,
-    /// Nothing: the next claim takes them, unless another transaction has locked their rows.
+    /// Nothing holds them back. The next claim takes them, unless another transaction has locked
+    /// their rows.
     Due,
 }
 
 impl Store {
-    /// Says which messages are neither dispatched nor dead, by destination and reason, for a relay that has these destinations in
-    /// its settings and started so long ago. It looks at 10,000 messages at most, those that are not only scheduled first.
+    /// Counts the unfinished messages by destination and reason, for a relay that has these
+    /// destinations and started `started_ago` ago. It examines at most 10,000 messages, and takes
+    /// those that are merely scheduled last.
     ///
     /// # Errors
     /// See [`Error`].
@@ -105,7 +109,7 @@ fn not_sent(row: &Row) -> NotSent {
     }
 }
 
-/// As `not_sent.sql` calls them.
+/// Parses a reason as `not_sent.sql` names it.
 pub(crate) fn reason(name: &str) -> NotSentReason {
     let name: StrDeserializer<'_, value::Error> = name.into_deserializer();
     NotSentReason::deserialize(name).unwrap_or(NotSentReason::Due)

@@ -14,16 +14,16 @@ use crate::connection;
 use crate::error::Error;
 use crate::store::Store;
 
-/// A row is worth no more time than this: what it tells is told by the log, too.
+/// Recording a run isn't worth a longer wait, because the log has the same facts.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(2);
 
-/// What runs again and again.
+/// A kind of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Function {
-    /// It publishes.
+    /// Sends messages.
     Relay,
-    /// It deletes what is dispatched and old.
+    /// Deletes dispatched messages after their retention.
     Purge,
 }
 
@@ -32,13 +32,13 @@ pub enum Function {
 pub struct EndedRun<'a, R> {
     /// What ran.
     pub function: Function,
-    /// Who ran it, for people.
+    /// Who ran it, as operators will see it.
     pub run_by: &'a str,
     /// How long it took.
     pub duration: Duration,
     /// Code of the error that ended it.
     pub error_code: Option<&'a str>,
-    /// The numbers of its report, in JSON an object.
+    /// Its report, which must serialize to a JSON object.
     pub report: &'a R,
 }
 
@@ -54,14 +54,14 @@ pub struct LastRun {
     pub ended_seconds_ago: f64,
     /// How long it took.
     pub duration_seconds: f64,
-    /// Code of the error that ended it; `None` if it was through.
+    /// The code of the error that ended it, or `None` if it succeeded.
     pub error_code: Option<String>,
     /// The numbers of its report.
     #[cfg_attr(feature = "_typescript", ts(type = "Record<string, unknown>"))]
     pub report: Value,
 }
 
-/// The latest runs of both; `None` if there is none.
+/// The latest run of each kind, if there is one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct LastRuns {
@@ -113,12 +113,14 @@ impl Store {
         self.is_woken.store(is_woken, Ordering::Relaxed);
     }
 
-    /// Writes down a run that has just ended, with the database's clock. `false` where the database takes no writes.
+    /// Records a run that has just ended, by the database's clock. Returns `false` on a read-only
+    /// database.
     ///
-    /// It takes two seconds at most. A caller leaves it at that: no run fails because its row could not be written.
+    /// It takes at most two seconds. Callers don't retry, and no run should fail because its row
+    /// could not be written.
     ///
     /// # Errors
-    /// See [`Error`]; the row may be there all the same.
+    /// After an error, the row may still have been written.
     pub async fn record_run<R>(&self, run: &EndedRun<'_, R>) -> Result<bool, Error>
     where
         R: Debug + Serialize + Sync,

@@ -28,7 +28,7 @@ impl Store {
     /// Returns whether a relay has nothing to do: the table has no unfinished message, and no bookmark is in use or wanted.
     ///
     /// # Errors
-    /// See [`Error`]. It fails on a read-only database.
+    /// It fails on a read-only database.
     #[doc(hidden)]
     pub async fn is_idle(&self) -> Result<bool, Error> {
         let [_, rows] = self.kept([NEEDS_WRITER, (UNFINISHED, ONLY_IF_QUICK)]).await?;

@@ -1,7 +1,7 @@
-//! Why there are no AWS credentials, told by the profile that should have them.
+//! Explains missing AWS credentials from the profile that should supply them.
 //!
-//! What the SDK says of a failure may quote what a process or a service has answered. The profile says enough, without a
-//! secret: which kind it is, and so what mends it.
+//! The SDK's error may quote a secret from a process's or a service's response. The kind of profile
+//! is enough to suggest the fix.
 
 use aws_config::profile::{Profile, ProfileSet, load};
 use aws_runtime::env_config::file::EnvConfigFiles;
@@ -10,7 +10,7 @@ use aws_types::os_shim_internal::{Env, Fs};
 /// Longer chains of profiles are a loop.
 const MOST_PROFILES: usize = 16;
 
-/// One sentence: what is missing, and what mends it.
+/// One sentence that says what is missing, and how to fix it.
 pub(crate) async fn advice() -> String {
     let files = load(&Fs::real(), &Env::real(), &EnvConfigFiles::default(), None).await;
     files.map_or_else(

@@ -1,7 +1,7 @@
 //! Tokens of IAM: a presigned request that RDS takes in the place of a password.
 //!
-//! A token is signed on this machine, which costs no request, and is good for fifteen minutes. So there is none to
-//! keep: each connection gets its own.
+//! A token is signed locally without any request, and lasts fifteen minutes. So none is cached, and
+//! each connection gets its own.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -21,10 +21,10 @@ use crate::connect::aws::advice;
 
 use super::{Asked, Credentials, CredentialsError, Login};
 
-/// How long RDS takes a token; it takes no longer one.
+/// The longest lifetime that RDS accepts.
 const TOKEN_LIFETIME: Duration = Duration::from_mins(15);
 
-/// The service that tokens are signed for, which is not that of RDS' own calls.
+/// The service that tokens are signed for. It differs from that of the RDS API.
 const SERVICE: &str = "rds-db";
 
 /// Signs a token for each connection.
@@ -38,7 +38,7 @@ pub(super) struct Iam {
 }
 
 impl Iam {
-    /// For the one host and the role of these settings; that there is one host, they have seen to.
+    /// For the host and role of these settings, which are already checked to have one host.
     pub(super) fn new(connection: &Config, aws: Arc<OnceCell<SdkConfig>>) -> Self {
         let host = match connection.get_hosts().first() {
             Some(Host::Tcp(name)) if name.contains(':') => format!("[{name}]"),
@@ -58,7 +58,7 @@ impl Iam {
             )
         })?;
         let provider = aws.credentials_provider().expect("the default chain is there");
-        // Of this very moment: those of a role in a container change while it lives.
+        // Fetch them each time, because a role's credentials change while a container lives.
         let Ok(identity) = provider.provide_credentials().await else {
             let problem = format!("cannot sign an IAM token: {}", advice().await);
             return Err(CredentialsError::transient(problem));
@@ -119,7 +119,7 @@ fn sign_token(
     Ok(format!("{unsigned}&{}", query(signature)))
 }
 
-/// As AWS writes it: a space is %20. A plus that was there before is %2B by now.
+/// Encodes as AWS does, with %20 for a space. An original plus is already %2B.
 fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     Serializer::new(String::new()).extend_pairs(pairs).finish().replace('+', "%20")
 }

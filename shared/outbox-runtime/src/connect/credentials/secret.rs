@@ -1,7 +1,7 @@
 //! A secret of AWS Secrets Manager: fetched at the first connection, and once more when the server refuses it.
 //!
-//! A rotation changes the password, or with two users in turn also the user. Whoever is signed in stays;
-//! the next connection is refused, and finds the new login in the secret.
+//! A rotation changes the password, and with alternating users also the user. Open connections keep
+//! working. The next one is refused, and then finds the new login in the secret.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use super::{Asked, Credentials, CredentialsError, DatabaseAddress, Login};
 /// Leaves time for a second try within the shortest time that a connection is commonly given.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What only a person puts right.
+/// The errors that a person must fix.
 const PERMANENT: [&str; 5] = [
     "AccessDeniedException",
     "DecryptionFailure",
@@ -35,7 +35,7 @@ const PERMANENT: [&str; 5] = [
 pub(super) struct Secret {
     arn: String,
     client: Arc<OnceCell<Client>>,
-    /// Locked while it is fetched: connections that open at the same time fetch it once.
+    /// Locked during a fetch, so that connections that open at the same time fetch only once.
     known: Mutex<Option<Login>>,
 }
 
@@ -88,8 +88,8 @@ async fn client(arn: &str) -> Client {
     Client::from_conf(Builder::from(&aws).region(region).timeout_config(timeouts).build())
 }
 
-/// Of an answer that was understood, its code and message; of any other nothing of its content, which may be the
-/// secret.
+/// Reports a parsed error's code and message. Any other response is not quoted, because it may be
+/// the secret.
 async fn what_is_wrong(error: &SdkError<GetSecretValueError>) -> CredentialsError {
     match error {
         SdkError::ServiceError(answer) => {
