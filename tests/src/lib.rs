@@ -2,7 +2,6 @@
 //! where a fault is needed, and the real programs.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-#![allow(clippy::missing_errors_doc, reason = "test support fails the test")]
 
 pub mod bucket;
 mod clock;

@@ -55,9 +55,6 @@ pub struct List {
 
 impl List {
     /// Checks the options without running the command.
-    ///
-    /// # Errors
-    /// [`Error::Usage`] says what is wrong.
     pub fn check(&self) -> Result<(), Error> {
         convert::<outbox_ops::List>(self).check().map_err(Error::of)
     }
@@ -83,9 +80,6 @@ pub struct Show {
 
 impl Show {
     /// Checks the options without running the command.
-    ///
-    /// # Errors
-    /// [`Error::Usage`] says what is wrong.
     pub fn check(&self) -> Result<(), Error> {
         convert::<outbox_ops::Show>(self).check().map_err(Error::of)
     }
@@ -105,9 +99,6 @@ pub struct Pause {
 
 impl Pause {
     /// Checks the options without running the command.
-    ///
-    /// # Errors
-    /// [`Error::Usage`] says what is wrong.
     pub fn check(&self) -> Result<(), Error> {
         convert::<outbox_ops::Pause>(self).check().map_err(Error::of)
     }
@@ -132,9 +123,6 @@ pub struct Resume {
 
 impl Resume {
     /// Checks the options without running the command.
-    ///
-    /// # Errors
-    /// [`Error::Usage`] says what is wrong.
     pub fn check(&self) -> Result<(), Error> {
         convert::<outbox_ops::Resume>(self).check().map_err(Error::of)
     }
@@ -185,9 +173,6 @@ pub struct Operation {
 
 impl Operation {
     /// Checks the options without running the command.
-    ///
-    /// # Errors
-    /// [`Error::Usage`] says what is wrong.
     pub fn check(&self, action: Action) -> Result<(), Error> {
         self.check_with(action, &Reach::default())
     }
@@ -201,17 +186,11 @@ impl Operation {
     }
 
     /// Counts the selected messages, and changes nothing.
-    ///
-    /// # Errors
-    /// [`Error::Store`].
     pub async fn preview(&self, store: &Store) -> Result<Preview, Error> {
         Ok(self.preview_with(store, &Reach::default()).await?.0)
     }
 
     /// The same, for pending messages too, which it counts by destination.
-    ///
-    /// # Errors
-    /// [`Error::Store`].
     pub async fn preview_with(
         &self,
         store: &Store,

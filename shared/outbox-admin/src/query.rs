@@ -22,9 +22,6 @@ impl Query {
     ];
 
     /// Reads a query, or returns `None` for any other command. Ignores the field `operator`.
-    ///
-    /// # Errors
-    /// [`Error::Usage`] says what is wrong.
     pub fn from_json(value: &Value) -> Result<Option<Self>, Error> {
         if !matches!(value["command"].as_str(), Some("activity" | "audit" | "search" | "dead")) {
             return Ok(None);
@@ -48,9 +45,6 @@ impl Query {
     }
 
     /// Runs the query and returns its reply. The login needs the role `outbox_admin`.
-    ///
-    /// # Errors
-    /// [`Error::Store`].
     pub async fn execute(&self, store: &Store) -> Result<Value, Error> {
         read(&self.0, store).await
     }

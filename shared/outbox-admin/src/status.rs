@@ -71,9 +71,6 @@ pub struct Problem {
 }
 
 /// Gathers the facts and judges them. It does a limited amount of work however long the backlog is.
-///
-/// # Errors
-/// [`Error::Store`].
 pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Error> {
     let current = outbox_ops::status(store, options).await.map_err(Error::of)?;
     let mut status: Status = convert(&current);

@@ -14,9 +14,6 @@ use crate::sources::{SourceName, SourceNames};
 const MOST_PROBLEM_BYTES: usize = 180;
 
 /// Reads the list now, for a client that visits the sources one by one.
-///
-/// # Errors
-/// As [`Catalogue::read`].
 pub async fn names(catalogue: &Catalogue) -> Result<SourceNames, Failure> {
     Ok(names_in(&*catalogue.read().await?, catalogue.connections.n_slots))
 }

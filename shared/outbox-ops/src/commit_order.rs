@@ -38,9 +38,6 @@ pub struct CommitOrderSet {
 
 impl CommitOrder {
     /// Checks that a reason is given, and one destination.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self) -> Result<(), VerbError> {
         let problem = if self.reason.trim().is_empty() {
             "switching commit order needs a reason for the audit log, for example \"ledger needs it\""

@@ -125,9 +125,6 @@ fn request_of(event: Value) -> Result<Request, VerbError> {
 }
 
 /// Reads a request from the JSON that the admin function or the console has received.
-///
-/// # Errors
-/// Says what is wrong with the JSON.
 pub fn read_request(json: Value) -> Result<Request, String> {
     // Serde would also read an array as a request.
     if json.is_array() {

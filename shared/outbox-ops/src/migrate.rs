@@ -69,9 +69,6 @@ pub struct MigrateReport {
 
 impl Migrate {
     /// Runs it on a direct connection of the schema's owner.
-    ///
-    /// # Errors
-    /// As [`bring_up_to_date`].
     pub async fn execute(self, client: &mut Client, schema: &Schema) -> Result<Migrated, Error> {
         if self.check {
             let pending = pending_migrations(client, schema).await?;

@@ -60,9 +60,6 @@ pub struct Resumed {
 
 impl Pause {
     /// Checks that there is a reason, and that the destination isn't empty.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self) -> Result<(), VerbError> {
         check("pause", self.destination.as_deref(), &self.reason)
     }
@@ -85,9 +82,6 @@ impl Pause {
 
 impl Resume {
     /// Checks the same as for a pause, and that a group comes with its destination.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self) -> Result<(), VerbError> {
         check("resume", self.destination.as_deref(), &self.reason)?;
         let problem = match (&self.message_group, name(self.destination.as_deref())) {

@@ -129,9 +129,6 @@ pub struct Reply {
 impl Request {
     /// Checks and runs the request. `actor` is the operator's name, for the audit. A redrive or a
     /// discard stops at the limits, and every other statement has a time limit of its own.
-    ///
-    /// # Errors
-    /// See [`VerbError`].
     pub async fn run(
         &self,
         store: &Store,
@@ -291,9 +288,6 @@ impl Reply {
     }
 
     /// The progress in the reply to a step, if work is left. See [`Request::step_from`].
-    ///
-    /// # Errors
-    /// As [`Reply::read`].
     pub fn progress(&self) -> serde_json::Result<Option<Progress>> {
         #[derive(Deserialize)]
         struct Step {

@@ -112,9 +112,6 @@ impl Purge<'_> {
     }
 
     /// Counts what a purge would delete. Deletes, archives and writes nothing.
-    ///
-    /// # Errors
-    /// The store's.
     pub async fn preview(&self) -> Result<PurgePreview, outbox_store::Error> {
         self.store.check_version().await?;
         let mut counts = BTreeMap::<String, PurgeableCount>::new();

@@ -87,9 +87,6 @@ pub struct CancelReplay {
 
 impl Replay {
     /// Checks everything that needs no database.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self) -> Result<(), VerbError> {
         check_rate(self.rate)?;
         self.selection().check()?;

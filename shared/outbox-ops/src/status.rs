@@ -91,9 +91,6 @@ pub struct DestinationRow {
 
 /// Gathers the facts and judges them. It does a limited amount of work however long the backlog is, except that it compares a bookmark
 /// with the table. That has a time limit.
-///
-/// # Errors
-/// [`VerbError::Store`].
 pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, VerbError> {
     store.check_version().await?;
     // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between, and wrong counts would pass.

@@ -66,9 +66,6 @@ pub async fn enqueue_many<C: GenericClient>(
 }
 
 /// Deletes a message in the caller's transaction, unless a relay has ever claimed it. The rest of its group goes on without it.
-///
-/// # Errors
-/// [`Error::Database`].
 pub async fn cancel<C: GenericClient>(
     client: &C,
     message: impl Into<MessageKey<'_>>,
@@ -77,9 +74,6 @@ pub async fn cancel<C: GenericClient>(
 }
 
 /// Sets the earliest time to send a message, unless a relay has ever claimed it. A past time means now.
-///
-/// # Errors
-/// [`Error::Database`].
 pub async fn reschedule<C: GenericClient>(
     client: &C,
     message: impl Into<MessageKey<'_>>,
@@ -92,9 +86,6 @@ pub async fn reschedule<C: GenericClient>(
 ///
 /// Call it once, before the first [`enqueue`] of a transaction that enqueues to several groups. Two such transactions could
 /// otherwise deadlock.
-///
-/// # Errors
-/// [`Error::Database`].
 pub async fn lock_groups<C: GenericClient>(
     client: &C,
     messages: &[NewMessage],
@@ -106,9 +97,6 @@ pub async fn lock_groups<C: GenericClient>(
 ///
 /// Call it in the transaction that handles the message. A concurrent call waits for that transaction, and returns true if it
 /// rolled back.
-///
-/// # Errors
-/// [`Error::Database`].
 pub async fn receive<C: GenericClient>(
     client: &C,
     consumer: &str,

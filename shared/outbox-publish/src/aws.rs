@@ -164,9 +164,6 @@ impl AwsPublisher {
 
     /// Reads after how many days the bucket deletes bodies, in one call. `None` if no rule deletes
     /// them.
-    ///
-    /// # Errors
-    /// Why it did not tell.
     pub async fn days_until_deletion(
         &self,
         claim_check: &ClaimCheck,
@@ -185,9 +182,6 @@ impl AwsPublisher {
     }
 
     /// The same, and how many queues are behind a topic, or how many rules or subscribers a bus has.
-    ///
-    /// # Errors
-    /// Those of [`inspect`](Self::inspect).
     pub async fn examine(&self, target: &Target) -> Result<Inspection, Failure> {
         self.check_signing(target).map_err(RequestError::into_failure)?;
         let inspected = match target {
@@ -224,9 +218,6 @@ impl AwsPublisher {
     }
 
     /// The former name of [`Self::check_send_permission`].
-    ///
-    /// # Errors
-    /// The same.
     pub async fn knock(&self, target: &Target) -> Result<(), Failure> {
         self.check_send_permission(target).await
     }

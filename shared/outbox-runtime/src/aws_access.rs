@@ -38,9 +38,6 @@ pub fn check_region(aws: &SdkConfig, in_need: Option<&str>) -> Result<(), Failur
 }
 
 /// The same for all that these destinations need.
-///
-/// # Errors
-/// As [`sign_in`].
 pub async fn sign_in_for(destinations: &Destinations) -> Result<SdkConfig, Failure> {
     sign_in(needing_region(destinations).as_deref()).await
 }

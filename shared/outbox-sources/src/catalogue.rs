@@ -66,9 +66,6 @@ impl Known {
 
 impl Catalogue {
     /// The sources of the settings, or their single outbox. It connects to nothing yet.
-    ///
-    /// # Errors
-    /// As [`Catalogue::single`].
     pub fn new(sources: Option<Sources>, settings: &Settings, role: Role) -> Result<Self, Failure> {
         match sources {
             Some(sources) => {
@@ -202,9 +199,6 @@ impl Catalogue {
     }
 
     /// The source of that name, for an operator. The list is read again unless it is ten seconds old at most and has the source.
-    ///
-    /// # Errors
-    /// As [`Catalogue::read`] and [`Listing::find`].
     pub async fn find(&self, name: &str) -> Result<Arc<Outbox>, Failure> {
         let known = self
             .known

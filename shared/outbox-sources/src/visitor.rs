@@ -160,9 +160,6 @@ impl<P: Publish + Clone> Visitor<P> {
     }
 
     /// When the outbox needs its next visit after that turn. See [`Store::next_wake`].
-    ///
-    /// # Errors
-    /// The query's.
     pub async fn next_wake(
         &self,
         store: &Store,

@@ -73,9 +73,6 @@ impl Producer {
     }
 
     /// See [`enqueue`].
-    ///
-    /// # Errors
-    /// As there.
     pub async fn enqueue<C: GenericClient>(
         &self,
         client: &C,
@@ -86,9 +83,6 @@ impl Producer {
 
     /// [`enqueue`](Self::enqueue) with these headers in place of the message's own. A `serde_json::value::RawValue` keeps all
     /// digits of their numbers, which a `serde_json::Value` rounds.
-    ///
-    /// # Errors
-    /// As there.
     pub async fn enqueue_with_headers<C: GenericClient>(
         &self,
         client: &C,
@@ -187,9 +181,6 @@ impl Producer {
     }
 
     /// See [`receive`].
-    ///
-    /// # Errors
-    /// As there.
     pub async fn receive<C: GenericClient>(
         &self,
         client: &C,

@@ -121,9 +121,6 @@ impl Store {
     }
 
     /// Whether this login can make an operator's changes here.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn may_operate(&self) -> Result<bool, Error> {
         let rows = self.query(include_str!("may_operate.sql"), &[]).await?;

@@ -92,9 +92,6 @@ pub struct Item {
 
 impl List {
     /// Checks the filters and the limit.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self) -> Result<(), VerbError> {
         let named = [
             ("destination", &self.destination, "orders"),

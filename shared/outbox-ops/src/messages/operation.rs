@@ -182,9 +182,6 @@ impl Operation {
     }
 
     /// Counts the selected messages.
-    ///
-    /// # Errors
-    /// [`VerbError::Store`].
     pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         let selection = self.selection();

@@ -139,9 +139,6 @@ pub struct PastAction {
 
 impl Show {
     /// Checks that it has either an id or a message id.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self) -> Result<(), VerbError> {
         match (self.id, self.message_id) {
             (Some(_), None) | (None, Some(_)) => Ok(()),

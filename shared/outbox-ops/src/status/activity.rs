@@ -76,9 +76,6 @@ pub struct ActivityRun {
 
 impl ActivityOptions {
     /// Checks the period and the destination's name.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is allowed.
     pub fn check(&self) -> Result<(), VerbError> {
         let is_name =
             |name: &str| (1..=128).contains(&name.chars().count()) && !name.contains('\0');

@@ -74,17 +74,11 @@ impl ClosablePool {
     }
 
     /// Makes sure that the pool has a connection.
-    ///
-    /// # Errors
-    /// Why none could be opened.
     pub async fn open(&self) -> Result<(), outbox_store::Error> {
         self.pool.get().await.map(drop).map_err(|source| outbox_store::Error::Connection { source })
     }
 
     /// Runs the user's query for sources, and returns up to `limit` rows as JSON. After an error, close the pool.
-    ///
-    /// # Errors
-    /// The connection's, or the query's.
     pub async fn read_catalogue(
         &self,
         query: &str,

@@ -33,9 +33,6 @@ impl Migration {
     }
 
     /// How to migrate one source: with its owner's login, or else with the migration secret. `None` if there is neither.
-    ///
-    /// # Errors
-    /// As [`Source::database`].
     pub fn for_source(own: &Database, source: &Source) -> Result<Option<Self>, String> {
         Self::read_for_source(&mut Reader::new(env::vars_os()), own, source)
     }

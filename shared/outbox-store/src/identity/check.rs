@@ -34,9 +34,6 @@ impl Store {
     }
 
     /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old to have one.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn sighting(&self) -> Result<Option<Sighting>, Error> {
         match self.query(include_str!("sighting.sql"), &[]).await {

@@ -19,7 +19,6 @@ const RELY_FOR: Duration = Duration::from_secs(2);
 const TRIES: usize = 3;
 
 #[doc(hidden)]
-#[allow(clippy::missing_errors_doc, reason = "each fails as `check_version` does")]
 impl Store {
     /// Checks the outbox, and returns its identity as [`Store::adopt`] would leave it. It writes nothing.
     pub async fn identity(&self) -> Result<Identity, Error> {

@@ -31,9 +31,6 @@ pub struct AuditedOperation {
 
 impl Store {
     /// Lists about 50 operations, newest first. Also returns the next page's `after`, if there may be more.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn audit(
         &self,
         after: Option<i64>,

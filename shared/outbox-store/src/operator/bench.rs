@@ -79,9 +79,6 @@ pub struct Written {
 impl Bench {
     /// Prepares a bench, but creates nothing yet. The connection must be direct, because the bench
     /// holds a session lock.
-    ///
-    /// # Errors
-    /// [`Error::Database`].
     pub async fn new(client: Client) -> Result<Self, Error> {
         let random = Uuid::new_v4().simple().to_string();
         let schema = Schema::new(format!("outbox_bench_{}", &random[..12]));
@@ -104,9 +101,6 @@ impl Bench {
     }
 
     /// Reads the server's settings and the login's rights.
-    ///
-    /// # Errors
-    /// [`Error::Database`].
     pub async fn server(&self) -> Result<BenchServer, Error> {
         let sql = self.schema.statement(include_str!("bench/bench_server.sql"));
         let row = self.client.query_typed_one(&sql, &[]).await?;
@@ -124,9 +118,6 @@ impl Bench {
     }
 
     /// Lists the schemas that killed benches have left in this database, whoever owns them.
-    ///
-    /// # Errors
-    /// [`Error::Database`].
     pub async fn left_over(&self) -> Result<Vec<LeftOver>, Error> {
         let sql = self.schema.statement(include_str!("bench/bench_left_over.sql"));
         let rows = self.client.query_typed(&sql, &[(&LOCK, Type::INT8)]).await?;
@@ -177,18 +168,12 @@ impl Bench {
     }
 
     /// Deletes all messages.
-    ///
-    /// # Errors
-    /// [`Error::Database`].
     pub async fn empty(&self) -> Result<(), Error> {
         let truncate = format!("TRUNCATE {}.message", self.schema.quoted());
         Ok(self.client.batch_execute(&truncate).await?)
     }
 
     /// Makes one round trip to the server.
-    ///
-    /// # Errors
-    /// [`Error::Database`].
     pub async fn round_trip(&self) -> Result<(), Error> {
         self.client.query_typed(&self.round_trip, &[]).await?;
         Ok(())
@@ -211,9 +196,6 @@ impl Bench {
     }
 
     /// Continues on a new connection, after the old one was lost.
-    ///
-    /// # Errors
-    /// [`Error::Database`].
     pub async fn reconnect(&mut self, client: Client) -> Result<(), Error> {
         client.batch_execute(SESSION).await?;
         self.client = client;

@@ -35,9 +35,6 @@ impl Store {
     }
 
     /// The destinations that have commit order, sorted by name.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn with_commit_order(&self) -> Result<Vec<String>, Error> {
         let rows = self.query(include_str!("commit_order/with_commit_order.sql"), &[]).await?;
@@ -46,9 +43,6 @@ impl Store {
 
     /// Waits until the transactions that are open now have ended, or until `patience` runs out. Returns the process ids of those
     /// that are still open. It takes no lock, so nobody waits for it.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn wait_for_open_transactions(&self, patience: Duration) -> Result<Vec<i32>, Error> {
         let deadline = Instant::now() + patience;

@@ -51,9 +51,6 @@ pub struct Walked {
 
 impl Store {
     /// Searches the ids after `after_id` and up to `last_id`, until it has found `most` messages or `time` has passed.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn walk_table(
         &self,

@@ -80,9 +80,6 @@ impl Store {
     }
 
     /// Deletes the bookmark, and returns whether there was one. The next move starts a new one if scans are still slow.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn drop_bookmark(&self) -> Result<bool, Error> {
         let [rows] = self.guarded([(include_str!("drop_bookmark.sql"), &[])]).await?;
         Ok(rows[0].get("existed"))
@@ -101,9 +98,6 @@ impl Store {
     }
 
     /// Like [`Store::check_table`], for a limited number of rows from that id downwards.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn check_part_of_table(&self, first_id: i64) -> Result<TableCheck, Error> {
         self.check_from(Some(first_id)).await
     }

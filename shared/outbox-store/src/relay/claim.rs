@@ -139,9 +139,6 @@ impl Store {
     }
 
     /// Like [`Store::claim`], and also returns the messages' ages.
-    ///
-    /// # Errors
-    /// See [`Store::claim`].
     #[doc(hidden)]
     pub async fn claim_with_ages(
         &self,

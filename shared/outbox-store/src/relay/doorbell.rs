@@ -101,9 +101,6 @@ impl Store {
     }
 
     /// Opens the doorbell's session. Returns `None` if the store has no doorbell, or if it isn't safe here.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn open_doorbell(&self) -> Result<Option<Listener>, Error> {
         let Some(doorbell) = &self.doorbell else { return Ok(None) };
         // The pool checks first, because a further connection may be one too many.
@@ -182,9 +179,6 @@ impl Listener {
     }
 
     /// Lets producers stop ringing, unless another relay sleeps.
-    ///
-    /// # Errors
-    /// See [`Listener::arm`].
     pub async fn disarm(&self) -> Result<(), Error> {
         in_time(async { Ok(self.session.client.batch_execute(&self.disarm).await?) }).await
     }

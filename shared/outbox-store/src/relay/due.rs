@@ -62,9 +62,6 @@ impl Store {
     /// Counts the messages of these destinations that a claim could take now, up to `most` in all
     /// and `most_of_group` in each group. It takes at most a microsecond for each message, and
     /// about ten for each group.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn claimable(
         &self,
         destinations: &[String],
@@ -90,9 +87,6 @@ impl Store {
 
     /// Lists the destinations with due messages, sorted by name. Leased, retrying and held messages
     /// count too. It costs a few index lookups for each destination, however long the backlog is.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
         let [rows] = self.kept([(DUE, &[])]).await?;
         Ok(rows.iter().map(due_destination).collect())

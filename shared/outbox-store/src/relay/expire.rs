@@ -20,9 +20,6 @@ pub enum Candidates<'a> {
 
 impl Store {
     /// Marks the candidates dead that are too old by the database's clock. Returns the id and destination of each.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn expire(
         &self,

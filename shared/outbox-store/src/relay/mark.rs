@@ -161,9 +161,6 @@ impl Store {
 impl Store {
     /// The ids among these marks whose rows no other transaction has locked. One locked row makes
     /// the whole mark fail ([`Error::is_lock_timeout`]).
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn unlocked(&self, marks: &Marks) -> Result<HashSet<i64>, Error> {
         let ids: Vec<i64> = marks.marks.iter().map(|(id, _)| *id).collect();
         let params = [(&ids as _, Type::INT8_ARRAY)];

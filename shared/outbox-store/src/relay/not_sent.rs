@@ -77,9 +77,6 @@ impl Store {
     /// Counts the unfinished messages by destination and reason, for a relay that has these
     /// destinations and started `started_ago` ago. It examines at most 10,000 messages, and takes
     /// those that are merely scheduled last.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn not_sent(
         &self,
         destinations: &[String],

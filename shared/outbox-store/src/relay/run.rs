@@ -129,9 +129,6 @@ impl Store {
     }
 
     /// Like [`Store::record_run`], with figures for each destination.
-    ///
-    /// # Errors
-    /// See [`Store::record_run`].
     #[doc(hidden)]
     pub async fn record_run_with<R>(
         &self,
@@ -163,9 +160,6 @@ impl Store {
     }
 
     /// Looks up the latest run of the relay and of the purge.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn last_runs(&self) -> Result<LastRuns, Error> {
         let rows = self.query(include_str!("last_runs.sql"), &[]).await?;
         let mut runs = LastRuns::default();

@@ -17,9 +17,6 @@ const ONLY_IF_QUICK: &[Param<'_>] = &[(&false, Type::BOOL)];
 
 impl Store {
     /// Returns whether the table has any message that is neither dispatched nor dead. It is slow during a long transaction.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn has_unfinished(&self) -> Result<bool, Error> {
         let [rows] = self.guarded([(UNFINISHED, &[(&true, Type::BOOL)])]).await?;
         Ok(rows[0].get("any_unfinished"))
@@ -36,9 +33,6 @@ impl Store {
     }
 
     /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the version, and waits only briefly for a lock.
-    ///
-    /// # Errors
-    /// See [`Store::check_version`].
     #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
@@ -55,9 +49,6 @@ impl Store {
 
     /// After [`Store::is_idle_source`], returns whether another relay with that lease is waiting for a slow target. It returns false
     /// while the bookmark is needed, because the query would be slow.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn has_slow_claim(&self, lease: Duration) -> Result<bool, Error> {
         if !self.has_no_bookmark.load(Ordering::Relaxed) {

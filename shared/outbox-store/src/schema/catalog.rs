@@ -101,9 +101,6 @@ enum State {
 
 impl Store {
     /// How the database differs from a new install. `None` for an outbox of another version, which this program can't judge.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn differences(&self) -> Result<Option<Vec<Difference>>, Error> {
         let version = self.query(include_str!("../schema_version.sql"), &[]).await?;

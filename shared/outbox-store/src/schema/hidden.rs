@@ -24,9 +24,6 @@ pub struct HiddenRows {
 
 impl Store {
     /// Where row security hides rows from this login, from the relay's or the operators' role, or from the owner.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn hidden_rows(&self) -> Result<Vec<HiddenRows>, Error> {
         let schema = self.schema.name();

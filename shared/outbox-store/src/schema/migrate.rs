@@ -46,9 +46,6 @@ pub struct UpToDate {
 }
 
 /// Calls [`bring_up_to_date`], and returns only the names of the applied migrations.
-///
-/// # Errors
-/// As there.
 pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>, Error> {
     Ok(bring_up_to_date(client, schema).await?.applied)
 }
@@ -136,9 +133,6 @@ async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), toki
 }
 
 /// The migrations that [`migrate`] would apply. It changes nothing.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn pending_migrations(
     client: &Client,
     schema: &Schema,
@@ -148,9 +142,6 @@ pub async fn pending_migrations(
 
 /// What [`bring_up_to_date`] would repair in an outbox without pending migrations. It changes
 /// nothing.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn lacking_in(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
     repair::needed(client, schema).await
 }

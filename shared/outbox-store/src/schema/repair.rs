@@ -54,9 +54,6 @@ impl Repairs {
 impl Store {
     /// Finds missing rights, and sequences that are behind. It needs an outbox of this version. Its
     /// cost doesn't depend on the number of messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn repairs(&self) -> Result<Repairs, Error> {
         let schema = self.schema.name();
         let wanted = Wanted::of_groups();

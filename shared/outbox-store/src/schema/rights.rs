@@ -384,9 +384,6 @@ impl Wanted {
 impl Store {
     /// Lists the rights of that role which the login lacks. It reads only catalogs, so it also
     /// works without an outbox.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn lacking(&self, role: impl Into<Login>) -> Result<Vec<Lacking>, Error> {
         let schema = self.schema.name();
         let wanted = Wanted::of_login(&[role.into()]);

@@ -41,9 +41,6 @@ pub enum IfMissing<'a> {
 ///
 /// With `create_for_iam`, a missing login is created if the server has the role `rds_iam`. An existing login never gets that
 /// role, because RDS would then refuse its password.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn set_up_login(
     client: &Client,
     name: &str,
@@ -56,9 +53,6 @@ pub async fn set_up_login(
 }
 
 /// Like [`set_up_login`], but also for logins with a password. An existing login keeps its password, and no step shows a new one.
-///
-/// # Errors
-/// See [`Error`].
 #[doc(hidden)]
 pub async fn ensure_login(
     client: &Client,
@@ -99,9 +93,6 @@ pub async fn ensure_login(
 }
 
 /// Whether a later release has migrated the outbox.
-///
-/// # Errors
-/// See [`Error`].
 #[doc(hidden)]
 pub async fn is_schema_newer(client: &Client, schema: &Schema) -> Result<bool, Error> {
     Ok(version(client, schema).await? > SCHEMA_VERSION)
@@ -109,9 +100,6 @@ pub async fn is_schema_newer(client: &Client, schema: &Schema) -> Result<bool, E
 
 /// Has the server end this session after five idle seconds, because a frozen function can't release its locks. A running
 /// statement still finishes, so an index build or a move of payloads may take longer than the function.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn end_session_when_idle(client: &Client) -> Result<(), Error> {
     let limits = "SET idle_session_timeout = '5s';
                   SET idle_in_transaction_session_timeout = '5s';

@@ -17,9 +17,6 @@ const MAX_RATE: u32 = 10_000;
 
 impl Operation {
     /// Checks the selection, the reason and each option.
-    ///
-    /// # Errors
-    /// [`VerbError::Usage`] says what is wrong, and how to put it right.
     pub fn check(&self, action: Action) -> Result<(), VerbError> {
         let problem = self
             .wrong_selection(action)

@@ -8,9 +8,6 @@ use crate::store::Store;
 impl Store {
     /// The size limit of `outbox.enqueue` for each destination that has its own, in bytes and
     /// including attributes. All others have 1,048,576.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn allowed_bytes(&self) -> Result<BTreeMap<String, usize>, Error> {
         let rows = self.query(include_str!("allowed_bytes.sql"), &[]).await?;
         let allowed = rows.iter().map(|row| {

@@ -19,9 +19,6 @@ pub struct Fact {
 impl Store {
     /// Reads settings, users' triggers and rights. It reads only catalogs, so it also works without
     /// an outbox.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn checkup(&self) -> Result<Vec<Fact>, Error> {
         let schema = self.schema.name();
         let rows = self.query(include_str!("checkup.sql"), &[(&schema, Type::TEXT)]).await?;

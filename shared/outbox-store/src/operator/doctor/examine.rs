@@ -27,9 +27,6 @@ pub struct Examination {
 impl Store {
     /// Reads facts about the server and the login. It reads only catalogs, so it also works without
     /// an outbox.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn examine(&self) -> Result<Examination, Error> {
         let rows = self.query(include_str!("examine.sql"), &[]).await?;
         let row = &rows[0];

@@ -28,9 +28,6 @@ const PURGE: &[&str] = &["message_pkey"];
 impl Store {
     /// Runs `EXPLAIN` on that role's statements, without executing them. The planner has the
     /// settings of a real run, so it avoids table scans where it can.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn plans(&self, role: Role) -> Result<Vec<Plan>, Error> {
         let token = Uuid::nil();
         let texts = vec!["doctor"];

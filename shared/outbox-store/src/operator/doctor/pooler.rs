@@ -17,9 +17,6 @@ impl Store {
     /// A pooler hands out either its most or its least recently used server connection. So the two
     /// transactions end in both orders, and in one of them the clients swap processes. If the
     /// pooler has only one server connection, the second transaction can't begin.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn is_pooled(&self) -> Result<bool, Error> {
         if self.pool.status().max_size < 2 {
             return Ok(false);

@@ -29,9 +29,6 @@ pub struct Sample {
 #[doc(hidden)]
 impl Store {
     /// Samples a destination's waiting and recently sent messages. The work is limited, however large the table is.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn sample(&self, destination: &str) -> Result<Sample, Error> {
         let params = [
             (&destination as _, Type::TEXT),
@@ -53,9 +50,6 @@ impl Store {
     }
 
     /// Reads messages as a relay would get them, and changes nothing. Erased messages are left out.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn as_claimed(&self, ids: &[i64]) -> Result<Vec<Message>, Error> {
         let params = [(&ids as _, Type::INT8_ARRAY)];
         let [rows] = self.guarded([(include_str!("as_claimed.sql"), &params)]).await?;

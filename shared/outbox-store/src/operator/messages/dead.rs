@@ -87,9 +87,6 @@ pub(crate) struct SortKey {
 impl Store {
     /// Counts the selected dead messages by destination and code. It reads every one of them, so it
     /// is too slow for a relay's run.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn dead_summary(&self, selection: &Selection) -> Result<Vec<DeadCount>, Error> {
         let deaths = selection.deaths(self.now_us().await?);
         self.count_dead(selection, deaths).await

@@ -10,9 +10,6 @@ use crate::store::Store;
 impl Store {
     /// Counts dead messages by destination and code, largest count first. Also returns whether the counts are only lower
     /// bounds, which can happen above [`COUNTED_ROWS`] messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn dead_groups(
         &self,
         destination: Option<&str>,

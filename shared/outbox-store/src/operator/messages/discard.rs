@@ -21,9 +21,6 @@ pub struct Discard {
 
 impl Store {
     /// Discards batch after batch. With `progress` it does one step from there, and updates it.
-    ///
-    /// # Errors
-    /// As [`Store::discard_step`].
     #[doc(hidden)]
     pub async fn run_discard(
         &self,

@@ -157,9 +157,6 @@ impl Store {
     }
 
     /// Like [`Store::list`], but ends early after about 300 ms, and no statement reads more than [`COUNTED_ROWS`] messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn search(&self, filter: &Filter) -> Result<Listed, Error> {
         let has_index = !matches!(filter.state, None | Some(State::Dispatched));
         if has_index && !self.too_many_to_list(filter).await? {
@@ -169,9 +166,6 @@ impl Store {
     }
 
     /// The messages with that message id: one for each destination that it was enqueued to.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn list_copies(&self, message_id: Uuid) -> Result<Listed, Error> {
         let params = [(&message_id as _, Type::UUID)];
         let rows = self.query(include_str!("list_copies.sql"), &params).await?;
@@ -179,9 +173,6 @@ impl Store {
     }
 
     /// The newest unfinished messages and the newest dead ones, up to `limit` of each.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn newest_kept(&self, limit: i64) -> Result<Vec<ListedMessage>, Error> {
         let filter = Filter { limit, ..Filter::default() };
         let unfinished = include_str!("list_unfinished.sql");

@@ -22,9 +22,6 @@ pub struct PendingCount {
 
 impl Store {
     /// Counts the selected pending messages by destination. For `tried`, see [`crate::Reach`].
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn pending_summary(
         &self,
         selection: &Selection,

@@ -41,9 +41,6 @@ pub struct Rerouted {
 
 impl Store {
     /// Redrives batch after batch. With `progress` it does one step from there, and updates it.
-    ///
-    /// # Errors
-    /// As [`Store::redrive_step`].
     #[doc(hidden)]
     pub async fn run_redrive(
         &self,

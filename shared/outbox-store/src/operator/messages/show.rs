@@ -116,9 +116,6 @@ pub struct AuditEntry {
 impl Store {
     /// The message with that id, or the messages with that message id, one for each destination.
     /// The list is empty if none exists.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn show(
         &self,
         id: Option<i64>,
@@ -148,9 +145,6 @@ impl Store {
 
     /// What operators did to these messages, newest first. It searches only the audit's latest
     /// rows. For a deleted message, it finds the entries that name its id or message id.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn audit_of(
         &self,
         messages: &[Message],

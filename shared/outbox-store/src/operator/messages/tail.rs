@@ -40,9 +40,6 @@ pub struct Seen {
 impl Store {
     /// Up to `limit` messages after that id, and the followed messages whose state has changed.
     /// Deleted messages are not reported.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn tail(
         &self,
         after: i64,

@@ -85,9 +85,6 @@ impl Store {
     /// same day. The first message is returned whatever its size.
     ///
     /// It locks no row and leaves no transaction open, so another purge may read the same messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn purgeable(
         &self,
         retention: Duration,

@@ -77,9 +77,6 @@ impl Store {
 
     /// Searches the next `n_rows` rows after the id `after` for the first one that a purge would
     /// delete. It changes nothing.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn purge_window(
         &self,
         retention: Duration,
@@ -97,9 +94,6 @@ impl Store {
 
     /// Counts the messages that a purge would delete, by destination, from after the id `after` up
     /// to `last_id`. It changes nothing.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn purge_preview(
         &self,
         retention: Duration,

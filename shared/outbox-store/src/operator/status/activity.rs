@@ -58,17 +58,11 @@ pub struct RecentRun {
 
 impl Store {
     /// Sums the recorded runs in 60 steps of that length, which is at least a second.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn activity(&self, step_seconds: u32) -> Result<Activity, Error> {
         self.activity_of(None, step_seconds).await
     }
 
     /// Like [`Store::activity`]. With a destination, the steps count only its messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn activity_of(
         &self,

@@ -36,9 +36,6 @@ pub struct Backlog {
 impl Store {
     /// Counts the backlog of every destination that has one. It reads the index entry of every
     /// unfinished or dead row, so it is too slow for a relay's run.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn backlog(&self) -> Result<Vec<Backlog>, Error> {
         let rows = self.query(include_str!("backlog.sql"), &[]).await?;
         let backlog = rows.iter().map(|row| Backlog {

@@ -36,9 +36,6 @@ pub struct KnownDestination {
 
 impl Store {
     /// Lists the destinations that relays have in their settings, with or without messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn known_destinations(&self) -> Result<KnownDestinations, Error> {
         let limit = i64::from(MAX_LISTED) + 1;

@@ -205,9 +205,6 @@ impl Store {
     /// Counts each destination's unfinished and dead messages, up to `counted_rows` of each kind
     /// over all destinations. With [`COUNTED_ROWS`] it is quick however long the backlog is. The
     /// result says which counts stopped at the limit.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn destination_status(
         &self,
         counted_rows: u32,
@@ -216,9 +213,6 @@ impl Store {
     }
 
     /// Like [`Store::destination_status`]. Also names the destinations with due messages that no recent relay has in its settings.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn destination_status_and_unknown(
         &self,
         counted_rows: u32,
@@ -228,9 +222,6 @@ impl Store {
     }
 
     /// Like [`Store::destination_status`], with all that the query finds.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn count_destinations(&self, counted_rows: u32) -> Result<Counted, Error> {
         let params = [(&i64::from(counted_rows) as _, Type::INT8)];
@@ -248,9 +239,6 @@ impl Store {
     }
 
     /// Lists pauses and open breakers, also of destinations without any message.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn destination_states(&self) -> Result<DestinationStates, Error> {
         let rows = self.query(include_str!("destination_states.sql"), &[]).await?;
         let mut states = DestinationStates::default();
@@ -280,9 +268,6 @@ impl Store {
     }
 
     /// Reads the state of the outbox's database, from catalogs and statistics only.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn database_status(&self) -> Result<DatabaseStatus, Error> {
         let rows = self.query(include_str!("database_status.sql"), &[]).await?;
         Ok(database_status(&rows[0]))
@@ -290,9 +275,6 @@ impl Store {
 
     /// Whether a relay has recorded this destination, or a message has it. Dispatched messages
     /// count only among the last 10,000 rows.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn knows_destination(&self, destination: &str) -> Result<bool, Error> {
         let params = [(&destination as _, Type::TEXT)];
         let [rows] = self.guarded([(include_str!("knows_destination.sql"), &params)]).await?;

@@ -35,18 +35,12 @@ pub enum Blocker {
 #[doc(hidden)]
 impl Store {
     /// Lists the destinations whose producers are waiting for commit order, however briefly.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn blocked_producers(&self) -> Result<Vec<BlockedProducers>, Error> {
         let rows = self.query(include_str!("blocked_producers.sql"), &[]).await?;
         Ok(rows.iter().filter_map(blocked_producers).collect())
     }
 
     /// How many message ids each session reserves at once. Order in a group needs 1.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn cached_ids(&self) -> Result<i64, Error> {
         let rows = self.query(include_str!("cached_ids.sql"), &[]).await?;
         Ok(rows[0].get("n_ids"))

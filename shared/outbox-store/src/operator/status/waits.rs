@@ -34,9 +34,6 @@ pub struct Wait {
 
 impl Store {
     /// Says what the due and retrying messages of these destinations wait for, judging by a sample of limited size.
-    ///
-    /// # Errors
-    /// See [`Error`].
     #[doc(hidden)]
     pub async fn waits(&self, destinations: &[&str]) -> Result<Vec<Wait>, Error> {
         if destinations.is_empty() {

@@ -30,9 +30,6 @@ pub enum AccessStep {
 }
 
 /// Grants the right if it is missing. A `dry_run` only returns the step.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn ensure_access(
     client: &Client,
     access: Access<'_>,
@@ -111,9 +108,6 @@ async fn exists(client: &Client, schema: &Schema) -> Result<bool, Error> {
 }
 
 /// Makes this session act as the schema's owner until `RESET ROLE`, if that is another role and this login may. Returns that role.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn become_owner(client: &Client, schema: &Schema) -> Result<Option<String>, Error> {
     let facts = client.query_one(include_str!("owner.sql"), &[&schema.name()]).await?;
     if !facts.get::<_, bool>("lacks_owner") || facts.get("is_superuser") {
@@ -142,9 +136,6 @@ pub async fn become_owner(client: &Client, schema: &Schema) -> Result<Option<Str
 }
 
 /// After a migration was forbidden, names what this session lacks, the statement that gives it, and who must run that.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn missing_access(client: &Client, schema: &Schema) -> Result<Option<String>, Error> {
     let facts = client.query_one(include_str!("owner.sql"), &[&schema.name()]).await?;
     let login: &str = facts.get("login");
@@ -163,9 +154,6 @@ pub async fn missing_access(client: &Client, schema: &Schema) -> Result<Option<S
 }
 
 /// Names the logins that may grant this role, as in "master or a superuser".
-///
-/// # Errors
-/// See [`Error`].
 pub async fn who_may_grant(client: &Client, role: &str) -> Result<String, Error> {
     let rows = client.query(include_str!("grantors.sql"), &[&role]).await?;
     let logins = rows.iter().map(|row| row.get("login"));
