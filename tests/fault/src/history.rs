@@ -273,6 +273,8 @@ pub struct History {
     pub faults: Vec<Fault>,
     /// When each invocation of a relay was to end, by its login: `deadlines.tsv`: login, moment.
     pub deadlines: HashMap<String, Vec<i64>>,
+    /// What each relay logged as a warning or an error. `warnings.tsv`: login, moment, text.
+    pub warnings: HashMap<String, Vec<(i64, String)>>,
     /// Moments in which the machine went on, one each half second. `pulse.tsv`: moment.
     pub pulse: Vec<i64>,
     /// In order.

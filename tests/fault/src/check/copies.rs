@@ -54,6 +54,9 @@ const LEASE_TIME: i64 = 10_000_000;
 /// A relay writes its marks four times a second. A fault that begins later than this after an acceptance kept nobody from it.
 const MARKED_WITHIN: i64 = 3_000_000;
 
+/// What a relay logs when it gives up its marks.
+const MARKS_GIVEN_UP: &str = "could not record the results";
+
 /// How long a delayed request may take to arrive once its fault is over.
 const ARRIVES_WITHIN: i64 = 1_000_000;
 
@@ -98,7 +101,13 @@ fn timeline(history: &History, changes: &[&Change], before: &Receipt, copy: &Rec
             i64::MAX => (*from, format!("{whom} {kind}")),
             _ => (*from, format!("{whom} {kind} for {} ms", (until - from) / 1000)),
         });
-    let mut events: Vec<_> = changes.chain(receipts).chain(faults).collect();
+    let sender = &before.sender;
+    let deadlines = (history.deadlines.get(sender).into_iter().flatten())
+        .map(|at| (*at, format!("{sender} reaches its deadline")));
+    let warnings = (history.warnings.get(sender).into_iter().flatten())
+        .map(|(at, text)| (*at, format!("{sender} logs {text}")));
+    let of_sender = deadlines.chain(warnings).filter(|(at, _)| (before.at..=copy.at).contains(at));
+    let mut events: Vec<_> = changes.chain(receipts).chain(faults).chain(of_sender).collect();
     events.sort();
     let mut lines = vec![format!("{}, counted from {}:", copy.message_id, before.at)];
     for (at, text) in events {
@@ -219,9 +228,8 @@ fn near_its_end(
     copy: &Receipt,
 ) -> Option<&'static str> {
     let deadlines = history.deadlines.get(&before.sender);
-    let is_near_deadline = |at: i64| {
-        let left = deadlines.into_iter().flatten().map(|deadline| deadline - at);
-        left.into_iter().any(|left| (0..NEAR_THE_END).contains(&left))
+    let is_near_deadline = |at: i64, near: i64| {
+        deadlines.into_iter().flatten().any(|deadline| (0..near).contains(&(deadline - at)))
     };
     let mut written = between(changes, before, copy)
         .filter(|change| change.who == before.sender && change.kind != ChangeKind::Claimed)
@@ -230,17 +238,28 @@ fn near_its_end(
         let gave_up = written.any(|change| {
             change.kind == ChangeKind::Changed
                 && change.error_code == "timeout"
-                && (change.lease_left < NEAR_THE_END || is_near_deadline(change.at))
+                && (change.lease_left < NEAR_THE_END || is_near_deadline(change.at, NEAR_THE_END))
         });
         return gave_up.then_some(NO_ANSWER);
     }
-    if is_near_deadline(before.at) {
+    // On a busy machine, marks take longer. If the sender reports that time ran out for them, its end counts as a kill would.
+    let near = if gave_up_marks(history, before) { MARKED_WITHIN } else { NEAR_THE_END };
+    if is_near_deadline(before.at, near) {
         return Some(CRASH);
     }
     // The next claim tells how long ago the lease had ended.
     let next = between(changes, before, copy).find(|change| change.kind == ChangeKind::Claimed)?;
     let lease_end = next.at + next.lease_left;
-    (before.at > lease_end - NEAR_THE_END).then_some(LEASE)
+    (before.at > lease_end - near).then_some(LEASE)
+}
+
+/// Whether the sender logged a timeout of its marks soon after that acceptance.
+fn gave_up_marks(history: &History, receipt: &Receipt) -> bool {
+    let soon = receipt.at..receipt.at + MARKED_WITHIN;
+    let mut warnings = history.warnings.get(&receipt.sender).into_iter().flatten();
+    warnings.any(|(at, text)| {
+        soon.contains(at) && text.contains(MARKS_GIVEN_UP) && text.contains("timeout")
+    })
 }
 
 fn opens(kind: &str) -> Option<&'static str> {

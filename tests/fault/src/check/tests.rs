@@ -257,8 +257,10 @@ fn a_copy_is_explained_by_what_befell_its_sender_in_between_and_by_nothing_else(
 #[test]
 fn what_was_accepted_just_before_its_senders_end_may_stay_without_a_mark() {
     const S: i64 = 1_000_000;
-    let unexplained = |deadline, lease_ended| {
+    let unexplained_with = |deadline, lease_ended, warnings: &[(i64, &str)]| {
         let mut history = whole();
+        let warnings = warnings.iter().map(|&(at, text)| (at, text.to_owned()));
+        history.warnings.insert("relay_1".into(), warnings.collect());
         history.receipts[0].at = 5 * S;
         history.receipts.swap(0, 1);
         history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 21 * S) });
@@ -269,10 +271,19 @@ fn what_was_accepted_just_before_its_senders_end_may_stay_without_a_mark() {
         history.deadlines.insert("relay_1".into(), vec![deadline]);
         check(&history).unwrap().copies_unexplained
     };
+    let unexplained = |deadline, lease_ended| unexplained_with(deadline, lease_ended, &[]);
     assert_eq!(unexplained(6 * S, 15 * S), 0);
     assert_eq!(unexplained(4 * S, 15 * S), 1, "an earlier invocation");
     assert_eq!(unexplained(9 * S, 15 * S), 1, "there was time");
     assert_eq!(unexplained(9 * S, 6 * S), 0, "its lease was about to end");
+
+    let gave_up = r#""run failed" "timeout" "could not record the results of 200 messages""#;
+    let refused = gave_up.replace("timeout", "42501");
+    assert_eq!(unexplained_with(7 * S, 15 * S, &[(7 * S, gave_up)]), 0, "its marks were slow");
+    assert_eq!(unexplained(7 * S, 15 * S), 1, "it reported nothing");
+    assert_eq!(unexplained_with(7 * S, 15 * S, &[(7 * S, &refused)]), 1, "it was no timeout");
+    assert_eq!(unexplained_with(7 * S, 15 * S, &[(4 * S, gave_up)]), 1, "an earlier invocation");
+    assert_eq!(unexplained_with(9 * S, 15 * S, &[(7 * S, gave_up)]), 1, "it gave up early");
 }
 
 /// Nobody may have had anything to write: a pause of the relays that is their own explains nothing.

@@ -189,6 +189,11 @@ fn read_machine(directory: &Path, history: &mut History) -> anyhow::Result<()> {
         history.deadlines.entry(login).or_default().push(f.number()?);
         Ok(())
     })?;
+    each(directory, "warnings.tsv", |f| {
+        let login = f.owned()?;
+        history.warnings.entry(login).or_default().push((f.number()?, f.owned()?));
+        Ok(())
+    })?;
     each(directory, "pulse.tsv", |f| {
         history.pulse.push(f.number()?);
         Ok(())

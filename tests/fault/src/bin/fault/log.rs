@@ -8,7 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use serde_json::Value;
 use sha2::{Digest, Sha256};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// Until when whatever a killed process had sent counts as sent by it: for good.
 const FOR_GOOD: i64 = i64::MAX;
@@ -25,6 +28,7 @@ pub(crate) struct Log {
     receipts: Sheet,
     faults: Sheet,
     deadlines: Sheet,
+    warnings: Sheet,
     pulse: Sheet,
     statuses: Sheet,
     readiness: Sheet,
@@ -56,6 +60,7 @@ impl Log {
             receipts: sheet("receipts")?,
             faults: sheet("faults")?,
             deadlines: sheet("deadlines")?,
+            warnings: sheet("warnings")?,
             pulse: sheet("pulse")?,
             statuses: sheet("statuses")?,
             readiness: sheet("readiness")?,
@@ -133,6 +138,14 @@ impl Log {
         self.deadlines.line(&[&login, &at]);
     }
 
+    /// Keeps the warnings and errors of a relay's log. Its clock may be ahead of the machine's.
+    pub(crate) fn warnings(&self, login: &str, log: &str, seconds_ahead: i64) {
+        for (at, text) in log.lines().filter_map(warning) {
+            let at = at - i128::from(seconds_ahead) * 1_000_000;
+            self.warnings.line(&[&login, &at, &text]);
+        }
+    }
+
     /// That the machine goes on.
     pub(crate) fn beat(&self) {
         self.pulse.line(&[&now()]);
@@ -143,7 +156,7 @@ impl Log {
         let of_work =
             [&self.transactions, &self.messages, &self.cancels, &self.requests, &self.receipts];
         let of_support = [&self.replays, &self.erasures];
-        let of_machine = [&self.faults, &self.deadlines, &self.pulse];
+        let of_machine = [&self.faults, &self.deadlines, &self.warnings, &self.pulse];
         let of_trials =
             [&self.statuses, &self.readiness, &self.read_only, &self.switchovers, &self.staging];
         for sheet in of_work.into_iter().chain(of_support).chain(of_machine).chain(of_trials) {
@@ -162,6 +175,19 @@ impl Sheet {
         }
         writeln!(file).expect("the history can be written");
     }
+}
+
+/// The time and the text of a log line, if it is a warning or an error.
+fn warning(line: &str) -> Option<(i128, String)> {
+    let line: Value = serde_json::from_str(line).ok()?;
+    if line["level"] != "WARN" && line["level"] != "ERROR" {
+        return None;
+    }
+    let at = OffsetDateTime::parse(line["timestamp"].as_str()?, &Rfc3339).ok()?;
+    // As JSON, a field has no tab or line break.
+    let fields = ["message", "error.type", "error"].iter().filter_map(|name| line.get(name));
+    let text = fields.map(Value::to_string).collect::<Vec<_>>().join(" ");
+    Some((at.unix_timestamp_nanos() / 1000, text))
 }
 
 /// The machine's clock, in microseconds since 1970.

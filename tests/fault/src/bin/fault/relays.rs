@@ -104,18 +104,23 @@ pub(crate) async fn keep_running(world: Arc<World>, slot: Arc<Slot>) {
         if world.cluster.run(&role).await.is_err() {
             continue;
         }
-        let command = command(&world, &slot, &login, aws_port);
-        if slot.is_function {
-            function(&world, &slot, &login, command).await;
-        } else {
-            process(&world, &slot, &login, command).await;
+        let mut command = command(&world, &slot, &login, aws_port);
+        let seconds_ahead = slot.clock.swap(0, Ordering::Relaxed);
+        if seconds_ahead != 0 {
+            world.clock.shift(&mut command, seconds_ahead);
         }
+        let log = if slot.is_function {
+            function(&world, &slot, &login, command).await
+        } else {
+            process(&world, &slot, &login, command).await
+        };
+        world.read_log(&login, &log, seconds_ahead);
         slot.clear().await;
     }
 }
 
-/// `outbox relay`, which runs until something ends it.
-async fn process(world: &World, slot: &Slot, login: &str, mut command: Command) {
+/// `outbox relay`, which runs until something ends it. Returns its log.
+async fn process(world: &World, slot: &Slot, login: &str, mut command: Command) -> String {
     command.arg("relay");
     let process = Process::start(command);
     slot.set(login, &process).await;
@@ -126,14 +131,14 @@ async fn process(world: &World, slot: &Slot, login: &str, mut command: Command) 
             _ = tokio::time::timeout(Duration::from_secs(20), process.ended_at_last()).await;
         }
     }
-    world.read_log(&process);
+    process.output()
 }
 
-/// The function `relay`, invoked again and again with little time, and ended at its deadline as Lambda does.
-async fn function(world: &World, slot: &Slot, login: &str, command: Command) {
+/// The function `relay`, invoked again and again with little time, and ended at its deadline as Lambda does. Returns its log.
+async fn function(world: &World, slot: &Slot, login: &str, command: Command) -> String {
     // A start that something disturbs ends with a panic of the scripted Lambda, and its process with it.
     let starting = tokio::spawn(Function::start(command));
-    let Ok(function) = starting.await else { return };
+    let Ok(function) = starting.await else { return String::new() };
     slot.set(login, &function.process).await;
     let mut rng = world.rng(login);
     // A container is taken away after some invocations.
@@ -167,7 +172,7 @@ async fn function(world: &World, slot: &Slot, login: &str, command: Command) {
         }
         tokio::time::sleep(Duration::from_millis(rng.u64(0..300))).await;
     }
-    world.read_log(&function.process);
+    function.process.output()
 }
 
 fn command(world: &World, slot: &Slot, login: &str, aws_port: u16) -> Command {
@@ -197,10 +202,6 @@ fn command(world: &World, slot: &Slot, login: &str, aws_port: u16) -> Command {
     if slot.is_function {
         let queue = format!("http://127.0.0.1:{aws_port}/000000000000/wake");
         command.env("OUTBOX_WAKE_QUEUE_URL", queue);
-    }
-    let seconds = slot.clock.swap(0, Ordering::Relaxed);
-    if seconds != 0 {
-        world.clock.shift(&mut command, seconds);
     }
     command
 }

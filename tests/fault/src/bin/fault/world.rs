@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use outbox_tests::{ClockShift, Ended, Process};
+use outbox_tests::{ClockShift, Ended};
 use rustix::process::Signal;
 use tokio_util::sync::CancellationToken;
 
@@ -76,8 +76,9 @@ impl World {
     }
 
     /// Reads the log of a relay that has done its work.
-    pub(crate) fn read_log(&self, relay: &Process) {
-        self.n_wrong_bookmarks.fetch_add(bookmark::n_errors(&relay.output()), Ordering::Relaxed);
+    pub(crate) fn read_log(&self, login: &str, log: &str, seconds_ahead: i64) {
+        self.n_wrong_bookmarks.fetch_add(bookmark::n_errors(log), Ordering::Relaxed);
+        self.log.warnings(login, log, seconds_ahead);
     }
 
     /// A random source of its own for each part, so that what one does leaves the others' as they are.
