@@ -26,6 +26,8 @@ pub(crate) enum Part {
     Enqueue,
     /// What commit order costs producers.
     CommitOrder,
+    /// What the doorbell costs producers.
+    Doorbell,
     /// Disk and WAL per message, by payload size.
     Storage,
     /// Cold start, size and memory of the function.

@@ -6,6 +6,7 @@ mod catch_up;
 mod commit_order;
 pub(crate) mod console;
 mod database_load;
+mod doorbell;
 mod earlier;
 mod enqueue;
 mod live;
@@ -46,7 +47,8 @@ pub(crate) struct Options {
     /// Write the tables into this page, and the plots into `../pictures` from there.
     #[arg(long)]
     page: Option<PathBuf>,
-    /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be built.
+    /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be built. Comparisons go only into
+    /// summary.json.
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// Also take the peers through the hour, one after the other.
@@ -135,6 +137,7 @@ impl Options {
 async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     let settings = match part {
         Part::Pinned | Part::Slowdowns | Part::Replay | Part::Console => LITTLE_WAL,
+        Part::Doorbell => doorbell::SERVER,
         Part::Sources => sources::SERVER,
         _ => NO_CHECKPOINTS,
     };
@@ -156,6 +159,7 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
         Part::Slowdowns => slowdowns::run(bench).await,
         Part::Enqueue => enqueue::run(bench).await,
         Part::CommitOrder => commit_order::run(bench).await,
+        Part::Doorbell => doorbell::run(bench).await,
         Part::Storage => storage::run(bench).await,
         Part::Start => start::run(bench).await,
         Part::Replay => replay::run(bench).await,

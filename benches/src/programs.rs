@@ -60,6 +60,13 @@ impl Programs {
         Ok(self.command("outbox")?.args(args).output().await?)
     }
 
+    /// The same for a command that must succeed.
+    pub(crate) async fn must(&self, args: &[&str]) -> anyhow::Result<()> {
+        let Output { status, stderr, .. } = self.outbox(args).await?;
+        anyhow::ensure!(status.success(), "{args:?}: {}", String::from_utf8_lossy(&stderr));
+        Ok(())
+    }
+
     /// Starts `outbox relay`. Its warnings go to the terminal.
     pub(crate) fn service(&self) -> anyhow::Result<Service> {
         let mut command = self.command("outbox")?;
@@ -72,11 +79,17 @@ impl Programs {
 pub(crate) struct Service(Child);
 
 impl Service {
+    /// Sends the signal of that name, unless it has ended.
+    pub(crate) async fn signal(&self, name: &str) -> anyhow::Result<()> {
+        if let Some(id) = self.0.id() {
+            Command::new("kill").args(["-s", name, &id.to_string()]).status().await?;
+        }
+        Ok(())
+    }
+
     /// Lets it finish its requests. Fails if it had already ended with an error.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
-        if let Some(id) = self.0.id() {
-            Command::new("kill").args(["-TERM", &id.to_string()]).status().await?;
-        }
+        self.signal("TERM").await?;
         let status = self.0.wait().await?;
         anyhow::ensure!(status.success(), "outbox relay ended with {status}");
         Ok(())

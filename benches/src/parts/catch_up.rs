@@ -2,20 +2,22 @@
 
 use std::time::{Duration, Instant};
 
+use super::Bench;
 use super::system::{Setup, System};
-use super::{Bench, earlier};
 use crate::endpoint::LIKE_SQS;
-use crate::figures::{Results, count, median, median_ratio};
+use crate::figures::{Results, count, median};
 use crate::load::{self, Groups};
 use crate::peers::{self, Peer};
 
 const GROUPS: [Groups; 2] = [Groups::None, Groups::THOUSAND];
 
-/// A system that is slower is measured by what it has sent until then.
-const LIMIT: Duration = Duration::from_secs(10);
+/// A system that is slower is measured by what it has sent until then, and only once.
+const LIMIT: Duration = Duration::from_secs(25);
 
-/// No purge runs within the limit.
-const PURGE_SECONDS: u64 = 60;
+/// No purge runs while the backlog is loaded and sent.
+const PURGE_SECONDS: u64 = 600;
+
+const TO_CONNECT: Duration = Duration::from_secs(1);
 
 /// A system's rate in each round, for each of [`GROUPS`].
 struct Series<'a> {
@@ -25,15 +27,16 @@ struct Series<'a> {
 }
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
-    let (n, n_rounds) = (bench.size(20_000, 5_000), bench.size(3, 1));
+    let (n, n_rounds) = (bench.size(200_000, 5_000), bench.size(3, 1));
     let head = ["messages a second", "no groups", "1,000 groups"];
     let mut results = Results::new("Catching up", &head);
     results.about = format!(
-        "Each system starts with {} messages waiting, and has the settings listed above. The endpoint answers in {} ms, so the \
-         number of parallel requests matters. The relay rises to 64 by default, and its peers may send as many. The time runs from the \
-         start to the last message. Figures are medians of {n_rounds} alternating rounds.",
+        "Each system is running and connected, and {} messages wait. The time runs from the moment it may send to the last message. \
+         The endpoint answers in {} ms, so the number of parallel requests matters. The relay rises to 64 by default, and its peers may \
+         send as many. Figures are medians of {n_rounds} alternating rounds. A system that needs over {} s is measured once, for that long.",
         count(n as f64),
         LIKE_SQS.as_millis(),
+        LIMIT.as_secs(),
     );
     let peers = peers::installed(&Peer::ALL, &mut results);
     let systems =
@@ -59,24 +62,20 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
             results.figure(&format!("catch_up_{}_{}", series.system.key(), groups.key()), rate);
             row.push(count(rate));
         }
-        results.row(&row);
-    }
-    if let Some(checkout) = &bench.baseline {
-        let mut row = vec![format!("Relay against {}", earlier::name(checkout))];
-        for (index, groups) in GROUPS.into_iter().enumerate() {
-            let ratio = median_ratio(&all[0].rates[index], &all[1].rates[index], |rate| *rate);
-            results.figure(&format!("catch_up_over_baseline_{}", groups.key()), ratio);
-            row.push(format!("{ratio:.1} times"));
+        if series.system.checkout().is_none() {
+            results.row(&row);
         }
-        results.row(&row);
     }
-    if peers.len() == Peer::ALL.len() {
-        let (relay, peers) = (&all[0], &all[all.len() - peers.len()..]);
-        let pairs = peers.iter().flat_map(|peer| relay.rates.iter().zip(&peer.rates));
-        let ratios = pairs
-            .filter(|(_, peer)| !peer.is_empty())
-            .map(|(relay, peer)| median_ratio(relay, peer, |rate| *rate));
-        results.figure("catch_up_over_fastest_peer", ratios.fold(f64::INFINITY, f64::min));
+    let (relay, others) = (&all[0], &all[1..]);
+    for other in others {
+        let both = relay.rates.iter().zip(&other.rates);
+        for (groups, (ours, theirs)) in GROUPS.into_iter().zip(both) {
+            if !theirs.is_empty() {
+                let ratio = median(ours.iter().copied()) / median(theirs.iter().copied());
+                let name = format!("catch_up_over_{}_{}", other.system.key(), groups.key());
+                results.figure(&name, ratio);
+            }
+        }
     }
     Ok(results)
 }
@@ -84,13 +83,16 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 impl Series<'_> {
     async fn measure_round(&mut self, bench: &Bench, n: u64) -> anyhow::Result<()> {
         for (groups, rates) in GROUPS.into_iter().zip(&mut self.rates) {
-            if !self.system.supports(groups) {
+            let was_slow = rates.first().is_some_and(|rate| rate * LIMIT.as_secs_f64() < n as f64);
+            if was_slow || !self.system.supports(groups) {
                 continue;
             }
             let mut setup = Setup::new(&bench.cluster, self.system, groups, PURGE_SECONDS).await?;
             load::backlog(&setup.client, n, groups).await?;
-            let began = Instant::now();
+            setup.stand_by().await?;
+            tokio::time::sleep(TO_CONNECT).await;
             setup.start().await?;
+            let began = Instant::now();
             let arrivals = setup.endpoint.collect(n, began + LIMIT).await;
             self.name.clone_from(&setup.about.name);
             setup.stop().await?;

@@ -6,8 +6,8 @@ mod woken;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use super::Bench;
 use super::system::{DATABASE, Setup, System};
-use super::{Bench, earlier};
 use crate::endpoint::LIKE_SQS;
 use crate::figures::{Results, count};
 use crate::load::Groups;
@@ -20,7 +20,13 @@ const RATES: [u64; 4] = [0, 10, 100, 500];
 const POLLER: System<'_> = System::Peer(Peer::Poller);
 
 /// No purge runs during a measurement.
-const PURGE_SECONDS: u64 = 60;
+const PURGE_SECONDS: u64 = 600;
+
+/// The relay replaces its connections this often. Under light load that is a real part of its cost, so a measurement lasts as long.
+const LIGHT_SECONDS: u64 = 30;
+
+/// Messages a second, up to which the load is light.
+const LIGHT: u64 = 10;
 
 /// One system with one kind of groups.
 struct Series<'a> {
@@ -41,23 +47,25 @@ struct Sample {
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Load on the database", &["system", "groups", "idle"]);
     results.head.extend(RATES[1..].iter().map(|rate| format!("{rate} a second")));
-    let (seconds, peer_seconds) = (bench.size(5, 1), bench.size(2, 1));
     results.about = format!(
         "Milliseconds of CPU that Postgres spends on the sender's sessions in each second, so 1,000 is one core. The median latency is \
          in brackets. Producers, vacuum and PgBouncer itself don't count. Messages come at random moments, and the endpoint answers in \
-         {} ms. The poller claims and marks with one unprepared statement each, and keeps no order. A figure covers {seconds} s, or \
-         {peer_seconds} s for the other products. Those have the settings listed above, which favour latency over load.",
+         {} ms. The poller claims and marks with one unprepared statement each, and keeps no order. A figure covers {} s. \
+         The relay's first two cover {} s, in which it replaces its connections once. The other products have the settings listed \
+         above, which favour latency over load.",
         LIKE_SQS.as_millis(),
+        seconds(bench, POLLER, 0),
+        seconds(bench, System::Relay, 0),
     );
-    let baseline = bench.baseline.as_deref().map(System::Baseline);
-    let ours = [POLLER, System::Relay, System::PooledRelay].into_iter().chain(baseline);
+    let earlier =
+        bench.baseline.as_deref().map(|it| [System::Baseline(it), System::PooledBaseline(it)]);
+    let ours = [POLLER, System::Relay, System::PooledRelay].into_iter();
     let peers = peers::installed(&Peer::ALL, &mut results).into_iter().map(System::Peer);
     let mut all = Vec::new();
-    for (system, seconds) in ours.map(|it| (it, seconds)).chain(peers.map(|it| (it, peer_seconds)))
-    {
+    for system in ours.chain(earlier.into_iter().flatten()).chain(peers) {
         for groups in [Groups::None, Groups::THOUSAND] {
             if system.supports(groups) {
-                let series = Series::measure(bench, system, groups, seconds).await?;
+                let series = Series::measure(bench, system, groups).await?;
                 series.report(&mut results);
                 all.push(series);
             }
@@ -66,33 +74,34 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
     let of = |system| all.iter().filter(move |it| it.system == system);
     for relay in of(System::Relay).chain(of(System::PooledRelay)) {
-        relay.compare(&all[0], "the poller", &mut results);
+        let row = relay.compare(&all[0], &mut results);
+        results.row(&row);
     }
-    if let Some(checkout) = &bench.baseline {
-        for (now, then) in of(System::Relay).zip(of(System::Baseline(checkout))) {
-            now.compare(then, &earlier::name(checkout), &mut results);
-        }
+    let pairs = [System::Relay, System::PooledRelay].into_iter().zip(earlier.into_iter().flatten());
+    for (now, then) in pairs.flat_map(|(now, then)| of(now).zip(of(then))) {
+        now.compare(then, &mut results);
     }
     woken::measure(bench, &mut results).await?;
     Ok(results)
 }
 
+/// How long a system is measured at that rate.
+fn seconds(bench: &Bench, system: System<'_>, rate: u64) -> u64 {
+    let is_relay = !matches!(system, System::Peer(_));
+    bench.size(if is_relay && rate <= LIGHT { LIGHT_SECONDS } else { 6 }, 1)
+}
+
 impl<'a> Series<'a> {
-    async fn measure(
-        bench: &Bench,
-        system: System<'a>,
-        groups: Groups,
-        seconds: u64,
-    ) -> anyhow::Result<Self> {
+    async fn measure(bench: &Bench, system: System<'a>, groups: Groups) -> anyhow::Result<Self> {
         let mut setup = Setup::new(&bench.cluster, system, groups, PURGE_SECONDS).await?;
         setup.start().await?;
         let mut by_rate = BTreeMap::new();
         if groups == Groups::None {
-            by_rate.insert(0, idle(&setup, seconds).await?);
+            by_rate.insert(0, idle(&setup, seconds(bench, system, 0)).await?);
         }
         live(bench, &setup, groups, 50, 1).await?; // A warm-up.
         for &rate in &RATES[1..] {
-            let sample = live(bench, &setup, groups, rate, seconds).await?;
+            let sample = live(bench, &setup, groups, rate, seconds(bench, system, rate)).await?;
             let n_missing = sample.n_missing;
             if n_missing > 0 {
                 let is_peer = matches!(system, System::Peer(peer) if peer != Peer::Poller);
@@ -128,16 +137,18 @@ impl<'a> Series<'a> {
             results.figure(&format!("{}_p50_ms", self.key(rate)), p50_ms);
             format!("{} ({})", count(cpu_ms), count(p50_ms))
         });
-        results.row(&row);
+        if self.system.checkout().is_none() {
+            results.row(&row);
+        }
     }
 
-    fn compare(&self, other: &Self, other_name: &str, results: &mut Results) {
-        let row = self.row(format!("{} against {other_name}", self.name), |rate, sample| {
+    /// Adds the ratios of CPU time to the figures, and returns them as a row.
+    fn compare(&self, other: &Self, results: &mut Results) -> Vec<String> {
+        self.row(format!("{} against the {}", self.name, other.system.key()), |rate, sample| {
             let ratio = sample.cpu_ms / other.by_rate[&rate].cpu_ms;
             results.figure(&format!("{}_over_{}", self.key(rate), other.system.key()), ratio);
             format!("{ratio:.2} times")
-        });
-        results.row(&row);
+        })
     }
 }
 

@@ -12,11 +12,6 @@ pub(super) fn program(checkout: &Path) -> PathBuf {
     checkout.join("target/release/bench")
 }
 
-/// For the page. A checkout's folder is named after its commit.
-pub(super) fn name(checkout: &Path) -> String {
-    format!("commit {}", checkout.file_name().unwrap_or_default().display())
-}
-
 /// A database with the checkout's schema, or with today's.
 pub(super) async fn database(
     cluster: &Cluster,

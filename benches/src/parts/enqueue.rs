@@ -60,7 +60,6 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let head =
         ["message", "payload bytes", "INSERT into a hand-written outbox", "`outbox.enqueue`"];
     let mut results = Results::new("What enqueue costs a producer", &head);
-    results.head.extend(baseline.map(|checkout| format!("ratio to {}", earlier::name(checkout))));
     results.about = format!(
         "One client inserts a business row in each transaction, which takes {} microseconds. The table shows the microseconds that a \
          message adds. The usual message and the webhook have a group, a header and a trace context, which the hand-written outbox \
@@ -71,7 +70,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         count(TRANSACTIONS as f64),
     );
     for (index, Message { label, figure, payload, .. }) in messages.iter().enumerate() {
-        let mut row = vec![
+        let row = [
             (*label).to_owned(),
             count(payload.len() as f64),
             count(median(rounds.iter().map(|round| round.textbook[index]))),
@@ -86,7 +85,6 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
             results.figure(&format!("{figure}_over_baseline"), ratio);
             let before = median(baseline_rounds.iter().map(over_textbook));
             results.figure(&format!("baseline_{figure}_over_textbook"), before);
-            row.push(format!("{ratio:.2}"));
         }
         results.row(&row);
     }

@@ -48,6 +48,13 @@ pub(super) async fn short(bench: &Bench) -> anyhow::Result<Results> {
         let name = format!("day_{}_{}", run.system.key(), run.groups.key());
         add_run(&mut results, &name, schedule, run);
     }
+    if let Some(checkout) = &bench.baseline {
+        for now in runs.iter().filter(|run| run.system == System::Relay) {
+            let then = measure(schedule, System::Baseline(checkout), now.groups).await?;
+            let name = format!("day_baseline_{}_before", now.groups.key());
+            results.latency(&name, then.deliveries.latency(schedule.before.clone()));
+        }
+    }
     if peers.len() == Peer::ALL.len() {
         results.figure("day_rate_over_fastest_peer", rate_over_fastest_peer(schedule, &runs));
     }
@@ -89,7 +96,7 @@ async fn measure_all(
     schedule: &Schedule,
     peers: &[Peer],
     groups: Groups,
-) -> anyhow::Result<Vec<Run>> {
+) -> anyhow::Result<Vec<Run<'static>>> {
     let systems = std::iter::once(System::Relay).chain(peers.iter().copied().map(System::Peer));
     let mut runs = Vec::new();
     for system in systems.filter(|system| system.supports(groups)) {
@@ -132,7 +139,7 @@ fn in_words(seconds: u64) -> String {
 }
 
 /// Adds the run's row, and its figures under `name`.
-fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run) {
+fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run<'_>) {
     let rate = clean_rate(schedule, run);
     results.figure(&format!("{name}_rate"), rate);
     let mut row = vec![run.about.name.clone(), run.groups.label(), count(rate)];
@@ -175,17 +182,17 @@ fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run) {
     }
 }
 
-fn clean_rate(schedule: &Schedule, run: &Run) -> f64 {
+fn clean_rate(schedule: &Schedule, run: &Run<'_>) -> f64 {
     run.deliveries.rate_within(schedule.before.clone(), ON_TIME)
 }
 
-fn most_waiting(run: &Run) -> u64 {
+fn most_waiting(run: &Run<'_>) -> u64 {
     run.deliveries.backlogs().into_iter().max().unwrap_or_default()
 }
 
 /// The relay's clean rate divided by the best peer's, with or without groups, whichever is lower. It is 1 if both keep up.
-fn rate_over_fastest_peer(schedule: &Schedule, runs: &[Run]) -> f64 {
-    let (relays, peers): (Vec<&Run>, Vec<&Run>) =
+fn rate_over_fastest_peer(schedule: &Schedule, runs: &[Run<'_>]) -> f64 {
+    let (relays, peers): (Vec<&Run<'_>>, Vec<&Run<'_>>) =
         runs.iter().partition(|run| run.system == System::Relay);
     let ratios = relays.into_iter().map(|relay| {
         let alike = peers.iter().filter(|peer| peer.groups == relay.groups);
@@ -195,7 +202,7 @@ fn rate_over_fastest_peer(schedule: &Schedule, runs: &[Run]) -> f64 {
 }
 
 /// A list of each system's settings.
-fn settings(runs: &[Run]) -> String {
+fn settings(runs: &[Run<'_>]) -> String {
     let mut lines = vec!["Settings:\n".to_owned()];
     for run in runs {
         // A system's second run has the same settings, and may add some for groups.
@@ -209,12 +216,12 @@ fn settings(runs: &[Run]) -> String {
 }
 
 /// A column of panels for each kind of groups.
-fn plot(schedule: &Schedule, runs: &[Run]) -> String {
-    let latencies = |run: &Run| -> Vec<_> {
+fn plot(schedule: &Schedule, runs: &[Run<'_>]) -> String {
+    let latencies = |run: &Run<'_>| -> Vec<_> {
         schedule.steps().map(|end| run.deliveries.latency(end - schedule.step..end)).collect()
     };
-    let column = |runs: &[Run]| {
-        let panel = |title: &str, scale, values: &dyn Fn(&Run) -> Vec<f64>| Panel {
+    let column = |runs: &[Run<'_>]| {
+        let panel = |title: &str, scale, values: &dyn Fn(&Run<'_>) -> Vec<f64>| Panel {
             title: format!("{title} (groups: {})", runs[0].groups.label()),
             scale,
             lines: runs
@@ -222,8 +229,8 @@ fn plot(schedule: &Schedule, runs: &[Run]) -> String {
                 .map(|run| Line { name: run.about.name.clone(), values: values(run) })
                 .collect(),
         };
-        let p50 = |run: &Run| latencies(run).iter().map(|it| it.p50_ms).collect();
-        let p99 = |run: &Run| latencies(run).iter().map(|it| it.p99_ms).collect();
+        let p50 = |run: &Run<'_>| latencies(run).iter().map(|it| it.p50_ms).collect();
+        let p99 = |run: &Run<'_>| latencies(run).iter().map(|it| it.p99_ms).collect();
         vec![
             panel("Median latency, ms", Scale::Logarithmic, &p50),
             panel("99th percentile of latency, ms", Scale::Logarithmic, &p99),

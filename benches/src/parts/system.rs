@@ -7,7 +7,7 @@ use tokio_postgres::Client;
 use super::earlier;
 use crate::cluster::Cluster;
 use crate::endpoint::{Endpoint, LIKE_SQS};
-use crate::load::{self, Groups};
+use crate::load::{self, DESTINATION, Groups};
 use crate::peers::{About, Peer, Process, Workload};
 use crate::pooler::Pooler;
 use crate::programs::{Programs, Service};
@@ -22,14 +22,24 @@ pub(super) enum System<'a> {
     PooledRelay,
     /// The relay of this checkout of an earlier commit, on that commit's schema.
     Baseline(&'a Path),
+    /// The same through `PgBouncer`.
+    PooledBaseline(&'a Path),
     Peer(Peer),
 }
 
-impl System<'_> {
+impl<'a> System<'a> {
+    /// The checkout of an earlier commit. The page shows no such system.
+    pub(super) fn checkout(self) -> Option<&'a Path> {
+        match self {
+            Self::Baseline(checkout) | Self::PooledBaseline(checkout) => Some(checkout),
+            _ => None,
+        }
+    }
+
     pub(super) fn supports(self, groups: Groups) -> bool {
         match self {
             Self::Peer(peer) => groups == Groups::None || peer.has_groups(),
-            Self::Relay | Self::PooledRelay | Self::Baseline(_) => true,
+            _ => true,
         }
     }
 
@@ -39,6 +49,7 @@ impl System<'_> {
             Self::Relay => "relay".to_owned(),
             Self::PooledRelay => "pooled_relay".to_owned(),
             Self::Baseline(_) => "baseline".to_owned(),
+            Self::PooledBaseline(_) => "pooled_baseline".to_owned(),
             Self::Peer(peer) => peer.name().to_lowercase().replace('-', "_"),
         }
     }
@@ -82,19 +93,12 @@ impl Setup {
                 _pooler: None,
             });
         }
-        let (name, checkout) = match system {
-            System::Baseline(checkout) => {
-                (format!("Relay of {}", earlier::name(checkout)), Some(checkout))
-            }
-            System::PooledRelay => ("Relay through PgBouncer".to_owned(), None),
-            _ => ("Relay".to_owned(), None),
-        };
+        let checkout = system.checkout();
+        let is_pooled = matches!(system, System::PooledRelay | System::PooledBaseline(_));
+        let name = if is_pooled { "Relay through PgBouncer" } else { "Relay" }.to_owned();
         let client = earlier::database(cluster, DATABASE, checkout).await?;
         load::define_enqueue(&client).await?;
-        let pooler = match system {
-            System::PooledRelay => Some(Pooler::start(cluster, DATABASE).await?),
-            _ => None,
-        };
+        let pooler = if is_pooled { Some(Pooler::start(cluster, DATABASE).await?) } else { None };
         let url = pooler.as_ref().map_or(&url, |pooler| &pooler.url);
         let programs = Programs::new(url, &endpoint, &queue)
             .of_checkout(checkout)
@@ -103,8 +107,20 @@ impl Setup {
         Ok(Self { about, client, endpoint, sender: Sender::Relay(programs, None), _pooler: pooler })
     }
 
+    /// Has the relay running and connected before [`Self::start`], as a peer is. Its destination is paused until then.
+    pub(super) async fn stand_by(&mut self) -> anyhow::Result<()> {
+        if let Sender::Relay(programs, service) = &mut self.sender {
+            programs.must(&["pause", DESTINATION, "--reason", "the backlog is loaded"]).await?;
+            *service = Some(programs.service()?);
+        }
+        Ok(())
+    }
+
     pub(super) async fn start(&mut self) -> anyhow::Result<()> {
         match &mut self.sender {
+            Sender::Relay(programs, Some(_)) => {
+                programs.must(&["resume", DESTINATION, "--reason", "the race begins"]).await?;
+            }
             Sender::Relay(programs, service) => *service = Some(programs.service()?),
             Sender::Peer(process) => process.start_sending().await?,
         }

@@ -45,10 +45,8 @@ pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Res
         let [now, then] = means;
         results.figure(&format!("load_woken_{connection}_cpu_ms"), now);
         _ = write!(note, "\n- On a {connection} connection: {now:.1} ms.");
-        if let Some(checkout) = &bench.baseline {
-            let (ratio, name) = (now / then, earlier::name(checkout));
-            results.figure(&format!("load_woken_{connection}_over_baseline"), ratio);
-            _ = write!(note, " That is {ratio:.2} times the {then:.1} ms of {name}.");
+        if bench.baseline.is_some() {
+            results.figure(&format!("load_woken_{connection}_over_baseline"), now / then);
         }
     }
     results.note(note);

@@ -35,8 +35,8 @@ impl Schedule {
 }
 
 /// One system's run.
-pub(super) struct Run {
-    pub(super) system: System<'static>,
+pub(super) struct Run<'a> {
+    pub(super) system: System<'a>,
     pub(super) about: About,
     pub(super) groups: Groups,
     pub(super) deliveries: Deliveries,
@@ -46,11 +46,11 @@ pub(super) struct Run {
 }
 
 /// The server makes checkpoints as Postgres does by default.
-pub(super) async fn measure(
+pub(super) async fn measure<'a>(
     schedule: &Schedule,
-    system: System<'static>,
+    system: System<'a>,
     groups: Groups,
-) -> anyhow::Result<Run> {
+) -> anyhow::Result<Run<'a>> {
     let naptime = format!("autovacuum_naptime={}", schedule.purge_seconds);
     let cluster = Cluster::start(&[&naptime]).await?;
     let mut setup = Setup::new(&cluster, system, groups, schedule.purge_seconds).await?;
