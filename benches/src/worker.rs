@@ -147,7 +147,7 @@ fn settings(args: &Args) -> anyhow::Result<Settings> {
 /// As a function has it.
 fn store(settings: &Settings) -> anyhow::Result<Store> {
     let pool = outbox_runtime::pool(&settings.database)?;
-    Ok(Store::new(pool, Schema::new(settings.schema.clone())?))
+    Ok(Store::new(pool, Schema::new(settings.schema.clone())?).owning_its_pool())
 }
 
 /// A configuration of clients that looks at no environment.
