@@ -1399,11 +1399,19 @@ BEGIN
     NEW.padding := CASE WHEN NEW.payload_bytes > 160 THEN array_fill('-'::name, ARRAY[30]) END;
     -- The doorbell. The first lock fails while a relay sleeps. The second shows it that this transaction is open. The third lets only
     -- one transaction notify at a time, because Postgres would commit them one after the other.
-    IF NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer) THEN
-        PERFORM pg_try_advisory_xact_lock_shared(715200002, TG_RELID::integer);
-        IF pg_try_advisory_xact_lock(715200003, TG_RELID::integer) THEN
-            PERFORM pg_notify('outbox_doorbell_' || TG_RELID,
-                              CASE WHEN NEW.message_group IS NULL THEN 'ungrouped ' ELSE 'grouped ' END || NEW.destination);
+    --
+    -- A database may deny these functions to a producer, whose messages then wait for a poll. Postgres checks the rights for a whole
+    -- condition before it evaluates any part, hence the separate IF.
+    IF has_function_privilege('pg_try_advisory_xact_lock_shared(integer, integer)'::regprocedure, 'EXECUTE') THEN
+        IF NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer)
+           AND has_function_privilege('pg_try_advisory_xact_lock(integer, integer)'::regprocedure, 'EXECUTE')
+           AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
+        THEN
+            PERFORM pg_try_advisory_xact_lock_shared(715200002, TG_RELID::integer);
+            IF pg_try_advisory_xact_lock(715200003, TG_RELID::integer) THEN
+                PERFORM pg_notify('outbox_doorbell_' || TG_RELID,
+                                  CASE WHEN NEW.message_group IS NULL THEN 'ungrouped ' ELSE 'grouped ' END || NEW.destination);
+            END IF;
         END IF;
     END IF;
     RETURN NEW;
@@ -1442,9 +1450,10 @@ BEGIN
     END IF;
     -- A redrive rings the doorbell too, because a relay polls an empty outbox less often.
     IF num_nonnulls(OLD.dead_at, OLD.dispatched_at) > 0 AND num_nonnulls(NEW.dead_at, NEW.dispatched_at) = 0
-       AND NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer)
+       AND has_function_privilege('pg_try_advisory_xact_lock_shared(integer, integer)'::regprocedure, 'EXECUTE')
+       AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
     THEN
-        PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '');
+        PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '') WHERE NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer);
     END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN

@@ -200,6 +200,31 @@ async fn the_doorbell_leaves_a_logins_last_connections_to_claims_and_marks() {
     }
 }
 
+#[tokio::test]
+async fn a_database_that_denies_the_doorbells_functions_still_takes_enqueues_and_redrives() {
+    let denied = [
+        ("pg_try_advisory_xact_lock_shared(integer, integer)", false),
+        ("pg_try_advisory_xact_lock(integer, integer)", false),
+        ("pg_notify(text, text)", true),
+    ];
+    for (function, may_relay_listen) in denied {
+        let db = Database::fresh().await;
+        db.run(&format!("REVOKE EXECUTE ON FUNCTION {function} FROM PUBLIC")).await;
+        let listener = open(&db.url()).await.unwrap();
+        assert!(listener.arm().await.unwrap());
+        db.run(&format!("SET ROLE outbox_producer; {ENQUEUE}; RESET ROLE")).await;
+        db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'rejected'").await;
+        db.run(
+            "BEGIN; SET LOCAL ROLE outbox_admin;
+             UPDATE outbox.message SET dead_at = NULL, dead_reason = NULL;
+             ROLLBACK",
+        )
+        .await;
+        let of_relay = open(&db.url_as("outbox_relay").await).await;
+        assert_eq!(of_relay.is_some(), may_relay_listen, "{function}");
+    }
+}
+
 /// PREPARE TRANSACTION would fail after a ring.
 #[tokio::test]
 async fn the_doorbell_is_off_where_transactions_can_be_prepared() {
