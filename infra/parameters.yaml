@@ -357,6 +357,8 @@ Groups:
       AllowedValues: ["off", "on"]
     PollMs:
       Setting: OUTBOX_POLL_MS
+    Doorbell:
+      Setting: OUTBOX_DOORBELL
     FanoutThreshold:
       Setting: OUTBOX_FANOUT_THRESHOLD
       Add: The subnets must reach the Lambda API.
@@ -445,7 +447,7 @@ Groups:
       MaxValue: 10240
     ReservedConcurrency:
       Type: String
-      Description: Maximum parallel relays. Each has two connections, or with `Sources` up to `SourceConnections` to each server. With `Linger`, 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+      Description: Maximum parallel relays. Each has two connections, or with `Sources` up to `SourceConnections` to each server. With `Linger`, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
       Default: ""
       AllowedPattern: "^([1-9][0-9]*)?$"
       Cdk: { Type: number }

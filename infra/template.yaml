@@ -71,6 +71,7 @@ Metadata:
           - ScheduleState
           - Linger
           - PollMs
+          - Doorbell
           - FanoutThreshold
           - MaxHelpers
           - RelayEnabled
@@ -331,6 +332,11 @@ Parameters:
     Default: 200
     MinValue: 10
     MaxValue: 60000
+  Doorbell:
+    Type: String
+    Description: Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls.
+    Default: "true"
+    AllowedValues: ["true", "false"]
   FanoutThreshold:
     Type: Number
     Description: Start one extra relay function per this many due messages. 0 disables it. The subnets must reach the Lambda API.
@@ -422,7 +428,7 @@ Parameters:
     MaxValue: 10240
   ReservedConcurrency:
     Type: String
-    Description: Maximum parallel relays. Each has two connections, or with Sources up to SourceConnections to each server. With Linger, 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+    Description: Maximum parallel relays. Each has two connections, or with Sources up to SourceConnections to each server. With Linger, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
     Default: ""
     AllowedPattern: "^([1-9][0-9]*)?$"
   Layers:
@@ -748,6 +754,7 @@ Resources:
           OUTBOX_BACKOFF_BASE_MS: !Ref BackoffBaseMs
           OUTBOX_BACKOFF_MAX_MS: !Ref BackoffMaxMs
           OUTBOX_POLL_MS: !Ref PollMs
+          OUTBOX_DOORBELL: !Ref Doorbell
           OUTBOX_FANOUT_THRESHOLD: !Ref FanoutThreshold
           OUTBOX_MAX_HELPERS: !Ref MaxHelpers
           OUTBOX_ENABLED: !Ref RelayEnabled

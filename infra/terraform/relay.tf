@@ -42,6 +42,7 @@ module "relay" {
     OUTBOX_BACKOFF_BASE_MS          = var.backoff_base_ms
     OUTBOX_BACKOFF_MAX_MS           = var.backoff_max_ms
     OUTBOX_POLL_MS                  = var.poll_ms
+    OUTBOX_DOORBELL                 = var.doorbell
     OUTBOX_FANOUT_THRESHOLD         = var.fanout_threshold
     OUTBOX_MAX_HELPERS              = var.max_helpers
     OUTBOX_ENABLED                  = var.relay_enabled

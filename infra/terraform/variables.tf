@@ -1019,6 +1019,13 @@ variable "poll_ms" {
   }
 }
 
+variable "doorbell" {
+  description = "Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls."
+  type        = bool
+  default     = true
+  nullable    = false
+}
+
 variable "fanout_threshold" {
   description = "Start one extra relay function per this many due messages. 0 disables it. The subnets must reach the Lambda API."
   type        = number
@@ -1209,7 +1216,7 @@ variable "purge_memory_size" {
 }
 
 variable "reserved_concurrency" {
-  description = "Maximum parallel relays. Each has two connections, or with sources up to source_connections to each server. With linger, 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small."
+  description = "Maximum parallel relays. Each has two connections, or with sources up to source_connections to each server. With linger, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small."
   type        = number
   default     = null
 

@@ -219,6 +219,11 @@ export interface OutboxRelayProps {
    */
   readonly pollMs?: number;
   /**
+   * Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls.
+   * @default true
+   */
+  readonly doorbell?: boolean;
+  /**
    * Start one extra relay function per this many due messages. 0 disables it. The subnets must reach the Lambda API.
    * Allowed: 0 to 50000.
    * @default 0
@@ -301,7 +306,7 @@ export interface OutboxRelayProps {
   readonly purgeMemorySize?: number;
   /**
    * Maximum parallel relays. Each has two connections, or with `sources` up to `sourceConnections` to each server. With
-   * `linger`, 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+   * `linger`, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
    */
   readonly reservedConcurrency?: number;
   /** Up to five layer version ARNs for all functions. */

@@ -8,11 +8,10 @@ use serde_json::{Value, json};
 use super::{functions, otherwise, root, template};
 
 /// Settings that no parameter decides, and why.
-const LEFT_OUT: [(&str, &str); 7] = [
+const LEFT_OUT: [(&str, &str); 6] = [
     ("OUTBOX_DATABASE_URL", "the parts are told, which the grants are made of"),
     ("OUTBOX_DATABASE_PASSWORD", "no password passes through the template"),
     ("OUTBOX_DEADLINE_MARGIN_MS", "its default fits the timeouts, which are no parameters either"),
-    ("OUTBOX_DOORBELL", "only a lingering run uses it, and it turns itself off where it is unsafe"),
     ("OUTBOX_LOG_FORMAT", "Lambda and the dashboard read JSON"),
     ("OUTBOX_SOURCES_FILE", "a query serves a list that is too long for the environment"),
     ("OUTBOX_SWEEP_SECONDS", "the schedule starts the sweeps"),
