@@ -42,12 +42,18 @@ pub(crate) struct Situation {
     pub(crate) sending: Sending,
 }
 
+impl Situation {
+    pub(crate) fn is_finished(self) -> bool {
+        self.sending == Sending::Idle && self.leftovers == Leftovers::None
+    }
+}
+
 /// Whether the run's own work may have left something to claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Leftovers {
     /// Nothing has happened since the last scan.
     None,
-    /// Only messages that rang or will ring, and retries.
+    /// Only new messages, and retries.
     New,
     /// Messages may have waited behind those of their group.
     InGroups,
@@ -78,12 +84,18 @@ pub(crate) struct Pace {
     load: Load,
     round: Round,
     scanned_at: Instant,
-    /// Whether the last scan found no unfinished message at all.
-    was_empty: bool,
-    /// The first answer to the doorbell since the last scan.
-    answered_at: Option<Instant>,
+    table: Table,
     queried_at: Instant,
     found_at: Option<Instant>,
+}
+
+/// Whether the last scan found any unfinished message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Table {
+    NotEmpty,
+    Empty,
+    /// It found none, but the run answered a ring at this time.
+    EmptyUntil(Instant),
 }
 
 #[derive(Default)]
@@ -98,53 +110,72 @@ struct Round {
 /// The rule.
 impl Pace {
     pub(crate) fn next(&self, situation: Situation, now: Instant) -> Next {
-        let Situation { hearing, has_rung, leftovers, sending } = situation;
-        let is_busy = self.is_busy(now);
-        let may_sleep = hearing == Hearing::Everybody && !is_busy;
-        let gap = if is_busy && hearing != Hearing::Nobody { self.short_gap() } else { self.gap() };
-        let has_lingered = self.scanned_at >= self.linger_until;
-
-        let poll_at =
-            if may_sleep { self.sleep_until(sending) } else { self.poll_at(sending, gap) };
-        let poll_at = match sending {
-            Sending::Marks(since) => poll_at.max(since + MARK_BEFORE_POLL),
-            Sending::Idle if !has_lingered => poll_at.min(self.linger_until),
-            _ => poll_at,
-        };
-        let must_scan = match leftovers {
-            Leftovers::None => false,
-            Leftovers::New => !may_sleep || has_lingered,
-            Leftovers::InGroups => true,
-        };
+        let poll_at = self.next_poll(situation, now);
+        let gap = self.gap_between_rounds(situation, now);
         let after_gap = self.round.gap_from.map_or(now, |from| from + gap);
-
-        if has_rung && !is_busy {
+        if self.answers(situation.has_rung, now) {
             if now < poll_at { Next::Answer } else { Next::Scan(now) }
-        } else if sending == Sending::BackedUp {
-            Next::Scan(poll_at)
-        } else if must_scan {
-            Next::Scan(after_gap)
-        } else if sending == Sending::Idle && has_lingered {
+        } else if situation.is_finished() && self.has_lingered() {
             Next::Done
+        } else if situation.sending == Sending::BackedUp {
+            Next::Scan(poll_at)
+        } else if self.must_scan_for_leftovers(situation, now) {
+            Next::Scan(after_gap)
         } else {
             Next::Scan(poll_at.max(after_gap))
         }
     }
 
-    /// The next poll of a run that hears of every new message. It finds what has become due in another way, and what a lost ring hid.
-    fn sleep_until(&self, sending: Sending) -> Instant {
-        if !self.was_empty {
-            return self.scanned_at + self.longest_pause(sending);
+    pub(crate) fn answers(&self, has_rung: bool, now: Instant) -> bool {
+        has_rung && !self.is_busy(now)
+    }
+
+    fn may_sleep(&self, situation: Situation, now: Instant) -> bool {
+        situation.hearing == Hearing::Everybody && !self.is_busy(now)
+    }
+
+    fn has_lingered(&self) -> bool {
+        self.scanned_at >= self.linger_until
+    }
+
+    fn must_scan_for_leftovers(&self, situation: Situation, now: Instant) -> bool {
+        match situation.leftovers {
+            Leftovers::None => false,
+            Leftovers::New => !self.may_sleep(situation, now) || self.has_lingered(),
+            Leftovers::InGroups => true,
         }
-        let Some(answered_at) = self.answered_at else {
-            return self.scanned_at + (self.poll * 2).min(LONGEST_DOZE).max(self.poll);
+    }
+
+    fn next_poll(&self, situation: Situation, now: Instant) -> Instant {
+        let asleep = self.poll_while_asleep(situation.sending);
+        let awake =
+            self.poll_while_awake(situation.sending, self.gap_between_rounds(situation, now));
+        let poll_at = if self.may_sleep(situation, now) {
+            asleep
+        } else if self.answers(situation.has_rung, now) {
+            awake.min(asleep) // Each answer puts `awake` off.
+        } else {
+            awake
         };
-        let patience = if sending == Sending::Idle { Duration::ZERO } else { REQUESTS_BEFORE_POLL };
-        answered_at + self.poll + patience
+        match situation.sending {
+            Sending::Marks(since) => poll_at.max(since + MARK_BEFORE_POLL),
+            Sending::Idle if !self.has_lingered() => poll_at.min(self.linger_until),
+            _ => poll_at,
+        }
+    }
+
+    /// The next poll of a run that hears of new messages. It finds what has become due in another way, and what did not ring.
+    fn poll_while_asleep(&self, sending: Sending) -> Instant {
+        match self.table {
+            Table::NotEmpty => self.scanned_at + self.longest_pause(sending),
+            Table::Empty => self.scanned_at + (self.poll * 2).min(LONGEST_DOZE).max(self.poll),
+            Table::EmptyUntil(rang_at) if sending == Sending::Idle => rang_at + self.poll,
+            Table::EmptyUntil(rang_at) => rang_at + self.poll + REQUESTS_BEFORE_POLL,
+        }
     }
 
     /// The next poll of a run that must look for new messages itself.
-    fn poll_at(&self, sending: Sending, gap: Duration) -> Instant {
+    fn poll_while_awake(&self, sending: Sending, gap: Duration) -> Instant {
         let is_eager = self.found_at.is_some_and(|at| self.queried_at < at + EAGER_FOR);
         if is_eager && sending != Sending::BackedUp {
             self.queried_at + gap.max(self.poll / EAGER)
@@ -155,6 +186,11 @@ impl Pace {
 
     fn longest_pause(&self, sending: Sending) -> Duration {
         if sending == Sending::BackedUp { self.scan_lifetime() } else { self.poll }
+    }
+
+    fn gap_between_rounds(&self, situation: Situation, now: Instant) -> Duration {
+        let has_doorbell = situation.hearing != Hearing::Nobody;
+        if has_doorbell && self.is_busy(now) { self.short_gap() } else { self.gap() }
     }
 
     fn gap(&self) -> Duration {
@@ -202,8 +238,7 @@ impl Pace {
             load: Load::new(now),
             round: Round::default(),
             scanned_at: now,
-            was_empty: false,
-            answered_at: None,
+            table: Table::NotEmpty,
             queried_at: now,
             found_at: None,
         }
@@ -216,7 +251,9 @@ impl Pace {
     /// Starts a round for a ring. That counts as one message even if it finds none, so rings can't drive the run faster than messages.
     pub(crate) fn start_answer(&mut self, now: Instant) {
         self.round = Round { is_answer: true, ..Round::default() };
-        self.answered_at.get_or_insert(now);
+        if self.table == Table::Empty {
+            self.table = Table::EmptyUntil(now);
+        }
         self.load.add(1, self.short_gap(), now);
     }
 
@@ -231,8 +268,7 @@ impl Pace {
     pub(crate) fn scanned(&mut self, is_empty: bool, now: Instant) {
         self.scanned_at = now;
         self.queried_at = now;
-        self.was_empty = is_empty;
-        self.answered_at = None;
+        self.table = if is_empty { Table::Empty } else { Table::NotEmpty };
     }
 
     pub(crate) fn queried(&mut self, now: Instant) {

@@ -181,8 +181,7 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         if situation.sending != Sending::BackedUp {
             self.pace.end_round(now);
         }
-        let is_finished =
-            situation.sending == Sending::Idle && situation.leftovers == Leftovers::None;
+        let is_finished = situation.is_finished();
         if is_finished && std::mem::take(&mut self.suspects.may_exist) {
             return Step::Suspects;
         }

@@ -49,7 +49,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
     /// Starts a round with a scan, or with the result of the last one while traffic is steady.
     pub(super) async fn scan(&mut self) -> Result<(), Error> {
         let now = Instant::now();
-        let has_rung = !self.doorbell.take_rings().is_empty() && !self.pace.is_busy(now);
+        let has_rung = self.pace.answers(!self.doorbell.take_rings().is_empty(), now);
         let may_reuse = self.pace.expects_more(now) && self.start_at.is_none() && !has_rung;
         let lifetime = self.pace.scan_lifetime();
         self.pace.start_round();

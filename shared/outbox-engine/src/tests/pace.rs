@@ -70,6 +70,17 @@ async fn a_ring_is_answered_at_once_but_never_puts_a_poll_off() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn answers_put_no_poll_off_while_a_producer_is_silent() {
+    for sending in [Sending::BackedUp, Sending::Requests] {
+        let rung = Situation { hearing: Hearing::Some, sending, ..RUNG };
+        let mut pace = after_claim(1);
+        pace.queried(at(190));
+        assert_eq!(pace.next(rung, at(195)), Next::Answer);
+        assert_eq!(pace.next(rung, at(200)), Next::Scan(at(200)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_sleeping_run_scans_after_its_marks_only_for_groups() {
     for (leftovers, ms) in [(Leftovers::New, 200), (Leftovers::InGroups, 40)] {
         assert_eq!(

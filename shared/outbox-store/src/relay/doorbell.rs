@@ -12,7 +12,8 @@
 //! The second key, and the end of the channel's name, is the message table's oid. So outboxes, copies and renamed schemas need no setup.
 //!
 //! A producer that shares the first lock keeps the relay from falling asleep. One that misses the third is silent, but overlaps with
-//! one that rings, and the relay tests the second lock after each ring. A ring that is lost or rolled back leaves the message to a poll.
+//! one that rings. If it is still open after that ring, the second lock shows it. If it has ended, the answer to the ring finds its
+//! messages of the same destination. Its others wait for a poll, as they do after a ring that is lost or rolled back.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
