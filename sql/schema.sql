@@ -1467,7 +1467,8 @@ COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 --
 -- These three fire when a message dies, is redriven or breaks a rule. Postgres parses a trigger's condition again for each statement that
--- sets one of its columns. So the long condition lists no column that a claim or a successful mark sets.
+-- sets one of its columns. So the long condition lists no column that a claim or a successful mark sets. The price is that they miss
+-- a column which only another BEFORE trigger changes. The audit and the bookmark don't rely on them.
 CREATE OR REPLACE TRIGGER message_updated
     AFTER UPDATE OF message_id, created_at, destination, message_group, message_type, headers, payload, first_failed_at,
                     dead_at, dead_reason, holds_group ON outbox.message FOR EACH ROW
