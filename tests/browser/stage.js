@@ -96,7 +96,8 @@ export async function visit(t, link, width = 1280, height = 892) {
     },
     /** Renews a picture of the manual, if UPDATE is set. */
     pictures: (name, height) =>
-      process.env.UPDATE && page.screenshot({ path: `../../docs/pictures/${name}.png`, caret: "initial", clip: { x: 0, y: 0, width, height } }),
+      process.env.UPDATE &&
+      page.screenshot({ path: `../../docs/pictures/${name}.png`, caret: "initial", clip: { x: 0, y: 0, width, height } }),
     /** Checks for script errors, sideways scrolling, and axe's rules in both colour schemes. Keeps a picture. */
     async inspects(name) {
       await page.getByText("Loading…").first().waitFor({ state: "detached" });

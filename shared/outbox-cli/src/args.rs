@@ -21,7 +21,7 @@ pub(crate) use doctor::{Doctor, Verify};
 pub use groups::VERB_GROUPS;
 pub(crate) use groups::with_grouped_help;
 pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
-pub(crate) use migrate::{ForDeploy, Layout, Migrate};
+pub(crate) use migrate::{DeployCheck, Layout, Migrate};
 pub(crate) use replay::{Erase, Replay};
 pub(crate) use ui::Ui;
 

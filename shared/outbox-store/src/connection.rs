@@ -105,9 +105,9 @@ impl Store {
     fn render(&self, connection: &Lent<'_>, statements: &[(&str, &[Param<'_>])]) -> Vec<String> {
         // Where each statement is planned again, `outbox.bounds` is cheaper, because the pooler's sessions keep that function's plans.
         let is_worth_inlining = connection.session.route != Some(Route::OtherPooler);
-        let inlines = is_worth_inlining && self.has_no_bookmark.load(Ordering::Relaxed);
+        let may_inline = is_worth_inlining && self.has_no_bookmark.load(Ordering::Relaxed);
         let render = |file: &str| {
-            let inlined = if inlines { whole_bounds::inlined(file) } else { None };
+            let inlined = if may_inline { whole_bounds::inlined(file) } else { None };
             self.schema.statement(inlined.as_deref().unwrap_or(file))
         };
         statements.iter().map(|(file, _)| render(file)).collect()

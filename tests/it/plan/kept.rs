@@ -76,7 +76,7 @@ async fn statements_without_a_bookmark(db: &Database) -> BTreeMap<String, String
     let rows = pool.get().await.unwrap().query_typed(prepared, &[]).await.unwrap();
     let statements: BTreeMap<String, String> =
         rows.iter().map(|row| (row.get(0), row.get(1))).collect();
-    assert_eq!(Vec::from_iter(statements.keys()), ["claim", "claim_groups", "due", "groups"]);
+    assert_eq!(statements.keys().collect::<Vec<_>>(), ["claim", "claim_groups", "due", "groups"]);
     statements
 }
 

@@ -42,6 +42,7 @@ fn main() -> anyhow::Result<()> {
     let read = |name| fs::read_to_string(args.root.join(name)).context(name);
     let rules = Rules::read().context(destinations::SOURCE)?;
     let parameters = Parameters::read(&read(SOURCE)?, &rules).context(SOURCE)?;
+    let template = template::updated(&read(TEMPLATE)?, &parameters).context(TEMPLATE)?;
     let [public_sql, internal_sql] =
         sql::pages(&read(sql::SOURCE)?, &read(sql::CATALOG)?).context(sql::SOURCE)?;
     let files = [
@@ -52,7 +53,7 @@ fn main() -> anyhow::Result<()> {
         ("docs/reference/parameters.md", reference::page(&parameters)),
         ("docs/reference/commands.md", commands::page()),
         ("shared/outbox-cli/ui/replies.d.ts", replies::declarations()),
-        (TEMPLATE, template::updated(&read(TEMPLATE)?, &parameters).context(TEMPLATE)?),
+        (TEMPLATE, template),
         ("infra/cdk/lib/props.ts", cdk::props(&parameters).context(SOURCE)?),
         ("infra/terraform/variables.tf", terraform::variables(&parameters).context(SOURCE)?),
         ("infra/terraform/destinations.tf", destinations::terraform::locals(&rules)),

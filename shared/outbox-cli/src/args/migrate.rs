@@ -27,12 +27,12 @@ pub(crate) struct Migrate {
     #[arg(long, conflicts_with_all = ["from", "roles", "into"])]
     pub(crate) check: bool,
     #[command(flatten)]
-    pub(crate) deploy: ForDeploy,
+    pub(crate) deploy: DeployCheck,
 }
 
 // These are hidden, because only the deploy command of the same release passes them.
 #[derive(Debug, clap::Args)]
-pub(crate) struct ForDeploy {
+pub(crate) struct DeployCheck {
     /// Only list what would stop a deploy's migration
     #[arg(long, hide = true, requires = "check")]
     pub(crate) for_deploy: bool,

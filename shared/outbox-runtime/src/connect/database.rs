@@ -308,7 +308,7 @@ async fn open(
         while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
             match (message, &notifications) {
                 (Ok(AsyncMessage::Notification(it)), Some(to)) => {
-                    _ = to.send(it.payload().to_owned())
+                    _ = to.send(it.payload().to_owned());
                 }
                 (Ok(_), _) => {}
                 // Whoever uses the client learns of the loss too, and is the one to log it.

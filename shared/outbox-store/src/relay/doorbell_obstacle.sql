@@ -12,10 +12,9 @@ SELECT 'outbox.message'::regclass::oid AS table_oid,
        CASE
            -- PREPARE TRANSACTION fails after a NOTIFY.
            WHEN current_setting('max_prepared_transactions')::integer > 0 THEN 'max_prepared_transactions is above 0'
-           WHEN NOT (has_function_privilege('pg_try_advisory_lock(integer, integer)', 'EXECUTE')
-                     AND has_function_privilege('pg_try_advisory_xact_lock(integer, integer)', 'EXECUTE')
-                     AND has_function_privilege('pg_try_advisory_xact_lock_shared(integer, integer)', 'EXECUTE')
-                     AND has_function_privilege('pg_advisory_unlock_all()', 'EXECUTE'))
+           WHEN EXISTS (SELECT FROM pg_catalog.pg_proc AS p
+                        WHERE (p.proname ~ '^pg_try_advisory_' OR p.proname = 'pg_advisory_unlock_all')
+                          AND NOT has_function_privilege(p.oid, 'EXECUTE'))
                THEN 'this login may not take advisory locks'
            -- No timeout ends a session that is stuck in writing to a frozen relay's socket.
            WHEN inet_server_addr() IS NULL THEN 'the connection uses a Unix socket'

@@ -11,12 +11,12 @@ use outbox_store::{
 };
 use serde_json::json;
 
-use crate::args::ForDeploy;
+use crate::args::DeployCheck;
 use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::Output;
 
-pub(super) async fn run(args: &ForDeploy, output: Output) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &DeployCheck, output: Output) -> Result<Exit, Failure> {
     let context = Context { role: None, ..Context::open(Role::Owner).await? };
     let mut client = connect_directly(&context.settings.database).await?;
     let found = obstacles(&mut client, &context.schema, args).await;
@@ -28,7 +28,7 @@ pub(super) async fn run(args: &ForDeploy, output: Output) -> Result<Exit, Failur
 async fn obstacles(
     client: &mut Client,
     schema: &Schema,
-    args: &ForDeploy,
+    args: &DeployCheck,
 ) -> Result<Vec<String>, Error> {
     let mut found = match check(client, schema).await {
         Ok(None) => Vec::new(),
