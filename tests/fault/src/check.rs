@@ -14,6 +14,7 @@ mod sources;
 #[cfg(test)]
 mod tests;
 mod trials;
+mod unmarked;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 

@@ -6,9 +6,11 @@
 //!
 //! Windows open without a fault, too, where the machine is slow, but only near the end of a relay's lease or of its invocation. It
 //! then gives up what has not answered yet, which counts if it wrote that down; and what was accepted last may stay without a mark.
+//! `unmarked.rs` covers marks that time out earlier.
 
 use std::collections::HashMap;
 
+use super::unmarked::Reports;
 use super::{Findings, Traces};
 use crate::history::{Change, ChangeKind, Fault, History, Receipt};
 
@@ -54,9 +56,6 @@ const LEASE_TIME: i64 = 10_000_000;
 /// A relay writes its marks four times a second. A fault that begins later than this after an acceptance kept nobody from it.
 const MARKED_WITHIN: i64 = 3_000_000;
 
-/// What a relay logs when it gives up its marks.
-const MARKS_GIVEN_UP: &str = "could not record the results";
-
 /// How long a delayed request may take to arrive once its fault is over.
 const ARRIVES_WITHIN: i64 = 1_000_000;
 
@@ -71,11 +70,12 @@ pub(super) fn check(
     let standstills = standstills(history);
     findings.standstills = standstills.len();
     let faults = by_whom(history.faults.iter().chain(&standstills));
+    let mut reports = Reports::of(history);
     for of_it in traces.values() {
         for pair in of_it.receipts.windows(2) {
             let [(_, before), (_, copy)] = pair else { continue };
             findings.copies += 1;
-            let own_end = || near_its_end(history, &of_it.changes, before, copy);
+            let own_end = || near_its_end(history, &mut reports, &of_it.changes, before, copy);
             if let Some(window) = window(&faults, &of_it.changes, before, copy, own_end) {
                 *findings.copies_by_window.entry(window).or_default() += 1;
             } else {
@@ -146,7 +146,7 @@ fn window(
     changes: &[&Change],
     before: &Receipt,
     copy: &Receipt,
-    near_its_end: impl Fn() -> Option<&'static str>,
+    near_its_end: impl FnOnce() -> Option<&'static str>,
 ) -> Option<&'static str> {
     if between(changes, before, copy).any(|change| change.kind == ChangeKind::Redriven) {
         return Some(REDRIVE);
@@ -223,13 +223,14 @@ fn between<'a>(
 /// What a sender can't do any more when little is left of its lease or its invocation: wait for the answer, or write the mark.
 fn near_its_end(
     history: &History,
+    reports: &mut Reports<'_>,
     changes: &[&Change],
     before: &Receipt,
     copy: &Receipt,
 ) -> Option<&'static str> {
     let deadlines = history.deadlines.get(&before.sender);
-    let is_near_deadline = |at: i64, near: i64| {
-        deadlines.into_iter().flatten().any(|deadline| (0..near).contains(&(deadline - at)))
+    let is_near_deadline = |at: i64| {
+        deadlines.into_iter().flatten().any(|deadline| (0..NEAR_THE_END).contains(&(deadline - at)))
     };
     let mut written = between(changes, before, copy)
         .filter(|change| change.who == before.sender && change.kind != ChangeKind::Claimed)
@@ -238,28 +239,18 @@ fn near_its_end(
         let gave_up = written.any(|change| {
             change.kind == ChangeKind::Changed
                 && change.error_code == "timeout"
-                && (change.lease_left < NEAR_THE_END || is_near_deadline(change.at, NEAR_THE_END))
+                && (change.lease_left < NEAR_THE_END || is_near_deadline(change.at))
         });
         return gave_up.then_some(NO_ANSWER);
     }
-    // On a busy machine, marks take longer. If the sender reports that time ran out for them, its end counts as a kill would.
-    let near = if gave_up_marks(history, before) { MARKED_WITHIN } else { NEAR_THE_END };
-    if is_near_deadline(before.at, near) {
+    // A run ends only when all its claims have, and the last one may be a whole lease younger.
+    if reports.take(before, before.at + 2 * LEASE_TIME) || is_near_deadline(before.at) {
         return Some(CRASH);
     }
     // The next claim tells how long ago the lease had ended.
     let next = between(changes, before, copy).find(|change| change.kind == ChangeKind::Claimed)?;
     let lease_end = next.at + next.lease_left;
-    (before.at > lease_end - near).then_some(LEASE)
-}
-
-/// Whether the sender logged a timeout of its marks soon after that acceptance.
-fn gave_up_marks(history: &History, receipt: &Receipt) -> bool {
-    let soon = receipt.at..receipt.at + MARKED_WITHIN;
-    let mut warnings = history.warnings.get(&receipt.sender).into_iter().flatten();
-    warnings.any(|(at, text)| {
-        soon.contains(at) && text.contains(MARKS_GIVEN_UP) && text.contains("timeout")
-    })
+    (before.at > lease_end - NEAR_THE_END).then_some(LEASE)
 }
 
 fn opens(kind: &str) -> Option<&'static str> {

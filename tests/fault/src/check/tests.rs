@@ -277,13 +277,19 @@ fn what_was_accepted_just_before_its_senders_end_may_stay_without_a_mark() {
     assert_eq!(unexplained(9 * S, 15 * S), 1, "there was time");
     assert_eq!(unexplained(9 * S, 6 * S), 0, "its lease was about to end");
 
-    let gave_up = r#""run failed" "timeout" "could not record the results of 200 messages""#;
+    let gave_up = r#""run failed" "timeout" "the database did not answer within 1.0 s; 1 messages are not marked and may be sent again""#;
     let refused = gave_up.replace("timeout", "42501");
     assert_eq!(unexplained_with(7 * S, 15 * S, &[(7 * S, gave_up)]), 0, "its marks were slow");
     assert_eq!(unexplained(7 * S, 15 * S), 1, "it reported nothing");
     assert_eq!(unexplained_with(7 * S, 15 * S, &[(7 * S, &refused)]), 1, "it was no timeout");
     assert_eq!(unexplained_with(7 * S, 15 * S, &[(4 * S, gave_up)]), 1, "an earlier invocation");
-    assert_eq!(unexplained_with(9 * S, 15 * S, &[(7 * S, gave_up)]), 1, "it gave up early");
+    assert_eq!(unexplained_with(7 * S, 15 * S, &[(9 * S, gave_up)]), 1, "a later invocation");
+    let of_none = gave_up.replace("1 messages", "0 messages");
+    assert_eq!(
+        unexplained_with(7 * S, 15 * S, &[(7 * S, &of_none)]),
+        1,
+        "more copies than reported"
+    );
 }
 
 /// Nobody may have had anything to write: a pause of the relays that is their own explains nothing.
