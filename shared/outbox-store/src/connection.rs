@@ -12,8 +12,7 @@ mod whole_bounds;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use deadpool_postgres::Object;
-use futures_util::future;
+use futures_util::future::{self, OptionFuture};
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -97,7 +96,8 @@ impl Store {
             .collect();
         // Joined futures are first polled in order, and the first poll sends the statement.
         let begin = connection.batch_execute(BEGIN_GUARDED);
-        let (opened, rows) = future::join(begin, run_and_commit(connection, queries)).await;
+        let commit = connection.batch_execute("COMMIT");
+        let (opened, rows) = future::join(begin, run_then(queries, Some(commit))).await;
         opened?;
         rows
     }
@@ -123,15 +123,16 @@ async fn reset_settings(connection: &mut Lent<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-async fn run_and_commit(
-    connection: &Object,
+/// Sends the queries and the COMMIT behind them, without waiting in between.
+async fn run_then(
     queries: Vec<impl Future<Output = Result<Vec<Row>, tokio_postgres::Error>>>,
+    commit: Option<impl Future<Output = Result<(), tokio_postgres::Error>>>,
 ) -> Result<Vec<Vec<Row>>, Error> {
     let (rows, committed) =
-        future::join(future::join_all(queries), connection.batch_execute("COMMIT")).await;
+        future::join(future::join_all(queries), OptionFuture::from(commit)).await;
     // A failed statement fails those behind it with 25P02, so the first error is the cause.
     let rows = rows.into_iter().collect::<Result<Vec<_>, _>>()?;
-    committed?;
+    committed.transpose()?;
     Ok(rows)
 }
 

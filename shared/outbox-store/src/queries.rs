@@ -349,11 +349,10 @@ pub const BEGIN_GUARDED: &str =
 pub const KEEP_PLANS: &str = "SET LOCAL plan_cache_mode = force_generic_plan";
 
 /// The settings of [`BEGIN_GUARDED`] and [`KEEP_PLANS`], for a whole session.
-pub(crate) const SESSION_SETTINGS: &str =
-    concat!(guards!("SET"), "; SET plan_cache_mode = force_generic_plan");
-
-/// Opens a transaction in a session that has [`SESSION_SETTINGS`].
-pub(crate) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
+pub(crate) const SESSION_SETTINGS: &str = concat!(
+    guards!("SET"),
+    "; SET plan_cache_mode = force_generic_plan; SET default_transaction_isolation = 'read committed'"
+);
 
 impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the

@@ -9,14 +9,15 @@
 //! | A pooler that tracks statements | prepared, with a signature | set for each transaction |
 //! | Any other pooler | planned each time | set for each transaction |
 
+use futures_util::future::OptionFuture;
 use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
 use tokio_postgres::error::{Severity, SqlState};
 
 use super::route::Route;
-use super::{IfAbandoned, Lent, Param, run_and_commit, signature, within_time};
+use super::{IfAbandoned, Lent, Param, run_then, signature, within_time};
 use crate::error::Error;
-use crate::queries::{BEGIN, BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
+use crate::queries::{BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
 use crate::store::Store;
 
 /// One outbox needs about a dozen. The limit is for a connection that serves many, because each plan takes memory on the server.
@@ -90,14 +91,21 @@ impl Store {
         let preparing: Vec<_> = std::iter::zip(&texts, &params)
             .map(|(sql, (_, types))| connection.prepare_typed_cached(sql, types))
             .collect();
+        // With the settings in force, a lone statement can be its own transaction.
+        let begin = match (connection.session.has_settings, statements.len()) {
+            (true, 1) => None,
+            (true, _) => Some("BEGIN".to_owned()),
+            (false, _) => Some(format!("{BEGIN_GUARDED}; {KEEP_PLANS}")),
+        };
+        let begin = begin.as_deref();
+        let mut preparing = future::join_all(preparing).map(Result::<Vec<_>, _>::from_iter);
+        let commit = || begin.map(|_| connection.batch_execute("COMMIT"));
         let run = async {
-            let mut preparing = future::join_all(preparing).map(Result::<Vec<_>, _>::from_iter);
             let Some(prepared) = future::poll_immediate(&mut preparing).await else {
                 let queries = std::iter::zip(&texts, statements)
                     .map(|(sql, (_, params))| connection.query_typed(sql, params))
                     .collect();
-                let (prepared, rows) =
-                    future::join(preparing, run_and_commit(connection, queries)).await;
+                let (prepared, rows) = future::join(preparing, run_then(queries, commit())).await;
                 prepared?;
                 return rows;
             };
@@ -105,15 +113,11 @@ impl Store {
             let queries = std::iter::zip(&prepared, &params)
                 .map(|(statement, (values, _))| connection.query(statement, values))
                 .collect();
-            run_and_commit(connection, queries).await
+            run_then(queries, commit()).await
         };
-        let begin = if connection.session.has_settings {
-            BEGIN
-        } else {
-            &format!("{BEGIN_GUARDED}; {KEEP_PLANS}")
-        };
-        let (opened, rows) = future::join(connection.batch_execute(begin), run).await;
-        opened?;
+        let begin = OptionFuture::from(begin.map(|sql| connection.batch_execute(sql)));
+        let (opened, rows) = future::join(begin, run).await;
+        opened.transpose()?;
         rows
     }
 }
