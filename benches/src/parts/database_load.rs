@@ -22,8 +22,11 @@ const POLLER: System<'_> = System::Peer(Peer::Poller);
 /// No purge runs during a measurement.
 const PURGE_SECONDS: u64 = 600;
 
-/// The relay replaces its connections this often. Under light load that is a real part of its cost, so a measurement lasts as long.
+/// Under light load, new connections are a real part of the relay's cost. In this time it replaces those that claim and mark.
 const LIGHT_SECONDS: u64 = 30;
+
+/// In this time it also starts a new run, with a new connection for the doorbell.
+const IDLE_SECONDS: u64 = 60;
 
 /// Messages a second, up to which the load is light.
 const LIGHT: u64 = 10;
@@ -51,11 +54,12 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         "Milliseconds of CPU that Postgres spends on the sender's sessions in each second, so 1,000 is one core. The median latency is \
          in brackets. Producers, vacuum and PgBouncer itself don't count. Messages come at random moments, and the endpoint answers in \
          {} ms. The poller claims and marks with one unprepared statement each, and keeps no order. A figure covers {} s. \
-         The relay's first two cover {} s, in which it replaces its connections once. The other products have the settings listed \
+         The relay's first two cover {} s and {} s, in which it replaces its connections. The other products have the settings listed \
          above, which favour latency over load.",
         LIKE_SQS.as_millis(),
         seconds(bench, POLLER, 0),
         seconds(bench, System::Relay, 0),
+        seconds(bench, System::Relay, LIGHT),
     );
     let earlier =
         bench.baseline.as_deref().map(|it| [System::Baseline(it), System::PooledBaseline(it)]);
@@ -87,8 +91,13 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
 /// How long a system is measured at that rate.
 fn seconds(bench: &Bench, system: System<'_>, rate: u64) -> u64 {
-    let is_relay = !matches!(system, System::Peer(_));
-    bench.size(if is_relay && rate <= LIGHT { LIGHT_SECONDS } else { 6 }, 1)
+    let seconds = match (system, rate) {
+        (System::Peer(_), _) => 6,
+        (_, 0) => IDLE_SECONDS,
+        (_, ..=LIGHT) => LIGHT_SECONDS,
+        _ => 6,
+    };
+    bench.size(seconds, 1)
 }
 
 impl<'a> Series<'a> {
