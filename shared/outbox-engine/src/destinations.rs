@@ -174,6 +174,14 @@ impl DestinationStates {
         }
     }
 
+    /// Ends the search for groups in the destinations of that claim. A mark that ended during the claim would start it again, and
+    /// each further claim would bring one more such mark.
+    pub(crate) fn end_searches(&mut self, wanted: &Wanted) {
+        for quota in &wanted.groups {
+            self.all[self.indexes[&quota.destination]].groups.wait_for_scan();
+        }
+    }
+
     /// Stops asking for a destination once it is being probed, by this claim or by another relay.
     pub(crate) fn probed(&mut self, wanted: &Wanted, claim: &Claim) {
         for name in &wanted.probes {

@@ -13,14 +13,15 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::store::{Answer, Listen, RelayStore};
 
-/// A session is replaced this often, like the pool's connections, so that it follows the host name.
-const LIFETIME: Duration = Duration::from_secs(30);
+/// A session is replaced this often, so that it follows the host name. Until it has, messages wait for a poll.
+const LIFETIME: Duration = Duration::from_mins(1);
 
-/// The server ends a session that is idle for a few times as long.
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// The server ends a session that is idle for five seconds.
+const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// While a producer is in the way, the pause between tries doubles from this to [`KEEP_ALIVE`].
+/// While a producer is in the way, the pause between tries doubles from the first to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
@@ -146,7 +147,7 @@ impl Doorbell {
             } else {
                 self.hear(Hearing::Some);
                 self.wait_for_ring(session, now + pause).await?;
-                pause = (pause * 2).min(KEEP_ALIVE);
+                pause = (pause * 2).min(LONGEST_PAUSE);
             }
         }
         Ok(())

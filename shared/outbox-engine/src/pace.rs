@@ -22,9 +22,10 @@ const EAGER_FOR: Duration = Duration::from_secs(5);
 const GAP: Duration = Duration::from_millis(40);
 
 /// The gap of a busy run that has a doorbell. Its connection is direct, so its rounds are cheap.
-const SHORT_GAP: Duration = Duration::from_millis(25);
+const SHORT_GAP: Duration = Duration::from_millis(28);
 
-/// Every message that enters an empty outbox rings. So its polls are twice as far apart, up to this.
+/// Every message that enters an empty outbox rings. So its polls are this many times as far apart, up to a second.
+const DOZE: u32 = 4;
 const LONGEST_DOZE: Duration = Duration::from_secs(1);
 
 /// A poll waits this long for the requests of messages that rang. It would find those messages, and try to claim them again.
@@ -168,7 +169,7 @@ impl Pace {
     fn poll_while_asleep(&self, sending: Sending) -> Instant {
         match self.table {
             Table::NotEmpty => self.scanned_at + self.longest_pause(sending),
-            Table::Empty => self.scanned_at + (self.poll * 2).min(LONGEST_DOZE).max(self.poll),
+            Table::Empty => self.scanned_at + (self.poll * DOZE).min(LONGEST_DOZE).max(self.poll),
             Table::EmptyUntil(rang_at) if sending == Sending::Idle => rang_at + self.poll,
             Table::EmptyUntil(rang_at) => rang_at + self.poll + REQUESTS_BEFORE_POLL,
         }
@@ -223,6 +224,11 @@ impl Pace {
         self.is_busy(now) && now < self.linger_until
     }
 
+    /// Whether a gap follows this round.
+    pub(crate) fn has_gap(&self) -> bool {
+        self.round.gap_from.is_some()
+    }
+
     /// Whether claims must wait for the next round.
     pub(crate) fn is_between_rounds(&self) -> bool {
         self.round.has_ended
@@ -262,7 +268,7 @@ impl Pace {
         if self.round.n_messages == 0 && self.has_steady_traffic(now) {
             self.round.gap_from.get_or_insert(now);
         }
-        self.round.has_ended = self.round.gap_from.is_some();
+        self.round.has_ended = self.has_gap();
     }
 
     pub(crate) fn scanned(&mut self, is_empty: bool, now: Instant) {

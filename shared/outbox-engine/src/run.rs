@@ -255,6 +255,9 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
         }
         self.sender.batch_size.claimed(claim.messages.len(), claim.is_cut);
         self.sender.destinations.claimed(&wanted, claim);
+        if self.pace.has_gap() {
+            self.sender.destinations.end_searches(&wanted);
+        }
         let leased = self.without_expired(leased).await?;
         self.sender.enqueue(leased);
         Ok(())

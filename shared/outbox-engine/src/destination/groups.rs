@@ -65,6 +65,11 @@ impl Groups {
         self.paused_until = None;
     }
 
+    /// Leaves the groups that marks have freed meanwhile to the round after the next scan.
+    pub(crate) fn wait_for_scan(&mut self) {
+        self.may_have_more |= std::mem::take(&mut self.wants_round);
+    }
+
     pub(crate) fn has_free(&self) -> bool {
         !self.free.is_empty()
     }
@@ -144,5 +149,15 @@ mod tests {
                 (n_groups, 500)
             );
         }
+    }
+
+    #[test]
+    fn groups_that_were_freed_during_a_claim_can_wait_for_the_next_scan() {
+        let mut groups = Groups::default();
+        groups.freed(Vec::new());
+        groups.wait_for_scan();
+        assert!(!groups.wants_page() && groups.may_have_more);
+        groups.scanned(Instant::now());
+        assert!(groups.wants_page());
     }
 }

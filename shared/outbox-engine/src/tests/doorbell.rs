@@ -64,9 +64,9 @@ async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
     for (per_second, seconds) in [(100, 5), (800, 2)] {
         let (rig, doorbell) = lingering(seconds + 2);
         let waits = beside(&rig, traffic(&rig, per_second, seconds)).await;
-        assert!(waits[waits.len() / 2] <= 15 * MILLISECOND, "{:?}", waits[waits.len() / 2]);
+        assert!(waits[waits.len() / 2] <= 17 * MILLISECOND, "{:?}", waits[waits.len() / 2]);
         let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
-        let [most_claims, most_scans] = [40, 10].map(|n| n * seconds as usize + 25);
+        let [most_claims, most_scans] = [36, 10].map(|n| n * seconds as usize + 25);
         assert!(
             n_claims <= most_claims && n_scans <= most_scans,
             "{n_claims} claims, {n_scans} scans"
@@ -76,10 +76,10 @@ async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_empty_outbox_is_polled_half_as_often() {
+async fn an_empty_outbox_is_polled_a_quarter_as_often() {
     let (rig, _) = lingering(21);
     beside(&rig, async {}).await;
-    assert!((49..=51).contains(&rig.store.n_queries(Query::Scan)));
+    assert!((24..=26).contains(&rig.store.n_queries(Query::Scan)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,7 +87,7 @@ async fn a_lost_ring_delays_a_message_until_the_next_poll() {
     let (rig, doorbell) = lingering(22);
     doorbell.state().loses_rings = true;
     let waits = beside(&rig, traffic(&rig, 2, 20)).await;
-    assert!(waits[39] <= 2 * rig.policy.poll + 5 * MILLISECOND, "{waits:?}");
+    assert!(waits[39] <= 4 * rig.policy.poll + 5 * MILLISECOND, "{waits:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -126,7 +126,7 @@ async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_session_is_replaced_twice_a_minute_and_after_a_loss_and_ends_with_the_run() {
+async fn the_session_is_replaced_each_minute_and_after_a_loss_and_ends_with_the_run() {
     let (rig, doorbell) = lingering(70);
     let waits = beside(&rig, async {
         doorbell.state().session = None;
@@ -135,7 +135,7 @@ async fn the_session_is_replaced_twice_a_minute_and_after_a_loss_and_ends_with_t
     .await;
     assert!(waits[39] <= rig.policy.poll + 5 * MILLISECOND, "{waits:?}");
     let state = doorbell.state();
-    assert_eq!((state.n_sessions, state.is_armed, state.session.is_some()), (4, false, false));
+    assert_eq!((state.n_sessions, state.is_armed, state.session.is_some()), (3, false, false));
 }
 
 #[tokio::test(start_paused = true)]

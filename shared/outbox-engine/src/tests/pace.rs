@@ -49,7 +49,7 @@ async fn a_gap_follows_a_small_round_and_is_shorter_for_a_busy_run_with_a_doorbe
     let stale = Situation { leftovers: Leftovers::New, ..POLLING };
     let muted = Situation { hearing: Hearing::Some, has_rung: true, ..stale };
     assert_eq!(after_claim(30).next(stale, at(5)), Next::Scan(at(40)));
-    assert_eq!(after_claim(30).next(muted, at(5)), Next::Scan(at(25)));
+    assert_eq!(after_claim(30).next(muted, at(5)), Next::Scan(at(28)));
     assert_eq!(after_claim(MANY).next(stale, at(5)), Next::Scan(at(5)));
 }
 
@@ -96,7 +96,7 @@ async fn a_sleeping_run_polls_less_often_only_while_no_message_can_become_due() 
     pace.scanned(false, at(0));
     assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(200)));
     pace.scanned(true, at(0));
-    assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(400)));
+    assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(800)));
     pace.start_answer(at(50));
     pace.start_answer(at(150));
     assert_eq!(pace.next(ASLEEP, at(150)), Next::Scan(at(250)));
@@ -107,9 +107,9 @@ async fn a_run_is_busy_from_a_full_bucket_until_an_empty_one() {
     assert!(!after_claim(16).is_busy(at(0)));
     let mut pace = after_claim(20);
     pace.claimed(1, MANY, at(400));
-    assert!(pace.is_busy(at(524)) && !pace.is_busy(at(525)));
-    pace.claimed(1, MANY, at(525));
-    assert!(!pace.is_busy(at(525)));
+    assert!(pace.is_busy(at(587)) && !pace.is_busy(at(588)));
+    pace.claimed(1, MANY, at(588));
+    assert!(!pace.is_busy(at(588)));
 }
 
 #[tokio::test(start_paused = true)]

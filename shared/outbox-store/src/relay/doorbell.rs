@@ -71,7 +71,7 @@ pub enum Ring {
     Anything,
 }
 
-/// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] every second, or the server ends it.
+/// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] within every five seconds, or the server ends it.
 #[doc(hidden)]
 pub struct Listener {
     session: Session,
