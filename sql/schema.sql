@@ -1401,17 +1401,18 @@ BEGIN
     -- one transaction notify at a time, because Postgres would commit them one after the other.
     --
     -- A database may deny these functions to a producer, whose messages then wait for a poll. Postgres checks the rights for a whole
-    -- condition before it evaluates any part, hence the separate IF.
-    IF has_function_privilege('pg_try_advisory_xact_lock_shared(integer, integer)'::regprocedure, 'EXECUTE') THEN
-        IF NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer)
-           AND has_function_privilege('pg_try_advisory_xact_lock(integer, integer)'::regprocedure, 'EXECUTE')
-           AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
-        THEN
-            PERFORM pg_try_advisory_xact_lock_shared(715200002, TG_RELID::integer);
-            IF pg_try_advisory_xact_lock(715200003, TG_RELID::integer) THEN
-                PERFORM pg_notify('outbox_doorbell_' || TG_RELID,
-                                  CASE WHEN NEW.message_group IS NULL THEN 'ungrouped ' ELSE 'grouped ' END || NEW.destination);
-            END IF;
+    -- condition before it evaluates any part, hence the separate branch.
+    IF NOT has_function_privilege('pg_try_advisory_xact_lock_shared(integer, integer)'::regprocedure, 'EXECUTE') THEN
+        RETURN NEW;
+    ELSIF pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer) THEN
+        RETURN NEW;
+    ELSIF has_function_privilege('pg_try_advisory_xact_lock(integer, integer)'::regprocedure, 'EXECUTE')
+          AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
+    THEN
+        PERFORM pg_try_advisory_xact_lock_shared(715200002, TG_RELID::integer);
+        IF pg_try_advisory_xact_lock(715200003, TG_RELID::integer) THEN
+            PERFORM pg_notify('outbox_doorbell_' || TG_RELID,
+                              CASE WHEN NEW.message_group IS NULL THEN 'ungrouped ' ELSE 'grouped ' END || NEW.destination);
         END IF;
     END IF;
     RETURN NEW;
