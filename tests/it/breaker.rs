@@ -6,7 +6,7 @@ use outbox::RunPolicy;
 use outbox_engine::{Relay, RunReport};
 use outbox_publish::AwsPublisher;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
-use outbox_tests::{Database, Process, destinations, eventually, queue_at, relay};
+use outbox_tests::{Database, Process, destinations, eventually, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 use crate::function::set_up;
@@ -17,11 +17,15 @@ fn down() -> Answer {
 
 /// A relay for `orders` and `events` that sends one request at a time.
 fn one_by_one(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
+    one_by_one_with(db, endpoint, &RunPolicy::default())
+}
+
+fn one_by_one_with(db: &Database, endpoint: &Endpoint, policy: &RunPolicy) -> Relay<AwsPublisher> {
     let to = destinations(["orders", "events"].map(|name| {
         // The FIFO queue takes a group.
         queue_at(name, &endpoint.queue_url(&format!("{name}.fifo")))
     }));
-    let policy = RunPolicy { concurrency: 1, ..RunPolicy::default() };
+    let policy = RunPolicy { concurrency: 1, ..policy.clone() };
     relay(db, &endpoint.sdk_config(), to, policy)
 }
 
@@ -186,7 +190,7 @@ async fn an_accepted_request_ends_the_row_of_failed_ones_of_all_relays() {
     let endpoint = Endpoint::start();
     endpoint.answer_next([down(), down(), Answer::Accept, down(), down()]);
     db.pending(20).await;
-    let relay = one_by_one(&db, &endpoint);
+    let relay = one_by_one_with(&db, &endpoint, &late_retries());
     run(&relay).await;
     assert_eq!(state(&db).await, (false, 2, 0));
     db.pending(30).await;
@@ -202,7 +206,7 @@ async fn a_failing_entry_among_good_ones_opens_no_breaker() {
         Answer::fail(request.ids().into_iter().skip(1), "RequestThrottled")
     });
     db.pending(100).await;
-    let relay = one_by_one(&db, &endpoint);
+    let relay = one_by_one_with(&db, &endpoint, &late_retries());
     run(&relay).await;
     assert_eq!((endpoint.calls(), db.count("dispatched").await), (10, 10));
     assert_eq!(state(&db).await, (false, 0, 0));

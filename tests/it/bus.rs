@@ -1,12 +1,10 @@
 //! Classic buses: from a producer through a rule on the local stack, and with faults on the scripted endpoint.
 
-use std::time::Duration;
-
 use aws_config::SdkConfig;
-use outbox::{Backoff, Destinations, NewMessage, RunPolicy};
+use outbox::{Destinations, NewMessage};
 use outbox_consumer::Message;
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Bus, Database, Queue, eventually, relay};
+use outbox_tests::{Bus, Database, Queue, eventually, late_retries, relay};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -19,9 +17,7 @@ const BUS: &str = "arn:aws:events:eu-west-1:000000000000:event-bus/shop";
 async fn run_to(db: &Database, config: &SdkConfig, orders: Value) {
     let to = Destinations::from_json(&json!({ "orders": orders }).to_string()).unwrap();
     db.everything_is_due().await;
-    // No retry becomes due during the run.
-    let backoff = Backoff { base: Duration::from_hours(1_000), max: Duration::from_hours(1_000) };
-    let relay = relay(db, config, to, RunPolicy { backoff, ..RunPolicy::default() });
+    let relay = relay(db, config, to, late_retries());
     relay.run(None, &CancellationToken::new()).await.unwrap();
 }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use outbox::{Backoff, Destinations, RunPolicy};
+use outbox::{Destinations, RunPolicy};
 use outbox_engine::FullReport;
 use outbox_tests::endpoint::{Answer, Endpoint, Request};
-use outbox_tests::{Database, Queue, relay};
+use outbox_tests::{Database, Queue, late_retries, relay};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -21,9 +21,7 @@ fn batched_fifo(endpoint: &Endpoint) -> Value {
 
 /// One run, in which no failed message is retried.
 async fn run(db: &Database, endpoint: &Endpoint, options: &Value) -> FullReport {
-    let hour = Duration::from_hours(1);
-    let policy = RunPolicy { backoff: Backoff { base: hour, max: hour }, ..RunPolicy::default() };
-    let relay = relay(db, &endpoint.sdk_config(), orders(options), policy);
+    let relay = relay(db, &endpoint.sdk_config(), orders(options), late_retries());
     relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap()
 }
 

@@ -7,7 +7,8 @@ use outbox::{ClaimCheck, Destination, NewMessage, RunPolicy};
 use outbox_engine::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{
-    Bucket, Database, Queue, ScriptedS3, consumer, destinations, eventually, queue_at, relay,
+    Bucket, Database, Queue, ScriptedS3, consumer, destinations, eventually, late_retries,
+    queue_at, relay,
 };
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -136,8 +137,7 @@ impl Scene {
         ]);
         let config = endpoint.sdk_config();
         let publisher = outbox_publish::AwsPublisher::new(&config).storing_by(&s3.sdk_config());
-        let policy = RunPolicy::default();
-        let relay = Relay::new(db.store(), publisher, all, policy, "test".to_owned());
+        let relay = Relay::new(db.store(), publisher, all, late_retries(), "test".to_owned());
         Self { db, endpoint, s3, relay }
     }
 

@@ -41,6 +41,7 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
 
     let shift = ClockShift::build().await;
     let mut command = set_up("relay", &db.url(), &endpoint);
+    command.env("OUTBOX_BACKOFF_BASE_MS", "60000"); // The retry is due in 6 to 60 seconds, after the run.
     shift.shift(&mut command, seconds.into());
     let relay = Function::start(command).await;
     // Lambda tells the deadline by the function's own clock.

@@ -6,11 +6,12 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use outbox::RunPolicy;
 use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received};
-use outbox_tests::{Database, Ended, Function, Process, destinations, eventually, queue_at, relay};
+use outbox_tests::{
+    Database, Ended, Function, Process, destinations, eventually, late_retries, queue_at, relay,
+};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
@@ -27,7 +28,7 @@ fn outbox_relay(db: &Database, endpoint: &Endpoint, args: &[&str]) -> Command {
 /// Another relay, in the test's own process.
 fn other_relay(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
-    relay(db, &endpoint.sdk_config(), to, RunPolicy::default())
+    relay(db, &endpoint.sdk_config(), to, late_retries())
 }
 
 /// Everything that a row says.

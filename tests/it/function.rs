@@ -28,6 +28,10 @@ mod wake;
 /// A deadline that no test comes near.
 pub(crate) const MINUTE: Duration = Duration::from_mins(1);
 
+/// The settings of [`outbox_tests::late_retries`], for a program.
+pub(crate) const LATE_RETRIES: [(&str, &str); 2] =
+    [("OUTBOX_BACKOFF_BASE_MS", "3600000"), ("OUTBOX_BACKOFF_MAX_MS", "3600000")];
+
 /// The sessions of relay functions in a test's database.
 pub(crate) const SESSIONS: &str = "FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-relay'";
@@ -80,7 +84,7 @@ async fn a_message_without_a_trace_does_not_get_that_of_the_run() {
 async fn a_run_publishes_what_is_due_and_returns_and_logs_its_report() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let relay = relay(&db.url_as("outbox_relay").await, &endpoint, &[]).await;
+    let relay = relay(&db.url_as("outbox_relay").await, &endpoint, &LATE_RETRIES).await;
     db.insert(25, "CASE WHEN i = 7 THEN 'nowhere' ELSE 'orders' END", "NULL").await;
     endpoint.answer_next([Answer::fail(["3"], "InternalError")]);
 

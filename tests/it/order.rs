@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use outbox::{Mark, RunPolicy};
+use outbox::Mark;
 use outbox_store::{GroupQuota, Marks, Wanted};
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 use crate::claim::{TERMS, claim, claim_of, ids, quota};
@@ -145,7 +145,7 @@ async fn a_failed_message_holds_back_its_own_group_only() {
         }
     });
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
-    let relay = relay(&db, &endpoint.sdk_config(), to, RunPolicy::default());
+    let relay = relay(&db, &endpoint.sdk_config(), to, late_retries());
     let stop = CancellationToken::new();
 
     relay.run(None, &stop).await.unwrap();

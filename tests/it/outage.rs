@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use outbox::{NewMessage, RunPolicy};
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, destinations, eventually, queue_at, relay};
+use outbox_tests::{Database, destinations, eventually, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 mod hour;
@@ -35,7 +35,7 @@ async fn a_request_that_fails_as_a_whole_takes_no_other_along() {
     let refused = Answer::error(400, "AWS.SimpleQueueService.UnsupportedOperation", "not now");
     endpoint.answer_next([Answer::Accept, refused]);
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
-    let policy = RunPolicy { concurrency: 1, ..RunPolicy::default() };
+    let policy = RunPolicy { concurrency: 1, ..late_retries() };
     let relay = relay(&db, &endpoint.sdk_config(), to, policy);
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     assert_eq!((report.dispatched, report.retried, report.dead), (15, 10, 0));

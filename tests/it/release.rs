@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use outbox::{Backoff, NewMessage, RunPolicy};
+use outbox::{NewMessage, RunPolicy};
 use outbox_engine::{Error, RunReport};
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 /// A run to the queue `orders` of the endpoint.
@@ -78,9 +78,7 @@ async fn is_cut_by_a_lease_of(lease: Duration) -> bool {
     let endpoint = Endpoint::start();
     db.pending(20).await;
     endpoint.answer_next([Answer::Hang]);
-    let hour = Duration::from_hours(1);
-    let backoff = Backoff { base: hour, max: hour };
-    let policy = RunPolicy { concurrency: 1, lease, backoff, ..RunPolicy::default() };
+    let policy = RunPolicy { concurrency: 1, lease, ..late_retries() };
     let report = match run(&db, &endpoint, policy.clone()).await {
         Ok(report) => report,
         Err(Error::Mark { source: outbox_store::Error::Timeout(_), .. }) => return false,
@@ -112,7 +110,7 @@ async fn a_run_that_leaves_a_resting_destination_has_not_drained() {
     db.pending(50).await;
     let refusals = [(); 3].map(|()| Answer::error(403, "AccessDenied", "not yet"));
     endpoint.answer_next(refusals);
-    let policy = RunPolicy { concurrency: 1, ..RunPolicy::default() };
+    let policy = RunPolicy { concurrency: 1, ..late_retries() };
     let report = run(&db, &endpoint, policy.clone()).await.unwrap();
 
     assert_eq!((report.retried, report.released, report.dispatched), (30, 20, 0));

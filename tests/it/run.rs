@@ -6,13 +6,13 @@ use outbox::{NewMessage, RunPolicy};
 use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received};
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 /// A relay for the destination `orders` on a standard queue of the endpoint.
 fn relay_to(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
-    relay(db, &endpoint.sdk_config(), to, RunPolicy::default())
+    relay(db, &endpoint.sdk_config(), to, late_retries())
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn each_attempt_carries_the_ids_of_the_first() {
     db.pending(1).await;
     endpoint.answer_next([Answer::Omit(["0".to_owned()].into())]);
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
-    let relay = relay(&db, &endpoint.sdk_config(), to, RunPolicy::default());
+    let relay = relay(&db, &endpoint.sdk_config(), to, late_retries());
     assert_eq!(relay.run(None, &CancellationToken::new()).await.unwrap().retried, 1);
     db.everything_is_due().await;
     assert_eq!(relay.run(None, &CancellationToken::new()).await.unwrap().dispatched, 1);

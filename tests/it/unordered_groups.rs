@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use outbox::{Backoff, Destinations, RunPolicy};
+use outbox::{Destinations, RunPolicy};
 use outbox_engine::{FullReport, Relay};
 use outbox_publish::AwsPublisher;
 use outbox_store::{NotSentReason as Reason, Store, WantedContent};
-use outbox_tests::Database;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
+use outbox_tests::{Database, late_retries};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -44,9 +44,7 @@ impl Rig {
 
     /// One run of a new relay, in which no failed message is retried.
     async fn run(&self) -> FullReport {
-        let hour = Duration::from_hours(1);
-        let backoff = Backoff { base: hour, max: hour };
-        let policy = RunPolicy { backoff, batch_size: 100, ..RunPolicy::default() };
+        let policy = RunPolicy { batch_size: 100, ..late_retries() };
         let publisher = AwsPublisher::new(&self.endpoint.sdk_config());
         let relay =
             Relay::new(self.store.clone(), publisher, self.destinations(), policy, "test".into());

@@ -30,6 +30,7 @@ async fn relay(db: &Database, endpoint: &Endpoint, collector: &Collector) -> Fun
         .env("OUTBOX_DATABASE_URL", db.url())
         .env("OUTBOX_DESTINATIONS", destinations.to_string())
         .env("AWS_ENDPOINT_URL", endpoint.url())
+        .env("OUTBOX_BACKOFF_BASE_MS", "300000") // No retry becomes due during a run.
         .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.url());
     Function::start(command).await
 }

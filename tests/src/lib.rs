@@ -35,7 +35,7 @@ pub use local::{pgbouncer, postgres_bin, tracking_pgbouncer};
 pub use program::{Ended, Process, program};
 pub use queue::{Bus, Polled, Queue, Received, Topic};
 pub use recorder::{Call, Recorder};
-pub use relay::{destinations, queue_at, relay};
+pub use relay::{destinations, late_retries, queue_at, relay};
 pub use runtime::Function;
 pub use s3::ScriptedS3;
 pub use secret::Secret;

@@ -1,7 +1,9 @@
 //! A relay in the test's own process.
 
+use std::time::Duration;
+
 use aws_config::SdkConfig;
-use outbox::{Destination, Destinations, RunPolicy, Target};
+use outbox::{Backoff, Destination, Destinations, RunPolicy, Target};
 use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
 
@@ -16,6 +18,14 @@ pub fn relay(
 ) -> Relay<AwsPublisher> {
     let publisher = AwsPublisher::new(config);
     Relay::new(database.store(), publisher, destinations, policy, "test".to_owned())
+}
+
+/// The default policy, but a failed message waits minutes for its retry. [`Database::everything_is_due`] ends the wait.
+///
+/// By default it may wait only 100 ms. A run on a busy machine would then retry it, and report other counts.
+pub fn late_retries() -> RunPolicy {
+    let hour = Duration::from_hours(1);
+    RunPolicy { backoff: Backoff { base: hour, max: hour }, ..RunPolicy::default() }
 }
 
 /// A destination of that name with a queue behind it.

@@ -9,7 +9,7 @@ use outbox_tests::{Database, Function, Queue, program};
 use serde_json::{Map, Value, json};
 
 use super::door::Door;
-use super::{MINUTE, relay};
+use super::{LATE_RETRIES, MINUTE, relay};
 
 /// Ends the function and returns its metric lines. Every line that it wrote must be one JSON object, and each with
 /// metrics must be one that `CloudWatch` takes whole.
@@ -72,7 +72,7 @@ const COUNTS: [&str; 5] = [
 async fn each_relay_run_writes_its_metrics_an_empty_one_too() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let relay = relay(&db.url(), &endpoint, &[]).await;
+    let relay = relay(&db.url(), &endpoint, &LATE_RETRIES).await;
     let run = async || relay.invoke(&json!({}), MINUTE).await.unwrap();
     run().await;
     db.pending(3).await;
@@ -113,7 +113,8 @@ async fn an_overtaken_message_is_logged_and_counted_and_a_run_without_one_writes
     let endpoint = Endpoint::start();
     let orders = json!({ "target": endpoint.queue_url("orders.fifo"), "batch_groups": true });
     let destinations = json!({ "orders": orders }).to_string();
-    let relay = relay(&db.url(), &endpoint, &[("OUTBOX_DESTINATIONS", &destinations)]).await;
+    let settings = [("OUTBOX_DESTINATIONS", &*destinations), LATE_RETRIES[0], LATE_RETRIES[1]];
+    let relay = relay(&db.url(), &endpoint, &settings).await;
     let message = |_| NewMessage::new("orders", "t", "s3cret payload").in_group("g");
     let ids = db.enqueue((0..3).map(message)).await;
     endpoint.answer_next([Answer::fail(["1"], "InternalError")]);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use outbox::{DeadReason, Mark, RunPolicy};
 use outbox_store::{Claim, Marks, Redrive, Selection, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 use crate::claim::{claim, claim_of, ids, quota};
@@ -113,7 +113,7 @@ async fn what_a_run_hands_back_at_its_deadline_stays_behind_what_it_had_sent() {
     let unanswered = Answer::Accept.behind(&Gate::closed());
     endpoint.answer_next([Answer::Accept, Answer::Accept, Answer::Accept, unanswered]);
     let margin = Duration::from_secs(2);
-    let policy = RunPolicy { deadline_margin: margin, ..RunPolicy::default() };
+    let policy = RunPolicy { deadline_margin: margin, ..late_retries() };
     let to = || destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
     let [first, other] = [(); 2].map(|()| relay(&db, &endpoint.sdk_config(), to(), policy.clone()));
     let stop = CancellationToken::new();

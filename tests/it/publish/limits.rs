@@ -3,14 +3,14 @@
 use outbox::{Destination, NewMessage, RunPolicy, Target};
 use outbox_engine::RunReport;
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 /// One run that publishes to a destination.
 async fn run_to(db: &Database, endpoint: &Endpoint, destination: Destination) -> RunReport {
     let to = destinations([destination]);
-    let relay = relay(db, &endpoint.sdk_config(), to, RunPolicy::default());
+    let relay = relay(db, &endpoint.sdk_config(), to, late_retries());
     relay.run(None, &CancellationToken::new()).await.unwrap()
 }
 
@@ -135,7 +135,7 @@ async fn a_destination_at_fault_kills_no_message_and_holds_nobody_back() {
         });
         let to = ["broken", "orders"].map(|name| queue_at(name, &endpoint.queue_url(name)));
         // At the cap already: one more that counted would be the last.
-        let policy = RunPolicy { max_attempts: 1, ..RunPolicy::default() };
+        let policy = RunPolicy { max_attempts: 1, ..late_retries() };
         let relay = relay(&db, &endpoint.sdk_config(), destinations(to), policy);
         let report = relay.run(None, &CancellationToken::new()).await.unwrap();
         assert_eq!((report.dispatched, report.dead), (3, 0), "{code}");
