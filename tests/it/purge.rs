@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use outbox::{Mark, NewMessage};
 use outbox_ops::{Purge, PurgeError, PurgeFailure, PurgeReport};
 use outbox_store::{BEFORE_FIRST_ID, Marks, Store, TimeLimits};
-use outbox_tests::Database;
+use outbox_tests::{Database, eventually};
 
 use crate::claim::{claim, claim_of, quota};
 use crate::statement;
@@ -160,6 +160,8 @@ async fn purge_passes_over_a_row_that_someone_holds() {
 }
 
 /// Each delete asks the sequence `deletes` for its number, which no rollback takes back; those numbers fail so.
+///
+/// The first delete takes 100 messages. The size of later ones depends on the machine's speed.
 pub(crate) async fn fail_deletes(db: &Database, numbers: &str, so: &str) {
     db.run(&format!(
         "CREATE SEQUENCE deletes;
@@ -252,7 +254,7 @@ async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
     for (state, is_lasting) in [("40P01", true), ("23514", false)] {
         let db = Database::fresh().await;
         old(&db, 1_000).await;
-        fail_deletes(&db, ">= 3", &format!("RAISE 'fault' USING ERRCODE = '{state}'")).await;
+        fail_deletes(&db, ">= 2", &format!("RAISE 'fault' USING ERRCODE = '{state}'")).await;
         let started = Instant::now();
         let until = Some(started + Duration::from_secs(2));
         let limits = TimeLimits { start_until: until, end_by: None };
@@ -261,9 +263,9 @@ async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
             matches!(&failure, PurgeFailure::Store(error) if error.code() == state),
             "{failure}"
         );
-        assert_eq!((report.purged, report.drained), (300, false), "100 and then 200");
-        assert_eq!(db.count("dispatched").await, 700);
-        let n_tries: i64 = db.value("SELECT last_value - 2 FROM deletes").await;
+        assert_eq!((report.purged, report.drained), (100, false));
+        assert_eq!(db.count("dispatched").await, 900);
+        let n_tries: i64 = db.value("SELECT last_value - 1 FROM deletes").await;
         assert!(if is_lasting { n_tries > 1 } else { n_tries == 1 }, "{n_tries}");
         assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
     }
@@ -273,23 +275,32 @@ async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
 async fn a_statement_that_outlasts_the_time_is_given_up_and_the_next_purge_goes_on() {
     let db = Database::fresh().await;
     old(&db, 1_000).await;
-    fail_deletes(&db, "= 3", "PERFORM pg_sleep(10)").await;
+    fail_deletes(&db, "= 2", "PERFORM pg_sleep(10)").await;
     let soon = Some(Instant::now() + Duration::from_secs(2));
     let limits = TimeLimits { start_until: soon, end_by: soon };
     let report = run(&db.store(), limits).await.unwrap();
-    assert_eq!((report.purged, report.drained), (300, false));
+    assert_eq!((report.purged, report.drained), (100, false));
 }
 
+/// A batch doubles only after a statement of less than 250 ms, so a busy machine may need several purges to show that.
 #[tokio::test]
 async fn what_was_done_so_far_is_told_after_each_batch() {
     let db = Database::fresh().await;
-    old(&db, 750).await;
-    let told = std::cell::RefCell::new(Vec::new());
     let store = db.store();
     let purge =
         Purge { store: &store, retention: WEEK, batch_size: 300, archive: None, run_by: "test" };
-    let tell = |report: &PurgeReport| told.borrow_mut().push(report.purged);
-    assert_eq!(purge.run(TimeLimits::default(), tell).await.unwrap().purged, 750);
-    assert_eq!(told.take(), [100, 300, 600, 750, 750], "the last step finds nothing");
+    let has_growing_batches = async || {
+        old(&db, 750).await;
+        let told = std::cell::RefCell::new(Vec::new());
+        let tell = |report: &PurgeReport| told.borrow_mut().push(report.purged);
+        assert_eq!(purge.run(TimeLimits::default(), tell).await.unwrap().purged, 750);
+        let told = told.take();
+        assert!(
+            told[0] == 100 && told.ends_with(&[750, 750]),
+            "the last step finds nothing: {told:?}"
+        );
+        (told == [100, 300, 600, 750, 750]).then_some(())
+    };
+    eventually("a purge in batches of 100, 200 and 300", has_growing_batches).await;
     assert!(claim(&store, &[quota("orders", 9)]).await.is_empty());
 }

@@ -65,11 +65,11 @@ async fn an_archive_that_cannot_be_written_ends_the_purge_with_1_and_deletes_not
 async fn a_purge_that_ends_early_shows_what_it_has_done_and_why_it_ended() {
     let db = Database::fresh().await;
     crate::archive::old(&db, 1_000).await;
-    crate::purge::fail_deletes(&db, "= 3", "RAISE 'fault' USING ERRCODE = '23514'").await;
+    crate::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'").await;
     let ended = super::keeping_a_week(&db.url(), &["purge", "--output", "json"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
-    assert_eq!((&report["purged"], &report["drained"]), (&json!(300), &json!(false)));
+    assert_eq!((&report["purged"], &report["drained"]), (&json!(100), &json!(false)));
     assert!(ended.output.contains("outbox: database error 23514: fault"), "{}", ended.output);
 }
 

@@ -165,16 +165,16 @@ async fn a_purge_that_fails_answers_and_logs_what_it_had_done() {
     let db = Database::fresh().await;
     db.pending(1_000).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
-    crate::purge::fail_deletes(&db, "= 3", "RAISE 'fault' USING ERRCODE = '23514'").await;
+    crate::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'").await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
     let purge = Function::start(command).await;
     let error = purge.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert_eq!(error["errorType"], "23514");
     let said = error["errorMessage"].as_str().unwrap();
-    assert!(said.ends_with("; purged 300 messages before that"), "{said}");
+    assert!(said.ends_with("; purged 100 messages before that"), "{said}");
     let log = purge.process.output();
-    assert!(log.contains(r#""purged":300"#), "{log}");
+    assert!(log.contains(r#""purged":100"#), "{log}");
 }
 
 /// Case R15, under the role that it is meant for.

@@ -59,7 +59,7 @@ async fn a_purge_leaves_a_row_whether_it_was_through_or_failed() {
     let db = Database::fresh().await;
     db.pending(1_000).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
-    crate::purge::fail_deletes(&db, "= 3", "RAISE 'fault' USING ERRCODE = '23514'").await;
+    crate::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'").await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
     Function::start(command).await.invoke(&json!({}), MINUTE).await.unwrap_err();
@@ -70,10 +70,10 @@ async fn a_purge_leaves_a_row_whether_it_was_through_or_failed() {
     command.env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await);
     Function::start(command).await.invoke(&json!({}), MINUTE).await.unwrap();
     let numbers = "concat_ws(' ', report ->> 'purged', error_code)";
-    assert_eq!(rows(&db, numbers).await, ["purge 300 23514", "purge 700"]);
+    assert_eq!(rows(&db, numbers).await, ["purge 100 23514", "purge 900"]);
     let (status, problems) = status(&db).await;
     assert!(problems.is_empty(), "{status}");
-    assert_eq!(status["last_runs"]["purge"]["report"]["purged"], 700);
+    assert_eq!(status["last_runs"]["purge"]["report"]["purged"], 900);
 }
 
 /// The rights of a database that somebody has set up by hand, and a table that somebody has locked.
