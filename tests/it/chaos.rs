@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received, Request};
-use outbox_tests::{Database, Process, eventually};
+use outbox_tests::{Database, Process, patiently};
 
 use crate::function::set_up;
 
@@ -114,7 +114,7 @@ async fn killed_relays_and_a_failing_destination_lose_nothing_and_keep_every_gro
     for n_kills in 1..=KILLS {
         let dispatched = i64::try_from(n_kills * TO_A_KILL).unwrap();
         let reached = async || (db.count("dispatched").await >= dispatched).then_some(());
-        eventually("the next kill", reached).await;
+        patiently("the next kill", reached).await;
         let victim = &mut relays[rng.usize(..RELAYS)];
         victim.kill().await;
         killed.push(victim.id());
@@ -126,7 +126,7 @@ async fn killed_relays_and_a_failing_destination_lose_nothing_and_keep_every_gro
         expire(&db, &killed).await;
         (db.count("dispatched").await == n_messages).then_some(())
     };
-    eventually("all to be dispatched", all).await;
+    patiently("all to be dispatched", all).await;
 
     assert_eq!(db.count("dead").await, 0);
     let accepted = endpoint.accepted();

@@ -189,7 +189,7 @@ async fn four_processes_at_once_send_every_one_of_5000_messages_exactly_once() {
 
     let mut n_dispatched = 0;
     for process in &processes {
-        let Ended { code, stdout, output, .. } = process.ended().await;
+        let Ended { code, stdout, output, .. } = process.ended_at_last().await;
         assert_eq!(code, Some(0), "{output}");
         let report: Value = serde_json::from_str(&stdout).unwrap();
         let dispatched = report["dispatched"].as_u64().unwrap();

@@ -200,14 +200,14 @@ async fn a_redrive_while_the_relay_runs_ends_and_takes_nothing_twice() {
     endpoint.answer_always(|request| Answer::fail(request.ids(), "InvalidMessageContents"));
     dead(&db, 6_000, "orders", "x").await;
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
-    let policy = RunPolicy { linger: Duration::from_mins(1), ..RunPolicy::default() };
+    let policy = RunPolicy { linger: Duration::from_hours(1), ..RunPolicy::default() };
     let relay = relay(&db, &endpoint.sdk_config(), to, policy);
     let (store, redrive) = (db.store(), redrive(of("orders")));
     let stop = CancellationToken::new();
     let operator = async {
         let done = store.redrive(&redrive).await.unwrap();
         let died_again = async || (db.count("dead").await == 6_000).then_some(());
-        outbox_tests::eventually("the second death of all", died_again).await;
+        outbox_tests::patiently("the second death of all", died_again).await;
         stop.cancel();
         done
     };

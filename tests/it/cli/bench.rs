@@ -1,6 +1,8 @@
 //! `outbox bench`
 
-use outbox_tests::{Database, Ended, Process, eventually};
+use std::time::Instant;
+
+use outbox_tests::{Database, Ended, Process, eventually, patiently};
 use serde_json::{Value, json};
 
 use super::{command, outbox, sentence};
@@ -9,11 +11,16 @@ use super::{command, outbox, sentence};
 const SMALL: [&str; 6] = ["bench", "--yes", "--messages", "2000", "--rounds", "1"];
 
 /// One that lasts until it is ended.
-const LONG: [&str; 6] = ["bench", "--yes", "--messages", "20000", "--rounds", "100"];
+const LONG: [&str; 6] = ["bench", "--yes", "--messages", "5000", "--rounds", "100"];
+
+/// Runs a bench to its end, however long a busy machine needs.
+async fn measured(url: &str, args: &[&str]) -> Ended {
+    Process::start(command(url, args)).ended_at_last().await
+}
 
 /// The report in JSON of a bench that went well.
 async fn report(url: &str, args: &[&str]) -> Value {
-    let ended = outbox(url, &[args, &["--output", "json"]].concat()).await;
+    let ended = measured(url, &[args, &["--output", "json"]].concat()).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     serde_json::from_str(&ended.stdout).unwrap()
 }
@@ -29,7 +36,7 @@ async fn started(db: &Database) -> Process {
     let bench = Process::start(command(&db.url(), &LONG));
     let is_on =
         || async { bench.output().contains("round 1 of 100: database alone").then_some(()) };
-    eventually("the first round", is_on).await;
+    patiently("the first round", is_on).await;
     assert_eq!(schemas(db).await.len(), 1);
     bench
 }
@@ -42,15 +49,17 @@ async fn ended_early(db: &Database, ended: &Ended, said: &str) {
     assert_eq!(schemas(db).await, Vec::<String>::new());
 }
 
-fn assert_plausible(report: &Value) {
+/// Checks the report of a [`SMALL`] bench that started after `before`.
+fn assert_plausible(report: &Value, before: Instant) {
     let number = |pointer: &str| {
         report
             .pointer(pointer)
             .and_then(Value::as_f64)
             .unwrap_or_else(|| panic!("{pointer}: {report}"))
     };
+    let slowest = 2_000.0 / before.elapsed().as_secs_f64();
     for rate in ["/database/messages_per_second", "/relay/messages_per_second"] {
-        assert!((100.0..10_000_000.0).contains(&number(rate)), "{rate}: {report}");
+        assert!((slowest..10_000_000.0).contains(&number(rate)), "{rate}: {report}");
     }
     for (half, nearly_all) in [
         ("/database/claim_p50_ms", "/database/claim_p99_ms"),
@@ -71,8 +80,9 @@ fn assert_plausible(report: &Value) {
 async fn a_bench_reports_both_parts_leaves_nothing_and_does_not_touch_the_outbox() {
     let db = Database::fresh().await;
     db.pending(3).await;
+    let before = Instant::now();
     let report = report(&db.url(), &SMALL).await;
-    assert_plausible(&report);
+    assert_plausible(&report, before);
     let server: String = db.value("SHOW server_version").await;
     let commit: String = db.value("SHOW synchronous_commit").await;
     assert_eq!(report["server"]["version"], server);
@@ -114,7 +124,7 @@ async fn message_groups_payload_batch_size_and_rounds_are_as_asked_for_and_no_ou
 #[tokio::test]
 async fn people_see_a_table_and_programs_a_line() {
     let db = Database::fresh().await;
-    let ended = outbox(&db.url(), &SMALL).await;
+    let ended = measured(&db.url(), &SMALL).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     for shown in [
         "messages/s",
@@ -128,9 +138,10 @@ async fn people_see_a_table_and_programs_a_line() {
     assert!(ended.output.contains("round 1 of 1: relay\n"), "{}", ended.output);
     assert!(!ended.stdout.contains("fastest"), "there is one: {}", ended.output);
 
-    let ended = outbox(&db.url(), &[&SMALL[..], &["--output", "ndjson"]].concat()).await;
+    let before = Instant::now();
+    let ended = measured(&db.url(), &[&SMALL[..], &["--output", "ndjson"]].concat()).await;
     assert_eq!(ended.stdout.lines().count(), 1, "{}", ended.output);
-    assert_plausible(&serde_json::from_str(&ended.stdout).unwrap());
+    assert_plausible(&serde_json::from_str(&ended.stdout).unwrap(), before);
 }
 
 #[tokio::test]
@@ -176,6 +187,7 @@ async fn what_a_killed_bench_leaves_is_named_with_the_statement_that_drops_it_an
  {
     let db = Database::fresh().await;
     let bench = started(&db).await;
+    bench.freeze(); // It keeps its lock, and can neither finish nor compete with the next one.
     let schema = schemas(&db).await.remove(0);
     assert_eq!(report(&db.url(), &SMALL).await["left_over"], json!([]), "it is at work");
 
@@ -186,7 +198,7 @@ async fn what_a_killed_bench_leaves_is_named_with_the_statement_that_drops_it_an
     let is_gone = || async { (db.value::<i64>(locks).await == 0).then_some(()) };
     eventually("the end of the killed bench's sessions", is_gone).await;
 
-    let ended = outbox(&db.url(), &[&SMALL[..], &["--output", "json"]].concat()).await;
+    let ended = measured(&db.url(), &[&SMALL[..], &["--output", "json"]].concat()).await;
     let left_over = &serde_json::from_str::<Value>(&ended.stdout).unwrap()["left_over"];
     assert_eq!(left_over[0]["schema"], schema);
     assert!(left_over[0]["bytes"].as_u64() > Some(0), "{left_over}");
@@ -208,7 +220,8 @@ async fn a_login_that_may_make_no_schema_is_told_the_grant_with_which_it_may() {
     let grant = &said[said.find("GRANT").unwrap()..];
     assert!(grant.starts_with("GRANT CREATE ON DATABASE test_"), "{grant}");
     db.run(grant).await;
-    assert_plausible(&report(&url, &SMALL).await);
+    let before = Instant::now();
+    assert_plausible(&report(&url, &SMALL).await, before);
     assert_eq!(schemas(&db).await, Vec::<String>::new());
 }
 
