@@ -10,7 +10,7 @@ use outbox_archive::Archive;
 use outbox_ops::{Purge, PurgeError, PurgeReport};
 use outbox_store::{Store, TimeLimits};
 use outbox_tests::endpoint::{Answer, Gate};
-use outbox_tests::{Bucket, Database, ScriptedS3};
+use outbox_tests::{Bucket, Database, Limit, ScriptedS3, with_enough_time};
 use serde_json::{Value, json};
 
 use crate::purge::{WEEK, left, one_to_purge_and_four_to_keep};
@@ -179,7 +179,7 @@ async fn fails_then_succeeds(answers: &[Answer], code: &str, is_stored: bool) {
     let ids = old(&db, 3).await;
     db.run("UPDATE outbox.message SET payload = 's3cret'").await;
     s3.answer_next(answers.iter().cloned());
-    let soon = Some(Instant::now() + Duration::from_secs(5));
+    let soon = (code == "timeout").then(|| Instant::now() + Duration::from_secs(5));
     let limits = TimeLimits { start_until: soon, end_by: soon };
     let PurgeError { report, failure } =
         purge_within(&db.store(), &s3.archive(), limits).await.unwrap_err();
@@ -402,48 +402,70 @@ async fn a_message_that_somebody_holds_does_not_keep_the_others_from_the_archive
     assert_eq!(ids(&s3.objects()), ids_of_all);
 }
 
-/// Messages of four days, and so of four objects, and a purge that has so many seconds.
+/// Messages of four days, and so of four objects, and a purge that has that much time.
 async fn purge_of_four_days(
     db: &Database,
     s3: &ScriptedS3,
-    seconds: f64,
+    time: Duration,
 ) -> Result<PurgeReport, PurgeError> {
     old(db, 4).await;
     db.run("UPDATE outbox.message SET dispatched_at = dispatched_at + id * interval '1 day'").await;
     // Connected beforehand: that takes its time, too.
     let store = db.store();
     store.due().await.unwrap();
-    let end = Some(Instant::now() + Duration::from_secs_f64(seconds));
+    let end = Some(Instant::now() + time);
     purge_within(&store, &s3.archive(), TimeLimits { start_until: end, end_by: end }).await
 }
 
 /// The time ends while the second object is written: the first is done with, and the next purge goes on.
 #[tokio::test]
 async fn a_purge_whose_time_ends_while_it_archives_has_not_failed() {
-    let (db, s3) = (Database::fresh().await, ScriptedS3::start());
-    s3.answer_next([Answer::Accept, Answer::Hang]);
-    let report = purge_of_four_days(&db, &s3, 3.0).await.unwrap();
-    assert_eq!((counts(&report), report.drained), ((1, 1, 1), false));
-    let rest = purge(&db.store(), &s3.archive()).await.unwrap();
-    assert_eq!((counts(&rest), rest.drained), ((3, 3, 3), true));
+    with_enough_time(Duration::from_secs(3), async |time| {
+        let (db, s3) = (Database::fresh().await, ScriptedS3::start());
+        s3.answer_next([Answer::Accept, Answer::Hang]);
+        let purged = purge_of_four_days(&db, &s3, time).await;
+        if s3.calls() < 2 {
+            return Limit::TooShort;
+        }
+        let report = purged.unwrap();
+        assert_eq!((counts(&report), report.drained), ((1, 1, 1), false));
+        let rest = purge(&db.store(), &s3.archive()).await.unwrap();
+        assert_eq!((counts(&rest), rest.drained), ((3, 3, 3), true));
+        Limit::LongEnough
+    })
+    .await;
 }
 
 /// One that got nothing done in all its time would get nothing done in the next run either.
 #[tokio::test]
 async fn a_purge_whose_time_ends_with_its_first_object_has_failed() {
-    let (db, s3) = (Database::fresh().await, ScriptedS3::start());
-    s3.answer_next([Answer::Hang]);
-    let error = purge_of_four_days(&db, &s3, 1.0).await.unwrap_err();
-    assert_eq!(counts(&error.report), (0, 0, 0));
-    assert!(error.to_string().contains("timeout"), "{error}");
+    with_enough_time(Duration::from_secs(1), async |time| {
+        let (db, s3) = (Database::fresh().await, ScriptedS3::start());
+        s3.answer_next([Answer::Hang]);
+        let error = purge_of_four_days(&db, &s3, time).await.unwrap_err();
+        if s3.calls() == 0 {
+            return Limit::TooShort;
+        }
+        assert_eq!(counts(&error.report), (0, 0, 0));
+        assert!(error.to_string().contains("timeout"), "{error}");
+        Limit::LongEnough
+    })
+    .await;
 }
 
-/// An object takes 2 s of the 3.5 s: there is no time for another.
+/// An object takes more than half of the time: there is no time for another.
 #[tokio::test]
 async fn no_object_is_begun_for_which_the_time_does_not_suffice_by_the_one_before() {
-    let (db, s3) = (Database::fresh().await, ScriptedS3::start());
-    s3.answer_next([Answer::After(Duration::from_secs(2), Box::new(Answer::Accept))]);
-    let report = purge_of_four_days(&db, &s3, 3.5).await.unwrap();
-    assert_eq!((counts(&report), report.drained), ((1, 1, 1), false));
-    assert_eq!(s3.calls(), 1);
+    with_enough_time(Duration::from_millis(3_500), async |time| {
+        let (db, s3) = (Database::fresh().await, ScriptedS3::start());
+        s3.answer_next([Answer::Accept.after(time * 4 / 7)]);
+        let report = match purge_of_four_days(&db, &s3, time).await {
+            Err(error) if error.report.purged == 0 => return Limit::TooShort,
+            purged => purged.unwrap(),
+        };
+        assert_eq!((counts(&report), report.drained), ((1, 1, 1), false));
+        assert_eq!(s3.calls(), 1);
+        Limit::LongEnough
+    })
+    .await;
 }

@@ -11,7 +11,7 @@ use outbox_consumer::{
 };
 use outbox_runtime::settings::{LogFormat, Logs};
 use outbox_runtime::{Program, Settings, logs};
-use outbox_tests::Database;
+use outbox_tests::{Database, Limit, with_enough_time};
 use serde_json::{Value, json};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -380,17 +380,24 @@ async fn without_a_database_the_whole_batch_is_reported() {
 
 #[tokio::test]
 async fn what_is_under_way_at_the_end_of_the_time_is_rolled_back_and_reported_with_the_rest() {
-    let (db, inbox) = set_up().await;
-    let records = batch(["a", "hang", "b"]);
-    let deadline = Instant::now() + DEADLINE_MARGIN + Duration::from_secs(1);
-    let response = inbox.consume(event(&records), deadline, handler).await;
-    assert!(Instant::now() < deadline, "there is time to answer");
-    assert_eq!((reported(&response), response.counts), (vec!["1", "2"], counts(1, 0, 1, 1)));
-    assert_eq!(effects(&db).await, ["a"]);
-    let mended =
-        async |_: &mut Transaction<'_>, _: &Message| -> Result<(), HandlerError> { Ok(()) };
-    let again = inbox.consume(event(&records[1..]), in_a_minute(), mended).await;
-    assert_eq!(again.counts, counts(2, 0, 0, 0), "no statement is left that holds the message");
+    with_enough_time(Duration::from_secs(1), async |time| {
+        let (db, inbox) = set_up().await;
+        let records = batch(["a", "hang", "b"]);
+        let deadline = Instant::now() + DEADLINE_MARGIN + time;
+        let response = inbox.consume(event(&records), deadline, handler).await;
+        assert!(Instant::now() < deadline, "there is time to answer");
+        if response.counts.not_tried > 1 {
+            return Limit::TooShort;
+        }
+        assert_eq!((reported(&response), response.counts), (vec!["1", "2"], counts(1, 0, 1, 1)));
+        assert_eq!(effects(&db).await, ["a"]);
+        let mended =
+            async |_: &mut Transaction<'_>, _: &Message| -> Result<(), HandlerError> { Ok(()) };
+        let again = inbox.consume(event(&records[1..]), in_a_minute(), mended).await;
+        assert_eq!(again.counts, counts(2, 0, 0, 0), "no statement is left that holds the message");
+        Limit::LongEnough
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -404,22 +411,29 @@ async fn a_handler_that_ends_the_transaction_itself_has_failed() {
 /// Who waits for a body that does not come, or for another container's copy.
 #[tokio::test]
 async fn a_message_that_hangs_before_its_handler_leaves_time_for_its_neighbours() {
-    let (db, inbox) = set_up().await;
-    let mut records = batch(["", "held", "a"]);
-    let place = json!({ "s3BucketName": "my-bucket", "s3Key": "outbox/1" });
-    records[0]["body"] = json!(json!(["pointer", place]).to_string());
-    records[0]["messageAttributes"]["ExtendedPayloadSize"] =
-        json!({ "stringValue": "5", "dataType": "Number" });
-    let id = records[1]["messageAttributes"]["message_id"]["stringValue"].as_str().unwrap();
-    let mut other = db.connect().await;
-    let first = other.transaction().await.unwrap();
-    assert!(outbox_store::receive(&first, "test", id.parse().unwrap()).await.unwrap());
+    with_enough_time(Duration::from_secs(4), async |time| {
+        let (db, inbox) = set_up().await;
+        let mut records = batch(["", "held", "a"]);
+        let place = json!({ "s3BucketName": "my-bucket", "s3Key": "outbox/1" });
+        records[0]["body"] = json!(json!(["pointer", place]).to_string());
+        records[0]["messageAttributes"]["ExtendedPayloadSize"] =
+            json!({ "stringValue": "5", "dataType": "Number" });
+        let id = records[1]["messageAttributes"]["message_id"]["stringValue"].as_str().unwrap();
+        let mut other = db.connect().await;
+        let first = other.transaction().await.unwrap();
+        assert!(outbox_store::receive(&first, "test", id.parse().unwrap()).await.unwrap());
 
-    let inbox = inbox.fetching_by(|_| std::future::pending());
-    let deadline = Instant::now() + DEADLINE_MARGIN + Duration::from_secs(4);
-    let response = inbox.consume(event(&records), deadline, handler).await;
-    assert_eq!((reported(&response), response.counts), (vec!["0", "1"], counts(1, 0, 2, 0)));
-    assert_eq!(effects(&db).await, ["a"]);
+        let inbox = inbox.fetching_by(|_| std::future::pending());
+        let deadline = Instant::now() + DEADLINE_MARGIN + time;
+        let response = inbox.consume(event(&records), deadline, handler).await;
+        if reported(&response).len() == records.len() {
+            return Limit::TooShort;
+        }
+        assert_eq!((reported(&response), response.counts), (vec!["0", "1"], counts(1, 0, 2, 0)));
+        assert_eq!(effects(&db).await, ["a"]);
+        Limit::LongEnough
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use outbox::{Mark, NewMessage};
 use outbox_ops::{Purge, PurgeError, PurgeFailure, PurgeReport};
 use outbox_store::{BEFORE_FIRST_ID, Marks, Store, TimeLimits};
-use outbox_tests::{Database, eventually};
+use outbox_tests::{Database, Limit, eventually, with_enough_time};
 
 use crate::claim::{claim, claim_of, quota};
 use crate::statement;
@@ -251,35 +251,51 @@ async fn a_failure_that_passes_is_tried_again_and_what_was_deleted_before_stays_
 
 #[tokio::test]
 async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
-    for (state, is_lasting) in [("40P01", true), ("23514", false)] {
-        let db = Database::fresh().await;
-        old(&db, 1_000).await;
-        fail_deletes(&db, ">= 2", &format!("RAISE 'fault' USING ERRCODE = '{state}'")).await;
-        let started = Instant::now();
-        let until = Some(started + Duration::from_secs(2));
-        let limits = TimeLimits { start_until: until, end_by: None };
-        let PurgeError { report, failure } = run(&db.store(), limits).await.unwrap_err();
-        assert!(
-            matches!(&failure, PurgeFailure::Store(error) if error.code() == state),
-            "{failure}"
-        );
-        assert_eq!((report.purged, report.drained), (100, false));
-        assert_eq!(db.count("dispatched").await, 900);
-        let n_tries: i64 = db.value("SELECT last_value - 1 FROM deletes").await;
-        assert!(if is_lasting { n_tries > 1 } else { n_tries == 1 }, "{n_tries}");
-        assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
+    for (state, is_retried) in [("40P01", true), ("23514", false)] {
+        with_enough_time(Duration::from_secs(2), async |time| {
+            let db = Database::fresh().await;
+            old(&db, 1_000).await;
+            fail_deletes(&db, ">= 2", &format!("RAISE 'fault' USING ERRCODE = '{state}'")).await;
+            let until = Instant::now() + time;
+            let purged =
+                run(&db.store(), TimeLimits { start_until: Some(until), end_by: None }).await;
+            // Without the limit it would retry for two minutes.
+            assert!(until.elapsed() < Duration::from_secs(30), "{:?} late", until.elapsed());
+            let n_tries: i64 = db.value("SELECT last_value - 1 FROM deletes").await;
+            if n_tries < 1 + i64::from(is_retried) {
+                return Limit::TooShort;
+            }
+            assert!(is_retried || n_tries == 1, "{n_tries}");
+            let PurgeError { report, failure } = purged.unwrap_err();
+            assert!(
+                matches!(&failure, PurgeFailure::Store(error) if error.code() == state),
+                "{failure}"
+            );
+            assert_eq!((report.purged, report.drained), (100, false));
+            assert_eq!(db.count("dispatched").await, 900);
+            Limit::LongEnough
+        })
+        .await;
     }
 }
 
 #[tokio::test]
 async fn a_statement_that_outlasts_the_time_is_given_up_and_the_next_purge_goes_on() {
-    let db = Database::fresh().await;
-    old(&db, 1_000).await;
-    fail_deletes(&db, "= 2", "PERFORM pg_sleep(10)").await;
-    let soon = Some(Instant::now() + Duration::from_secs(2));
-    let limits = TimeLimits { start_until: soon, end_by: soon };
-    let report = run(&db.store(), limits).await.unwrap();
-    assert_eq!((report.purged, report.drained), (100, false));
+    with_enough_time(Duration::from_secs(2), async |time| {
+        let db = Database::fresh().await;
+        old(&db, 1_000).await;
+        fail_deletes(&db, "= 2", "PERFORM pg_sleep(60)").await;
+        let soon = Some(Instant::now() + time);
+        let limits = TimeLimits { start_until: soon, end_by: soon };
+        let purged = run(&db.store(), limits).await;
+        if db.value::<i64>("SELECT last_value FROM deletes").await < 2 {
+            return Limit::TooShort;
+        }
+        let report = purged.unwrap();
+        assert_eq!((report.purged, report.drained), (100, false));
+        Limit::LongEnough
+    })
+    .await;
 }
 
 /// A batch doubles only after a statement of less than 250 ms, so a busy machine may need several purges to show that.

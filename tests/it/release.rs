@@ -5,7 +5,9 @@ use std::time::Duration;
 use outbox::{NewMessage, RunPolicy};
 use outbox_engine::{Error, RunReport};
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
+use outbox_tests::{
+    Database, Limit, destinations, late_retries, queue_at, relay, with_enough_time,
+};
 use tokio_util::sync::CancellationToken;
 
 /// A run to the queue `orders` of the endpoint.
@@ -65,15 +67,10 @@ async fn a_claim_made_ahead_is_handed_back_when_the_mark_before_it_fails() {
 /// more of it than a short one has.
 #[tokio::test]
 async fn a_request_that_outlasts_the_lease_is_given_up_and_its_messages_are_not_blamed() {
-    for seconds in [1, 4, 16] {
-        if is_cut_by_a_lease_of(Duration::from_secs(seconds)).await {
-            return;
-        }
-    }
-    panic!("not even the end of a long lease was enough for a mark");
+    with_enough_time(Duration::from_secs(1), a_request_is_cut_by).await;
 }
 
-async fn is_cut_by_a_lease_of(lease: Duration) -> bool {
+async fn a_request_is_cut_by(lease: Duration) -> Limit {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(20).await;
@@ -81,11 +78,11 @@ async fn is_cut_by_a_lease_of(lease: Duration) -> bool {
     let policy = RunPolicy { concurrency: 1, lease, ..late_retries() };
     let report = match run(&db, &endpoint, policy.clone()).await {
         Ok(report) => report,
-        Err(Error::Mark { source: outbox_store::Error::Timeout(_), .. }) => return false,
+        Err(Error::Mark { source: outbox_store::Error::Timeout(_), .. }) => return Limit::TooShort,
         Err(error) => panic!("{error}"),
     };
     if report.fenced > 0 {
-        return false; // The lease ended before the mark, and the next claim took its messages.
+        return Limit::TooShort; // The lease ended before the mark, and the next claim took its messages.
     }
     assert_eq!((report.retried, report.dispatched, report.dead), (10, 10, 0), "{report:?}");
     assert!(report.released >= 10, "{report:?}");
@@ -98,7 +95,7 @@ async fn is_cut_by_a_lease_of(lease: Duration) -> bool {
     db.everything_is_due().await;
     let report = run(&db, &endpoint, RunPolicy::default()).await.unwrap();
     assert_eq!((report.dispatched, db.count("dispatched").await), (10, 20));
-    true
+    Limit::LongEnough
 }
 
 /// Three refused requests in a row, and the destination rests: what was claimed for it is handed back, and a run that

@@ -30,3 +30,28 @@ async fn within<T, F: Future<Output = Option<T>>>(
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
+
+/// For a test in which some work must be done before a real time limit passes. The test gets the limit, `shortest` at first.
+///
+/// If it sees that the limit came before that work was done, it returns [`Limit::TooShort`] and gets four times as much.
+/// A failed assertion is never tried again.
+///
+/// # Panics
+/// If sixteen times `shortest` is still too short.
+pub async fn with_enough_time(shortest: Duration, test: impl AsyncFn(Duration) -> Limit) {
+    for factor in [1, 4, 16] {
+        if test(shortest * factor).await == Limit::LongEnough {
+            return;
+        }
+    }
+    panic!("the work before the time limit was not done within {:?}", shortest * 16);
+}
+
+/// What a test of [`with_enough_time`] found out about its time limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    /// The test has checked everything.
+    LongEnough,
+    /// The limit came before the test had reached the state that it is about.
+    TooShort,
+}

@@ -29,7 +29,7 @@ pub use bucket::Bucket;
 pub use clock::ClockShift;
 pub use consumer::consumer;
 pub use database::Database;
-pub use eventually::{eventually, patiently};
+pub use eventually::{Limit, eventually, patiently, with_enough_time};
 pub use lambda::{Invoked, LambdaAnswer, ScriptedLambda};
 pub use local::{pgbouncer, postgres_bin, tracking_pgbouncer};
 pub use program::{Ended, Process, program};

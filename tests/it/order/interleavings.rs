@@ -3,9 +3,12 @@
 use std::time::{Duration, Instant};
 
 use outbox::{DeadReason, Mark, RunPolicy};
+use outbox_engine::Error;
 use outbox_store::{Claim, Marks, Redrive, Selection, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
-use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
+use outbox_tests::{
+    Database, Limit, destinations, late_retries, queue_at, relay, with_enough_time,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::claim::{claim, claim_of, ids, quota};
@@ -107,31 +110,44 @@ async fn a_row_that_a_session_has_locked_within_a_group_ends_what_is_claimed_of_
 /// must not overtake it.
 #[tokio::test]
 async fn what_a_run_hands_back_at_its_deadline_stays_behind_what_it_had_sent() {
-    let db = Database::fresh().await;
-    let endpoint = Endpoint::start();
-    db.insert(12, "'orders'", "'g'").await;
-    let unanswered = Answer::Accept.behind(&Gate::closed());
-    endpoint.answer_next([Answer::Accept, Answer::Accept, Answer::Accept, unanswered]);
-    let margin = Duration::from_secs(2);
-    let policy = RunPolicy { deadline_margin: margin, ..late_retries() };
-    let to = || destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
-    let [first, other] = [(); 2].map(|()| relay(&db, &endpoint.sdk_config(), to(), policy.clone()));
-    let stop = CancellationToken::new();
-    let deadline = Instant::now() + 2 * margin;
-    let meanwhile = async {
-        endpoint.calls_reached(4).await;
-        other.run(None, &stop).await.unwrap()
-    };
-    let (ended, beside) = tokio::join!(first.run(Some(deadline), &stop), meanwhile);
-    let ended = ended.unwrap();
-    assert_eq!((ended.dispatched, ended.retried, ended.released), (3, 1, 8));
-    assert_eq!(beside.claimed, 0);
+    with_enough_time(Duration::from_secs(2), async |margin| {
+        let db = Database::fresh().await;
+        let endpoint = Endpoint::start();
+        db.insert(12, "'orders'", "'g'").await;
+        let unanswered = Answer::Accept.behind(&Gate::closed());
+        endpoint.answer_next([Answer::Accept, Answer::Accept, Answer::Accept, unanswered]);
+        let policy = RunPolicy { deadline_margin: margin, ..late_retries() };
+        let to = || destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
+        let [first, other] =
+            [(); 2].map(|()| relay(&db, &endpoint.sdk_config(), to(), policy.clone()));
+        let stop = CancellationToken::new();
+        let deadline = Instant::now() + 2 * margin;
+        let meanwhile = async {
+            tokio::time::timeout(margin, endpoint.calls_reached(4)).await.ok()?;
+            Some(other.run(None, &stop).await.unwrap())
+        };
+        let (ended, beside) = tokio::join!(first.run(Some(deadline), &stop), meanwhile);
+        let Some(beside) = beside else { return Limit::TooShort };
+        let ended = match ended {
+            Err(Error::Mark { source: outbox_store::Error::Timeout(_), .. }) => {
+                return Limit::TooShort;
+            }
+            ended => ended.unwrap(),
+        };
+        assert_eq!((ended.dispatched, ended.retried, ended.released), (3, 1, 8));
+        assert_eq!(beside.claimed, 0);
 
-    let report = other.run(None, &stop).await.unwrap();
-    assert_eq!(report.claimed, 0, "the fourth waits for its retry, and all others for the fourth");
-    db.everything_is_due().await;
-    assert_eq!(other.run(None, &stop).await.unwrap().dispatched, 9);
-    let mut bodies = endpoint.bodies();
-    assert_eq!(bodies.remove(4), r#"{"n": 4}"#, "the only copy");
-    assert_eq!(bodies, (1..=12).map(|n| format!("{{\"n\": {n}}}")).collect::<Vec<_>>());
+        let report = other.run(None, &stop).await.unwrap();
+        assert_eq!(
+            report.claimed, 0,
+            "the fourth waits for its retry, and all others for the fourth"
+        );
+        db.everything_is_due().await;
+        assert_eq!(other.run(None, &stop).await.unwrap().dispatched, 9);
+        let mut bodies = endpoint.bodies();
+        assert_eq!(bodies.remove(4), r#"{"n": 4}"#, "the only copy");
+        assert_eq!(bodies, (1..=12).map(|n| format!("{{\"n\": {n}}}")).collect::<Vec<_>>());
+        Limit::LongEnough
+    })
+    .await;
 }
