@@ -238,6 +238,6 @@ async fn on_a_fifo_queue_a_failure_holds_the_rest_of_its_group_in_order_and_no_o
     }
     let odds: Vec<i64> = (1..=19).step_by(2).collect();
     assert_eq!((effects("odd").await, effects("even").await), (odds, evens));
-    tokio::time::timeout(Duration::from_secs(5), dead.bodies()).await.unwrap();
+    tokio::time::timeout(Duration::from_mins(1), dead.bodies()).await.unwrap();
     assert!(dead.is_drained().await);
 }

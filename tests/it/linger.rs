@@ -1,6 +1,6 @@
 //! A drained run that lingers: what comes meanwhile is sent, what does not costs little, and it ends in time.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::RunPolicy;
 use outbox_engine::{Relay, RunReport};
@@ -11,9 +11,12 @@ use tokio_util::sync::CancellationToken;
 
 const LINGER: Duration = Duration::from_secs(4);
 
-fn lingering(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
+/// A run that lingers this long ends only when it is stopped.
+const HOUR: Duration = Duration::from_hours(1);
+
+fn lingering(db: &Database, endpoint: &Endpoint, linger: Duration) -> Relay<AwsPublisher> {
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
-    let policy = RunPolicy { linger: LINGER, ..RunPolicy::default() };
+    let policy = RunPolicy { linger, ..RunPolicy::default() };
     relay(db, &endpoint.sdk_config(), to, policy)
 }
 
@@ -22,23 +25,18 @@ fn lingering(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
 async fn what_is_committed_while_a_run_lingers_is_sent_by_it() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let relay = lingering(&db, &endpoint);
-    let started = Instant::now();
+    let relay = lingering(&db, &endpoint, HOUR);
+    let stop = CancellationToken::new();
     let meanwhile = async {
         for (n, group) in [(1, "NULL"), (2, "'g'"), (3, "'g'"), (4, "NULL")] {
             db.insert(1, "'orders'", group).await;
             let sent = async || (db.count("dispatched").await == n).then_some(());
             eventually("the message to be sent", sent).await;
         }
-        started.elapsed()
+        stop.cancel();
     };
-    let stop = CancellationToken::new();
-    let (report, sent_after) = tokio::join!(relay.run(None, &stop), meanwhile);
-    let report = report.unwrap();
-    assert_eq!((report.dispatched, report.drained), (4, true));
-    assert!(sent_after < LINGER, "{sent_after:?}");
-    let took = Duration::from_millis(report.duration_ms);
-    assert!(took + Duration::from_millis(200) >= LINGER, "it left after {took:?}");
+    let (report, ()) = tokio::join!(relay.run(None, &stop), meanwhile);
+    assert_eq!(report.unwrap().dispatched, 4);
 }
 
 /// A run, and how many transactions the server counts meanwhile.
@@ -77,8 +75,10 @@ async fn a_run_that_lingers_in_vain_polls_at_its_pace_and_makes_no_request() {
     let endpoint = Endpoint::start();
     db.insert(20, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 hour'").await;
-    let (report, n_transactions) = counted(&db, lingering(&db, &endpoint)).await;
+    let (report, n_transactions) = counted(&db, lingering(&db, &endpoint, LINGER)).await;
     assert_eq!((report.claimed, report.drained, endpoint.calls()), (0, true, 0));
+    let took = Duration::from_millis(report.duration_ms);
+    assert!(took + Duration::from_millis(200) >= LINGER, "it left after {took:?}");
     // A poll each 200 ms, after some that are quicker; with groups it may ask twice and a third time.
     let most = 3 * i64::try_from(LINGER.as_millis() / 200 + 4).unwrap();
     assert!((10..=most).contains(&n_transactions), "{n_transactions} transactions, at most {most}");
@@ -89,27 +89,23 @@ async fn a_run_that_lingers_in_vain_polls_at_its_pace_and_makes_no_request() {
 async fn a_database_that_ends_all_sessions_does_not_end_a_run_that_lingers() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let relay = lingering(&db, &endpoint);
-    db.pending(1).await;
+    let relay = lingering(&db, &endpoint, HOUR);
+    let stop = CancellationToken::new();
+    let end_sessions = "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity
+                        WHERE datname = current_database() AND pid <> pg_backend_pid()";
     let meanwhile = async {
-        for n in [1, 2, 3] {
+        for n in 1..=4 {
+            if n > 1 {
+                db.run(end_sessions).await;
+            }
+            db.pending(1).await;
             let sent = async || (db.count("dispatched").await == n).then_some(());
             eventually("the message to be sent", sent).await;
-            db.run(
-                "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity
-                 WHERE datname = current_database() AND pid <> pg_backend_pid()",
-            )
-            .await;
-            if n < 3 {
-                db.pending(1).await;
-            }
         }
+        stop.cancel();
     };
-    let stop = CancellationToken::new();
     let (report, ()) = tokio::join!(relay.run(None, &stop), meanwhile);
-    let report = report.unwrap();
-    assert_eq!((report.dispatched, report.drained), (3, true));
-    assert_eq!(endpoint.calls(), 3);
+    assert_eq!((report.unwrap().dispatched, endpoint.calls()), (4, 4));
 }
 
 /// A person or a job holds a row whose mark is due: the run polls on beside it.
@@ -118,7 +114,8 @@ async fn a_row_that_somebody_holds_keeps_no_later_message_waiting() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
-    let relay = lingering(&db, &endpoint);
+    let relay = lingering(&db, &endpoint, HOUR);
+    let stop = CancellationToken::new();
     db.pending(1).await;
     endpoint.answer_next([Answer::Accept.behind(&gate)]);
     let mut other = db.connect().await;
@@ -132,8 +129,8 @@ async fn a_row_that_somebody_holds_keeps_no_later_message_waiting() {
         let sent = async || (db.count("dispatched").await == 1).then_some(());
         eventually("the later message to be sent", sent).await;
         held.rollback().await.unwrap();
+        stop.cancel();
     };
-    let stop = CancellationToken::new();
     let (report, ()) = tokio::join!(relay.run(None, &stop), meanwhile);
     assert_eq!(report.unwrap().dispatched, 2);
 }

@@ -6,7 +6,7 @@ use outbox::{NewMessage, RunPolicy};
 use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Received};
-use outbox_tests::{Database, destinations, late_retries, queue_at, relay};
+use outbox_tests::{Database, destinations, eventually, late_retries, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
 /// A relay for the destination `orders` on a standard queue of the endpoint.
@@ -162,14 +162,15 @@ async fn no_transaction_is_open_while_a_request_is_in_flight() {
     let (relay, stop) = (relay_to(&db, &endpoint), CancellationToken::new());
     let look = async {
         endpoint.calls_reached(1).await;
-        // The run looks for more while it waits. What it looks with is seen, too, but is over at once.
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        // The run looks for more while it waits. Those transactions are over at once.
         let open = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
                     AND backend_type = 'client backend'
-                    AND pid <> pg_backend_pid() AND clock_timestamp() - xact_start >= interval '1 s'";
-        assert_eq!(db.value::<i64>(open).await, 0);
+                    AND pid <> pg_backend_pid() AND xact_start IS NOT NULL";
+        let none_is_open = async || (db.value::<i64>(open).await == 0).then_some(());
+        eventually("a moment without a transaction", none_is_open).await;
         let locked = "SELECT count(*) FROM (SELECT FROM outbox.message FOR UPDATE NOWAIT) AS free";
         assert_eq!(db.value::<i64>(locked).await, 1);
+        assert_eq!(endpoint.calls(), 1, "the first request is still in flight");
         gate.open();
     };
     let (report, ()) = tokio::join!(relay.run(None, &stop), look);

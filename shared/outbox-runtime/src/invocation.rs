@@ -100,25 +100,29 @@ pub fn deadline(deadline_ms: u64) -> Instant {
 mod tests {
     use super::*;
 
-    fn seconds_left(deadline_ms: u64) -> u64 {
-        let left = deadline(deadline_ms).saturating_duration_since(Instant::now());
-        (left + Duration::from_millis(500)).as_secs()
+    /// Checks that `deadline_ms` was `left` away at some moment after `before`.
+    fn assert_leaves(deadline_ms: u64, left: Duration, before: Instant) {
+        let found = deadline(deadline_ms);
+        let rounding = Duration::from_millis(100);
+        assert!(found + rounding >= before + left && found <= Instant::now() + left, "{found:?}");
     }
 
     #[test]
     fn a_moment_leaves_the_time_until_it() {
-        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() * 1_000;
-        assert_eq!(seconds_left(now + 120_500), 120);
-        assert_eq!(seconds_left(now - 60_000), 0);
+        let before = Instant::now();
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        let now = u64::try_from(now).expect("it is a time of this century");
+        assert_leaves(now + 120_000, Duration::from_mins(2), before);
+        assert_leaves(now - 60_000, Duration::ZERO, before);
     }
 
     #[test]
     fn the_time_span_of_the_emulator_is_taken_as_one() {
-        assert_eq!(seconds_left(600_000), 600);
+        assert_leaves(600_000, Duration::from_mins(10), Instant::now());
     }
 
     #[test]
     fn an_absurd_number_is_a_day() {
-        assert_eq!(seconds_left(u64::MAX), 86_400);
+        assert_leaves(u64::MAX, DAY, Instant::now());
     }
 }

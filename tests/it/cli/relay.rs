@@ -1,6 +1,6 @@
 //! `outbox relay`
 
-use std::time::Instant;
+use std::time::SystemTime;
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::{Database, Process, Queue, eventually};
@@ -155,14 +155,15 @@ async fn until_drained_waits_for_the_leases_of_a_killed_relay_and_says_for_how_l
         || async { relay.output().contains("waiting: 3 messages for orders").then_some(()) };
     eventually("the relay to wait", waits).await;
     assert!(relay.output().contains("59 min"), "{}", relay.output());
-    let waiting_since = Instant::now();
+    let waiting_since: SystemTime = db.value("SELECT now()").await;
     db.expire_leases().await;
     let ended = relay.ended().await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     let sum: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!((&sum["dispatched"], &sum["left"]), (&json!(3), &json!([])), "{sum}");
     // The wait counts, too.
-    let least = waiting_since.elapsed().as_millis() / 2;
+    let sent_at: SystemTime = db.value("SELECT max(dispatched_at) FROM outbox.message").await;
+    let least = sent_at.duration_since(waiting_since).unwrap().as_millis() / 2;
     assert!(u128::from(sum["duration_ms"].as_u64().unwrap()) >= least, "{sum}");
 }
 

@@ -12,8 +12,14 @@ use crate::cli::wake::n_wakes;
 
 /// An admin function under the role that it is meant for.
 async fn admin(db: &Database) -> Function {
+    admin_with(db, &[]).await
+}
+
+async fn admin_with(db: &Database, settings: &[(&str, &str)]) -> Function {
     let mut command = program("admin");
-    command.env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await);
+    command
+        .env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await)
+        .envs(settings.iter().copied());
     Function::start(command).await
 }
 
@@ -194,11 +200,11 @@ async fn the_admin_function_refuses_what_is_no_command_and_shows_those_there_are
     assert!(admin.invoke(&json!({ "command": "status" }), MINUTE).await.is_ok());
 }
 
-/// Case L01: each batch takes 2.5 s, and of 5 s the margin of 3 s is no time to begin another.
+/// Case L01: each batch takes 2.5 s, and none may begin after 2 s. The long margin lets the first one finish.
 #[tokio::test]
 async fn the_admin_function_breaks_off_before_its_deadline_and_says_what_it_has_done() {
     let db = Database::fresh().await;
-    let admin = admin(&db).await;
+    let admin = admin_with(&db, &[("OUTBOX_DEADLINE_MARGIN_MS", "40000")]).await;
     admin.invoke(&json!({ "command": "status" }), MINUTE).await.unwrap();
     db.run(SLOW_STORAGE).await;
     for (verb, past, trigger) in
@@ -211,7 +217,7 @@ async fn the_admin_function_breaks_off_before_its_deadline_and_says_what_it_has_
         ))
         .await;
         let command = json!({ "command": verb, "all": true, "reason": "repaired" });
-        let error = admin.invoke(&command, Duration::from_secs(5)).await.unwrap_err();
+        let error = admin.invoke(&command, Duration::from_secs(42)).await.unwrap_err();
         assert_eq!(error["errorType"], "out_of_time", "{error}");
         let said = error["errorMessage"].as_str().unwrap();
         assert!(said.contains(past) && said.contains(" 5000 "), "{said}");

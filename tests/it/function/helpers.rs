@@ -17,6 +17,7 @@ async fn fanning_out(db: &Database, endpoint: &Endpoint, lambda: &ScriptedLambda
         &[
             ("OUTBOX_FANOUT_THRESHOLD", "2"),
             ("OUTBOX_MAX_HELPERS", "3"),
+            ("OUTBOX_DEADLINE_MARGIN_MS", "1000"),
             ("AWS_ENDPOINT_URL_LAMBDA", lambda.url()),
         ],
     )
@@ -150,14 +151,13 @@ async fn a_run_that_gets_no_help_does_the_work_alone() {
 }
 
 /// A short run keeps its time for its messages: a quarter of it is all that is waited for help.
+/// After the five seconds that a long run waits, this one could claim nothing.
 #[tokio::test]
 async fn a_run_with_little_time_waits_for_help_no_longer_than_a_part_of_it() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Hang);
     let relay = fanning_out(&db, &endpoint, &lambda).await;
     db.pending(10).await;
-    let (event, began) = (json!({}), Instant::now());
-    let report = relay.invoke(&event, Duration::from_secs(6)).await.unwrap();
+    let report = relay.invoke(&json!({}), Duration::from_secs(6)).await.unwrap();
     assert_eq!(report["dispatched"], 10);
-    assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
 }

@@ -303,6 +303,7 @@ async fn a_purge_that_gets_no_answer_is_a_failed_run() {
     let db = Database::fresh().await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000"); // Three of the five seconds are for the reply.
     let purge = Function::start(command).await;
     let mut other = db.connect().await;
     let lock = other.transaction().await.unwrap();

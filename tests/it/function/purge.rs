@@ -52,6 +52,7 @@ async fn a_purge_that_gets_no_answer_does_not_keep_a_function_past_its_deadline(
     let db = Database::fresh().await;
     let mut command = outbox_tests::program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000"); // Three of the five seconds are for the reply.
     let function = Function::start(command).await;
     let mut other = db.connect().await;
     let lock = other.transaction().await.unwrap();

@@ -168,13 +168,14 @@ async fn an_hour_of_html_pages_kills_nothing_and_holds_back_nobody() {
 /// same run.
 #[tokio::test]
 async fn a_destination_that_never_answers_kills_nothing_and_keeps_nobody_waiting() {
-    let margin = Duration::from_secs(1);
+    // Requests are given up after 5.5 s, and their mark then has 1.5 s.
+    let (time, margin) = (Duration::from_millis(7_500), Duration::from_secs(4));
     let stage = Stage::new(RunPolicy { deadline_margin: margin, ..RunPolicy::default() }).await;
     stage.failing.answer_always(|_| Answer::Hang);
     for minute in 1..=3 {
         let n_before = stage.failing.calls();
         let run = async {
-            let (_, calls) = stage.run(Some(Instant::now() + Duration::from_secs(6))).await;
+            let (_, calls) = stage.run(Some(Instant::now() + time)).await;
             (calls, Instant::now())
         };
         let meanwhile = async {
@@ -184,7 +185,10 @@ async fn a_destination_that_never_answers_kills_nothing_and_keeps_nobody_waiting
             eventually("what was committed meanwhile", delivered).await
         };
         let ((calls, ended_at), delivered_at) = tokio::join!(run, meanwhile);
-        assert!(delivered_at + margin < ended_at, "only when the requests had ended");
+        assert!(
+            delivered_at + Duration::from_secs(1) < ended_at,
+            "only when the requests had ended"
+        );
         assert!(calls <= 3, "{calls} calls in minute {minute}");
         stage.db.time_passes(60).await;
     }

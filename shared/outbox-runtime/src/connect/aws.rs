@@ -76,15 +76,16 @@ pub async fn sign_in(config: &SdkConfig) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use tokio::time::Instant;
 
     use super::*;
 
-    #[tokio::test]
+    /// The paused clock moves only while a request waits for its time limit or for a retry.
+    #[tokio::test(start_paused = true)]
     async fn configuration_is_at_hand_at_once_and_names_the_relay_to_aws() {
         let started = Instant::now();
         let config = aws_config().await;
-        assert!(started.elapsed() < Duration::from_secs(1), "no network is to be asked");
+        assert!(started.elapsed().is_zero(), "no network is to be asked");
         assert_eq!(config.app_name().map(ToString::to_string).as_deref(), Some("outbox-relay"));
     }
 }
