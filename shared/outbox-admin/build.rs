@@ -21,7 +21,7 @@ fn packaged_commit() -> Option<String> {
 fn checked_out_commit() -> Option<String> {
     // A source archive may lie inside another project's repository.
     git(&["ls-files", "--error-unmatch", "Cargo.toml"])?;
-    // A debug build follows the sources only, or every commit would recompile the tests.
+    // A debug build follows the sources only, or every commit would link the program again.
     let watched = match env::var("PROFILE").as_deref() {
         Ok("debug") => "..".to_owned(),
         _ => git(&["rev-parse", "--git-path", "logs/HEAD"])?,

@@ -190,6 +190,13 @@ fn the_crates_require_each_other_in_the_version_of_the_workspace() {
     }
 }
 
+/// Otherwise each edit in the command line would recompile these tests. Those that need `outbox-admin` are in `tests/facades`.
+#[test]
+fn these_tests_have_no_command_line_in_their_whole_tree() {
+    let tree = tree("outbox-tests");
+    assert!(!tree.contains("outbox-admin") && !tree.contains("outbox-cli"), "{tree}");
+}
+
 /// Purge can't send a message even by mistake.
 #[test]
 fn the_purge_has_no_publisher_in_its_whole_tree() {
@@ -258,7 +265,7 @@ fn no_crate_may_have_unsafe_code() {
     let crates = folders.iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
     let mut crates: Vec<_> = crates.map(|found| found.unwrap().path()).collect();
     crates.retain(|folder| folder.join("Cargo.toml").exists()); // examples/producers is a workspace of its own, and more.
-    let tests = ["tests", "tests/fault", "tests/fuzz", "tests/model"];
+    let tests = ["tests", "tests/facades", "tests/fault", "tests/fuzz", "tests/model"];
     crates.extend(tests.map(|folder| root.join(folder)));
     assert!(crates.len() >= 12, "{crates:?}");
     for folder in crates {
@@ -271,11 +278,14 @@ fn no_crate_may_have_unsafe_code() {
 /// A file that nobody declares is no error to the compiler: its tests are just not there.
 #[test]
 fn every_file_of_these_tests_is_declared_as_a_module() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("it");
-    let (mut folders, mut n_files) = (vec![root.clone()], 0);
+    let roots = ["it", "facades"].map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(name));
+    let (mut folders, mut n_files) = (roots.to_vec(), 0);
     while let Some(folder) = folders.pop() {
-        let declaring =
-            if folder == root { root.join("main.rs") } else { folder.with_extension("rs") };
+        let declaring = if roots.contains(&folder) {
+            folder.join("main.rs")
+        } else {
+            folder.with_extension("rs")
+        };
         let declared = std::fs::read_to_string(&declaring).unwrap();
         for entry in std::fs::read_dir(&folder).unwrap() {
             let path = entry.unwrap().path();

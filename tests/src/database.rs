@@ -139,6 +139,14 @@ impl Database {
         Store::new(pool(url.parse().unwrap(), 2), Schema::default())
     }
 
+    /// A store whose login has the role `outbox_admin`, but can't write.
+    pub async fn read_only_store(&self) -> Store {
+        let url = self.url_as("outbox_admin").await;
+        let login = url::Url::parse(&url).unwrap().username().to_owned();
+        self.run(&format!("ALTER ROLE {login} SET default_transaction_read_only = on")).await;
+        self.store_as(&url)
+    }
+
     /// Enqueues messages, each in a transaction of its own, and returns their ids.
     pub async fn enqueue(&self, messages: impl IntoIterator<Item = NewMessage>) -> Vec<i64> {
         let mut ids = Vec::new();

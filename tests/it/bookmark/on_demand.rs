@@ -123,7 +123,7 @@ async fn a_visit_that_finds_no_bookmark_sends_every_kind_of_message_without_the_
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
     let publisher = outbox_publish::AwsPublisher::new(&endpoint.sdk_config());
     let relay =
-        outbox_relay::Relay::new(store, publisher, to, RunPolicy::default(), "test".to_owned());
+        outbox_engine::Relay::new(store, publisher, to, RunPolicy::default(), "test".to_owned());
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     assert!(report.dispatched == 6 && report.drained, "{report:?}");
 }

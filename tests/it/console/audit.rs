@@ -1,6 +1,5 @@
 //! The command `audit`.
 
-use outbox_admin::{FullCommand, TimeLimits};
 use serde_json::{Value, json};
 
 use super::{column, query, set_up};
@@ -31,8 +30,7 @@ async fn the_rows_of_one_operation_are_one_entry_without_details() {
         json!({"command": "discard", "all": true, "reason": "void"}),
         json!({"command": "pause", "destination": "orders", "reason": "repair"}),
     ] {
-        let command = FullCommand::from_json(request).unwrap();
-        command.execute(&db.store(), "ada", TimeLimits::default()).await.unwrap();
+        query(&db.store(), request).await;
     }
     let entries = &query(&store, json!({"command": "audit"})).await["entries"];
     assert_eq!(column(entries, "action"), ["pause", "discard", "redrive"]);

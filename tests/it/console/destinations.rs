@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use outbox::{Destinations, NewMessage};
-use outbox_admin::Query;
-use outbox_ops::Request;
-use outbox_store::{EndedRun, Figures, Store, TimeLimits};
+use outbox_store::{EndedRun, Figures, Store};
 use outbox_tests::Function;
 use outbox_tests::endpoint::Endpoint;
 use serde_json::{Value, json};
@@ -16,8 +14,7 @@ use super::{column, query, set_up};
 use crate::function::{self, MINUTE};
 
 async fn known(store: &Store) -> Value {
-    let request: Request = serde_json::from_value(json!({"command": "destinations"})).unwrap();
-    request.run(store, "test", TimeLimits::default()).await.unwrap().read().unwrap()
+    query(store, json!({"command": "destinations"})).await
 }
 
 async fn activity(store: &Store, destination: &str) -> Value {
@@ -151,12 +148,4 @@ async fn a_busy_run_of_an_older_relay_makes_the_figures_partial() {
         assert_eq!(activity(&store, "orders").await["is_partial"], is_partial);
     }
     assert_eq!(query(&store, json!({"command": "activity"})).await["is_partial"], false);
-}
-
-#[test]
-fn activity_refuses_a_name_that_no_destination_can_have() {
-    for name in ["", "a\0", &"x".repeat(129)] {
-        let request = json!({"command": "activity", "destination": name});
-        assert!(Query::from_json(&request).is_err(), "{name:?}");
-    }
 }

@@ -1,6 +1,7 @@
 //! A plain INSERT or UPDATE can give a message an infinite `available_at`. Before version 17, Postgres can't subtract such times.
 
 use outbox_tests::Database;
+use serde_json::json;
 
 use super::{age_messages, ran, status};
 use crate::cli::keeping_a_week;
@@ -27,8 +28,8 @@ async fn an_infinite_time_breaks_no_view_or_command() {
         let (found, problems) = status(&db).await;
         assert_eq!(problems, expected);
         assert_eq!(found.to_string().contains("next try never"), time == "infinity", "{found}");
-        for example in outbox_admin::Query::EXAMPLES {
-            query(&db.store(), example.parse().unwrap()).await;
+        for command in ["activity", "audit", "search", "dead"] {
+            query(&db.store(), json!({ "command": command })).await;
         }
         for command in [
             "list",
