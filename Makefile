@@ -42,7 +42,7 @@ OTEL := --workspace --features relay/otel,outbox-tests/otel
 check: ## Formatting, lints, documentation and layering; warnings are errors
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets -- --deny warnings
-	@cargo clippy $(OTEL) --lib --bin relay --test otel -- --deny warnings
+	@cargo clippy $(OTEL) --bin relay --test otel -- --deny warnings
 	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
 	@cargo nextest run --workspace --no-tests fail layering generated_files
 
