@@ -8,7 +8,7 @@ export PYTHONPYCACHEPREFIX := $(CURDIR)/.local/pycache
 
 # With this wrapper, make check doesn't type-check the dependencies that these targets have built. It needs GNU's tools.
 ifeq ($(shell uname -o 2>/dev/null),GNU/Linux)
-demo quick test check: export RUSTC_WRAPPER ?= $(CURDIR)/.ci/reuse-build
+demo quick test check lint: export RUSTC_WRAPPER ?= $(CURDIR)/.ci/reuse-build
 endif
 
 .PHONY: help
@@ -39,12 +39,16 @@ down: ## Stop them (CLEAN=1 removes their data, CLEAN=all also what was installe
 OTEL := --workspace --features relay/otel,outbox-tests/otel
 
 .PHONY: check
-check: ## Formatting, lints, documentation and layering; warnings are errors
+check: lint ## Formatting, lints, documentation and layering; warnings are errors
+	@cargo nextest run --workspace --no-tests fail layering generated_files
+
+# CI runs this part alone, because make test has those tests too.
+.PHONY: lint
+lint:
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets -- --deny warnings
 	@cargo clippy $(OTEL) --bin relay --test otel -- --deny warnings
 	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
-	@cargo nextest run --workspace --no-tests fail layering generated_files
 
 .PHONY: docs
 docs: ## Write the reference pages, .env.example, and the parameters of the template, the CDK and Terraform
