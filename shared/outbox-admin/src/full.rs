@@ -1,6 +1,6 @@
 //! The released commands and replies with the options that [`Command`] and [`Reply`] have no field for.
 
-use outbox_ops::Migrate;
+use outbox_ops::{Migrate, is_default};
 use outbox_store::{Login, PendingCount, Progress, Reach, Store, TimeLimits};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, from_str, json};
@@ -49,7 +49,7 @@ pub struct FullReply {
     #[serde(flatten)]
     pub reply: Reply,
     /// Messages that a redrive did not move because the other destination already has their message id.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_default")]
     pub already_there: u64,
     /// The pending messages that a dry run matched, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -66,11 +66,6 @@ struct Extras {
     already_there: u64,
     pending: Vec<PendingCount>,
     progress: Option<Progress>,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes the field as it is")]
-fn is_zero(n: &u64) -> bool {
-    *n == 0
 }
 
 impl<'de> Deserialize<'de> for FullRequest {

@@ -1,6 +1,6 @@
 //! The released options of the verbs.
 
-use outbox_ops::{Action, Age, Moment};
+use outbox_ops::{Action, Age, Moment, is_default};
 use outbox_store::{PendingCount, Reach, State, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -10,46 +10,37 @@ use crate::error::Error;
 use crate::replies::Preview;
 
 /// Which messages to list. A message must match every filter.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// Only messages that are in this state now.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<State>,
     /// This destination only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// This type only. JSON also accepts `type`, as on the command line.
-    #[serde(default, alias = "type", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "type")]
     pub message_type: Option<String>,
     /// This message group only, in any destination. JSON also accepts `group`, as on the command
     /// line.
-    #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "group")]
     pub message_group: Option<String>,
     /// This correlation id only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
     /// The message with this message id, in each of its destinations. It can't be combined with
     /// other filters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
     /// Only messages whose last error has this code.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
     /// Only messages enqueued at this time or later.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
     /// Only messages enqueued at this time or earlier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Moment>,
     /// Lists the oldest first, instead of the newest.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub oldest_first: bool,
     /// Starts after the message with this id. Pass the previous page's `next`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<i64>,
     /// The most messages to return. The default is 50.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<i64>,
 }
 
@@ -61,20 +52,17 @@ impl List {
 }
 
 /// Which message to show, and whether with its content.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The message with this id.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<i64>,
     /// Those with this message id: one for each destination that it was enqueued to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
     /// Whether to show the payload.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub payload: bool,
     /// Whether to show the values of the headers; their names are always shown.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub headers: bool,
 }
 
@@ -130,44 +118,35 @@ impl Resume {
 
 /// The options of a redrive or a discard. It selects dead messages, unless a [`Reach`] says otherwise. A message must match
 /// every filter, and `all` is needed if there is none.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
     /// These ids only.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ids: Vec<i64>,
     /// This destination only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// Only messages whose last error has this code.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
     /// This message group only, in any destination. JSON also accepts `group`, as on the command
     /// line.
-    #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "group")]
     pub message_group: Option<String>,
     /// Only messages that died longer ago than this.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_before: Option<Age>,
     /// Only messages that died within this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_after: Option<Age>,
     /// Allows a selection without ids or filters, which nobody should make by accident.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
     /// For a redrive: how many messages of each destination become due per second. By default, all
     /// are due at once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<i64>,
     /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer
     /// then sees it as a duplicate.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub new_dedup_id: bool,
     /// Only counts the selected messages. It writes nothing, and needs no reason.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     /// Why; it is kept in `outbox.audit`.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 

@@ -23,6 +23,7 @@ mod event;
 #[cfg(feature = "explain")]
 mod explain;
 mod failure;
+mod json;
 pub mod meaning;
 mod messages;
 mod migrate;
@@ -53,6 +54,7 @@ pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
+pub use json::is_default;
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::list::{Item, List, Page};

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
+use crate::json::is_default;
 use crate::moment::{Moment, time};
 
 /// The default and the largest number of messages on a page.
@@ -12,46 +13,37 @@ const LIMIT: i64 = 50;
 const MOST: i64 = 1_000;
 
 /// Which messages to list. A message must match every filter.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// Only messages that are in this state now.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<State>,
     /// This destination only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// This type only. JSON also accepts `type`, as on the command line.
-    #[serde(default, alias = "type", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "type")]
     pub message_type: Option<String>,
     /// This message group only, in any destination. JSON also accepts `group`, as on the command
     /// line.
-    #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "group")]
     pub message_group: Option<String>,
     /// This correlation id only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
     /// The message with this message id, in each of its destinations. It can't be combined with
     /// other filters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
     /// Only messages whose last error has this code.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
     /// Only messages enqueued at this time or later.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
     /// Only messages enqueued at this time or earlier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Moment>,
     /// Lists the oldest first, instead of the newest.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub oldest_first: bool,
     /// Starts after the message with this id. Pass the previous page's `next`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<i64>,
     /// The most messages to return. The default is 50.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<i64>,
 }
 

@@ -13,59 +13,48 @@ use uuid::Uuid;
 
 use crate::age::Age;
 use crate::failure::VerbError;
+use crate::json::is_default;
 use crate::messages::action::Action;
 
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if there is none.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields of the released JSON")]
 pub struct Operation {
     /// These ids only. An empty list is refused, so that a script with nothing to do doesn't select everything.
-    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "not_null")]
     pub ids: Option<Vec<i64>>,
     /// This destination only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// Only messages whose last error has this code.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
     /// This message group only, in any destination. JSON also accepts `group`, as on the command
     /// line.
-    #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "group")]
     pub message_group: Option<String>,
     /// Only messages that died longer ago than this.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_before: Option<Age>,
     /// Only messages that died within this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_after: Option<Age>,
     /// Allows a selection without ids or filters, which nobody should make by accident.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
     /// Selects pending messages that were never attempted, instead of dead ones.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
     /// With `pending`: includes attempted messages, once their lease is over. Their destination may have them.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tried: bool,
     /// For a redrive: the destination to move the messages to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// For a redrive: how many messages of each destination become due per second. By default, all
     /// are due at once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<i64>,
     /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer then sees it as a duplicate.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub new_dedup_id: bool,
     /// Only counts the selected messages, and needs no reason.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     /// The reason, which `outbox.audit` records.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// Makes it do one step from there. See [`Request::step_from`](crate::Request::step_from).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 }
 
@@ -81,7 +70,7 @@ pub struct Redriven {
     /// The operation's id, as in the column `selection` of `outbox.audit`.
     pub operation: Uuid,
     /// Messages that were not moved, because the new destination already has their message id.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub already_there: u64,
     /// Set if this was a step, and work is left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -241,9 +230,4 @@ fn outcome(
 /// Refuses `"ids": null`. Like an empty list, it is more likely a mistake than a wish to select everything.
 fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<i64>>, D::Error> {
     Vec::deserialize(deserializer).map(Some)
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes the field as it is")]
-fn is_zero(n: &u64) -> bool {
-    *n == 0
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, value::RawValue};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
+use crate::json::is_default;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::time;
 use crate::status::{self, Status};
@@ -16,20 +17,17 @@ use crate::status::{self, Status};
 const MAX_AUDIT_ENTRIES: usize = 20;
 
 /// Which message to show, and whether with its content.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The message with this id.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<i64>,
     /// Those with this message id: one for each destination that it was enqueued to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<Uuid>,
     /// Whether to show the payload.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub payload: bool,
     /// Whether to show the values of the headers; their names are always shown.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub headers: bool,
 }
 

@@ -34,31 +34,23 @@ impl ReplayIds {
 }
 
 /// The fields of a [`Replay`](super::Replay) that make it the same request.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(optional_fields))]
 #[expect(missing_docs, reason = "Replay describes them")]
 pub struct ReplaySelection {
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub message_type: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub since: Option<Moment>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub until: Option<Moment>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_outboxes: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ids: Option<ReplayIds>,
 }
 

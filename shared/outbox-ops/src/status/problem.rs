@@ -5,16 +5,15 @@ use std::fmt::Display;
 use serde::{Deserialize, Serialize};
 
 /// A problem, or a note. An older admin function sends only `code`, `text` and `next`.
+#[serde_with::apply(Option => #[serde(default, skip_serializing_if = "Option::is_none")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Problem {
     /// The kind of problem, as a label of few values.
     pub code: String,
     /// How bad it is. Notes have none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<ProblemSeverity>,
     /// The cause in a few words, without the destination's name. Notes have none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// One sentence.
     pub text: String,
@@ -22,16 +21,12 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<String>,
     /// What to do next. A command, of a shell or of SQL, comes last.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
     /// Set if the problem concerns one destination.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// Row id of the message to look at first.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_id: Option<i64>,
     /// That message's group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
 }
 
