@@ -36,7 +36,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("aws-sdk-s3", &["outbox-s3"]),
     ("outbox-s3", &["outbox-archive", "outbox-publish"]),
     ("lambda_runtime", &["relay", "purge", "admin"]),
-    ("clap", &["outbox-cli"]),
+    ("clap", &["outbox-cli", "outbox-ops"]),
     ("metrique-writer-format-emf", &["outbox-runtime"]),
     ("opentelemetry", &["outbox-runtime", "outbox-publish"]),
     ("opentelemetry_sdk", &["outbox-runtime"]),
@@ -230,6 +230,13 @@ fn no_function_has_what_signs_people_in() {
         for forbidden in ["aws-sdk-sso", "aws-sdk-signin"] {
             assert!(!tree.contains(forbidden), "{package} depends on {forbidden}");
         }
+    }
+}
+
+#[test]
+fn no_function_has_the_parser_of_the_command_line() {
+    for package in ["relay", "purge", "admin"] {
+        assert!(!tree(package).contains("clap"), "{package} depends on clap");
     }
 }
 

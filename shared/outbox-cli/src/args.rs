@@ -1,9 +1,11 @@
 //! What can be typed. The comments here are the program's help.
+//!
+//! The options of a request are declared with it, in `outbox-ops`. This module adds those that only
+//! the command line has, such as `--yes`.
 
 #![expect(clippy::doc_markdown, reason = "help shows names as they are, without backticks")]
 
 mod bench;
-mod doctor;
 mod groups;
 mod messages;
 mod migrate;
@@ -14,16 +16,17 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueEnum, value_parser};
-use outbox_ops::{Age, operator_name};
+use outbox_ops::{
+    CommitOrder, Doctor, List, Operation, Pause, Resume, StatusOptions, operator_name,
+};
 
-pub(crate) use bench::Bench;
-pub(crate) use doctor::{Doctor, Verify};
+pub(crate) use bench::BenchArgs;
 pub use groups::VERB_GROUPS;
 pub(crate) use groups::with_grouped_help;
-pub(crate) use messages::{Becomes, Completions, List, Man, Show, Tail, Which};
-pub(crate) use migrate::{DeployCheck, Layout, Migrate};
-pub(crate) use replay::{Erase, Replay};
-pub(crate) use ui::Ui;
+pub(crate) use messages::{Becomes, CompletionsArgs, ManArgs, ShowArgs, TailArgs, Which};
+pub(crate) use migrate::{DeployCheck, Layout, MigrateArgs};
+pub(crate) use replay::{EraseArgs, ReplayArgs};
+pub(crate) use ui::UiArgs;
 
 /// Run, inspect and repair a transactional outbox in Postgres
 #[derive(Debug, Parser)]
@@ -72,7 +75,7 @@ pub(crate) enum Verb {
     ///
     /// Also repairs functions, views, triggers, indexes, owners, grants and sequences. If it is
     /// interrupted, run it again. Connect directly to Postgres, not through a transaction pooler.
-    Migrate(Migrate),
+    Migrate(MigrateArgs),
     /// Enqueue messages from a JSON file
     ///
     /// Each object needs destination, message_type and payload, and may have created_at or any
@@ -82,7 +85,7 @@ pub(crate) enum Verb {
     /// With one object per line, every 1,000 messages or 4 MiB are committed together. Lines from a
     /// slow pipe are committed within a second. After a bad line or Ctrl-C, the command says where
     /// to continue. Messages with a message_id are safe to enqueue again.
-    Enqueue(Enqueue),
+    Enqueue(EnqueueArgs),
     /// Send due messages until stopped
     ///
     /// Logs a report every minute, and keeps retrying while the database is down. On SIGTERM or
@@ -91,18 +94,18 @@ pub(crate) enum Verb {
     ///
     /// It reloads OUTBOX_DESTINATIONS_FILE when the file changes. With OUTBOX_PURGE_DATABASE_URL or
     /// OUTBOX_PURGE_SECRET_ARN it also purges every hour.
-    Relay(Relay),
+    Relay(RelayArgs),
     /// Delete sent messages older than OUTBOX_RETENTION_HOURS
     ///
     /// Archives them first at OUTBOX_ARCHIVE. For each of the two that is not set, it follows the deployed
     /// purge. It deletes nothing if it would have to guess.
-    Purge(Purge),
+    Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems
     ///
     /// Exits 1 if there is a problem, and says how to fix it. Problems include dead or overdue
     /// messages, an open circuit breaker, a failed run, no relay run for ten minutes, a read-only
     /// database and a transaction open for an hour.
-    Status(Status),
+    Status(StatusOptions),
     /// Check that a relay process on this host or container is alive
     ///
     /// A health check for `outbox relay --health-port`. Needs no settings. Exits 1 if the relay
@@ -110,7 +113,7 @@ pub(crate) enum Verb {
     ///
     /// A database outage, a backlog, dead messages and OUTBOX_ENABLED=false don't fail it, because
     /// a restart would not help. Use `outbox status` for alerts.
-    Health(Health),
+    Health(HealthArgs),
     /// Check the database, the login, and each queue, topic and bus
     ///
     /// Changes nothing. Exits 1 if it finds a problem; notes don't count.
@@ -133,7 +136,7 @@ pub(crate) enum Verb {
     ///
     /// Uses your AWS credentials and region. Exits 1 if it finds a problem; notes don't count. With
     /// --output json, the report has no payload or secret, so you can attach it to a bug.
-    Verify(Verify),
+    Verify(VerifyArgs),
     /// List messages, newest first
     ///
     /// A message must match every filter. --correlation-id, --type and --code have no index, so the
@@ -146,12 +149,12 @@ pub(crate) enum Verb {
     ///
     /// A message id shows the message at each of its destinations. Exits 1 if there is no such
     /// message.
-    Show(Show),
+    Show(ShowArgs),
     /// Follow messages as they are enqueued, fail, are sent or die
     ///
     /// Follows new messages, and the latest 500 that are pending or dead, until interrupted. Each
     /// poll is one small query.
-    Tail(Tail),
+    Tail(TailArgs),
     /// Retry dead messages, or move messages to another destination
     ///
     /// Select messages by id, by filters (all must match) or with --all. Asks for confirmation
@@ -162,12 +165,12 @@ pub(crate) enum Verb {
     /// --pending --to. A message is not moved if the new destination already has its message id.
     ///
     /// Exits 1 if nothing matched, an id did not match, or messages were skipped.
-    Redrive(Redrive),
+    Redrive(RedriveArgs),
     /// Delete dead messages permanently
     ///
     /// Selects messages and exits like redrive. Asks for confirmation unless you pass --yes. The
     /// message ids are recorded in outbox.audit. A group that a deleted message blocked continues.
-    Discard(Discard),
+    Discard(DiscardArgs),
     /// Send earlier messages again, from the table or the archive
     ///
     /// Inserts a copy of each selected message at the given rate, so keep it running until it has
@@ -176,7 +179,7 @@ pub(crate) enum Verb {
     ///
     /// Counts and asks for confirmation unless you pass --yes. Exits 1 if nothing matched or the
     /// replay was cancelled.
-    Replay(Replay),
+    Replay(Box<ReplayArgs>),
     /// Remove the payloads and headers of one group or correlation id
     ///
     /// Empties its sent and dead messages. With your AWS credentials, it also removes them
@@ -184,17 +187,17 @@ pub(crate) enum Verb {
     ///
     /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it names
     /// anything that may still hold a copy.
-    Erase(Erase),
+    Erase(Box<EraseArgs>),
     /// Stop sending to one destination, or to all
     ///
     /// Takes effect at the next claim. Producers can still enqueue. Exits 1 if it was already
     /// paused.
-    Pause(Pause),
+    Pause(PauseArgs),
     /// End a pause, close a circuit breaker or unblock a group
     ///
     /// Ending the pause of all destinations does not end pauses of single ones, or the other way
     /// round. Exits 1 if there was nothing to resume.
-    Resume(Resume),
+    Resume(ResumeArgs),
     /// Send each group of a destination in the order of its commits
     ///
     /// With commit order on, a transaction that enqueues to a group waits until the one before it
@@ -204,9 +207,9 @@ pub(crate) enum Verb {
     /// It applies to transactions that begin afterwards. The command waits up to 3 s for older
     /// ones, and lists those that are still open. It is safe to repeat. `outbox doctor` shows where
     /// commit order is on.
-    CommitOrder(CommitOrder),
+    CommitOrder(CommitOrderArgs),
     /// Serve a console for your browser on this machine
-    Ui(Ui),
+    Ui(UiArgs),
     /// Measure database and relay throughput in a temporary schema
     ///
     /// Each round times the claim and mark statements alone, and the whole relay with a stub
@@ -218,7 +221,7 @@ pub(crate) enum Verb {
     ///
     /// Needs CREATE on the database and a direct connection (no transaction pooler). Asks for
     /// confirmation, because the WAL it writes also reaches replicas and WAL archives.
-    Bench(Bench),
+    Bench(BenchArgs),
     /// Print every setting with its meaning, default and an example
     ///
     /// The output is a commented .env file.
@@ -228,13 +231,13 @@ pub(crate) enum Verb {
         for_deploy: bool,
     },
     /// Print a shell completion script
-    Completions(Completions),
+    Completions(CompletionsArgs),
     /// Print the man page, or write one per command
-    Man(Man),
+    Man(ManArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Enqueue {
+pub(crate) struct EnqueueArgs {
     /// File to read; - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) file: PathBuf,
@@ -247,7 +250,7 @@ pub(crate) struct Enqueue {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Relay {
+pub(crate) struct RelayArgs {
     /// Stop when nothing is left to send, and print a summary
     ///
     /// Waits for messages that another relay has claimed (up to OUTBOX_LEASE_SECONDS if it was
@@ -274,7 +277,7 @@ fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Health {
+pub(crate) struct HealthArgs {
     /// The relay's --health-port
     #[arg(long)]
     pub(crate) port: u16,
@@ -284,27 +287,22 @@ pub(crate) struct Health {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Purge {
+pub(crate) struct VerifyArgs {
+    /// The stack's name, or its name prefix if it has one: shop for the function shop-relay
+    pub(crate) stack: String,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PurgeArgs {
     /// Only count the messages and show where they would be archived
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Status {
-    /// Report messages due for longer than this, such as 90s (default: 5m)
-    #[arg(long, value_name = "AGE")]
-    pub(crate) oldest_due_limit: Option<Age>,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct Pause {
-    /// Destination to pause (default: all)
-    #[arg(value_name = "DESTINATION")]
-    pub(crate) destination: Option<String>,
-    /// Reason to record in outbox.audit
-    #[arg(long, value_name = "TEXT")]
-    pub(crate) reason: String,
+pub(crate) struct PauseArgs {
+    #[command(flatten)]
+    pub(crate) request: Pause,
     /// Pause it in every source
     ///
     /// Doesn't ask for confirmation. Exits 0 if every source is paused afterwards, so you can repeat
@@ -324,25 +322,18 @@ pub(crate) struct Who {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Resume {
-    /// Destination to resume; omit it to end the pause of all destinations
-    #[arg(value_name = "DESTINATION")]
-    pub(crate) destination: Option<String>,
-    /// Let this group continue past its dead message, which stays dead
-    #[arg(long, value_name = "GROUP")]
-    pub(crate) group: Option<String>,
-    /// Reason to record in outbox.audit
-    #[arg(long, value_name = "TEXT", required_unless_present = "dry_run")]
-    pub(crate) reason: Option<String>,
+pub(crate) struct ResumeArgs {
+    #[command(flatten)]
+    pub(crate) request: Resume,
     /// Resume it in every source
     ///
     /// This also ends a pause that was made for one source alone. So it first lists who made each
     /// pause and why, and asks for confirmation.
-    #[arg(long, conflicts_with = "group")]
+    #[arg(long, conflicts_with = "message_group")]
     pub(crate) all_sources: bool,
     /// With --all-sources, only list the pauses that would end; needs no --reason
     // clap ignores `requires` if the required option conflicts with one that is given.
-    #[arg(long, requires = "all_sources", conflicts_with = "group")]
+    #[arg(long, requires = "all_sources", conflicts_with = "message_group")]
     pub(crate) dry_run: bool,
     /// With --all-sources, don't ask for confirmation
     #[arg(long)]
@@ -352,16 +343,12 @@ pub(crate) struct Resume {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct CommitOrder {
+pub(crate) struct CommitOrderArgs {
     /// Whether to turn it on or off
     #[arg(value_enum, value_name = "STATE")]
     pub(crate) state: Switch,
-    /// Destination to change
-    #[arg(value_name = "DESTINATION")]
-    pub(crate) destination: String,
-    /// Reason to record in outbox.audit
-    #[arg(long, value_name = "TEXT")]
-    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) request: CommitOrder,
     /// Change it in every source
     ///
     /// A source that is added later starts with commit order off.
@@ -378,9 +365,9 @@ pub(crate) enum Switch {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Redrive {
+pub(crate) struct RedriveArgs {
     #[command(flatten)]
-    pub(crate) selected: Selected,
+    pub(crate) request: Operation,
     /// Move the messages to this destination
     #[arg(long, value_name = "DESTINATION")]
     pub(crate) to: Option<String>,
@@ -404,53 +391,20 @@ pub(crate) struct Redrive {
     #[arg(long, conflicts_with = "ids")]
     pub(crate) all_sources: bool,
     #[command(flatten)]
-    pub(crate) terms: Terms,
+    pub(crate) terms: ChangeArgs,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Discard {
+pub(crate) struct DiscardArgs {
     #[command(flatten)]
-    pub(crate) selected: Selected,
+    pub(crate) request: Operation,
     #[command(flatten)]
-    pub(crate) terms: Terms,
+    pub(crate) terms: ChangeArgs,
 }
 
-/// Which messages.
+/// The options of every command that changes selected messages.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Selected {
-    /// Ids from `outbox list`
-    #[arg(value_name = "ID")]
-    pub(crate) ids: Vec<i64>,
-    /// Only this destination
-    #[arg(long, value_name = "NAME")]
-    pub(crate) destination: Option<String>,
-    /// Only messages whose last error has this code
-    #[arg(long)]
-    pub(crate) code: Option<String>,
-    /// Only this message group
-    #[arg(long)]
-    pub(crate) group: Option<String>,
-    /// Only messages dead for longer than this, such as 30m or "1day 12h"
-    #[arg(long, value_name = "AGE")]
-    pub(crate) dead_before: Option<Age>,
-    /// Only messages dead for at most this long
-    #[arg(long, value_name = "AGE")]
-    pub(crate) dead_after: Option<Age>,
-    /// Select all messages; filters still apply
-    #[arg(long)]
-    pub(crate) all: bool,
-    /// Select pending messages that were never attempted, instead of dead ones; needs ids or
-    /// --destination
-    #[arg(long)]
-    pub(crate) pending: bool,
-    /// With --pending, include attempted messages, which may already have been delivered
-    #[arg(long, requires = "pending")]
-    pub(crate) tried: bool,
-}
-
-/// On what terms something is done to them.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Terms {
+pub(crate) struct ChangeArgs {
     /// Only count the matches; needs no --reason
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -27,7 +27,7 @@ use self::survey::Survey;
 use crate::args;
 use crate::exit::Exit;
 
-pub(crate) async fn run(args: args::Ui, via: Option<&str>) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: args::UiArgs, via: Option<&str>) -> Result<Exit, Failure> {
     let outboxes = Box::pin(Outboxes::open(via)).await?;
     let cannot_listen = |error: io::Error| {
         let is_foreign = error.kind() == ErrorKind::AddrNotAvailable;

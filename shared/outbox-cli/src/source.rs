@@ -6,7 +6,7 @@ pub(crate) use outbox_advice::scope::chosen_source as chosen;
 use outbox_advice::{Failure, scope};
 use outbox_runtime::settings::{Source, Sources, chosen_source};
 
-use crate::args::{Migrate, Verb};
+use crate::args::{MigrateArgs, Verb};
 
 static NAME_IN_WAKES: OnceLock<String> = OnceLock::new();
 
@@ -18,7 +18,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
             | Verb::Settings { .. }
             | Verb::Completions(_)
             | Verb::Man(_)
-            | Verb::Migrate(Migrate { print_sql: true, .. })
+            | Verb::Migrate(MigrateArgs { print_sql: true, .. })
     );
     if uses_no_database {
         let refusal = Failure::usage("this command uses no database: leave out --source");

@@ -1,10 +1,10 @@
 //! Decides whether a verb goes through the admin function. It refuses whenever the operator could mean two databases.
 
-use outbox_ops::Failure;
+use outbox_ops::{Doctor, Failure};
 use outbox_runtime::settings;
 use outbox_store::Login;
 
-use crate::args::{Doctor, Migrate, Verb};
+use crate::args::{MigrateArgs, Verb};
 
 /// The function to use, from the flag or else from the setting.
 pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>, Failure> {
@@ -33,7 +33,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>
         | Verb::Settings { .. }
         | Verb::Completions(_)
         | Verb::Man(_)
-        | Verb::Migrate(Migrate { print_sql: true, .. }) => {
+        | Verb::Migrate(MigrateArgs { print_sql: true, .. }) => {
             if is_flag {
                 return Err(Failure::usage("this command uses no database: leave out --via"));
             }

@@ -12,14 +12,18 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Which destination to switch, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct CommitOrder {
-    /// Its name.
+    /// Destination to change
+    #[cfg_attr(feature = "args", arg(value_name = "DESTINATION"))]
     pub destination: String,
     /// Whether commit order is to be on.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub on: bool,
-    /// The reason, which `outbox.audit` records.
+    /// Reason to record in outbox.audit
     #[serde(default)]
+    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT"))]
     pub reason: String,
 }
 

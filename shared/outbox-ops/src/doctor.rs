@@ -33,10 +33,12 @@ pub use finding::{Finding, Severity};
 
 /// The options of `doctor`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct Doctor {
-    /// The role to check the login for. The default is the role that it is a member of.
+    /// Role to check the login for (default: the role it is a member of)
     #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(long = "as", value_name = "ROLE", value_parser = crate::args::login()))]
     pub role: Option<Login>,
 }
 

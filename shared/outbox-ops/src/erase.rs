@@ -16,35 +16,48 @@ use crate::failure::VerbError;
 
 /// Whose messages to erase, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(default, deny_unknown_fields)]
 pub struct Erase {
-    /// Their group. Give this or the correlation id.
+    /// Erase this message group
     #[serde(alias = "group")]
+    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
-    /// Their correlation id.
+    /// Erase this correlation id
+    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
     pub correlation_id: Option<String>,
-    /// Only this destination.
+    /// Only in this destination
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
     pub destination: Option<String>,
     /// Only counts.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub dry_run: bool,
     /// The reason, which `outbox.audit` records.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub reason: String,
-    /// Archives to search, besides those that purges have recorded. A recorded one that is not confirmed changes only if it is named here.
+    /// Also search this archive, or confirm that it is this database's; may be repeated
+    #[cfg_attr(feature = "args", arg(long = "archive", value_name = "s3://BUCKET/PREFIX"))]
     pub archives: Vec<String>,
-    /// Places of large bodies, besides those that relays have recorded.
+    /// The same for an S3 location of large bodies; may be repeated
+    #[cfg_attr(feature = "args", arg(long, value_name = "s3://BUCKET/PREFIX"))]
     pub bodies: Vec<String>,
-    /// Only names the places in S3, and leaves them as they are.
-    pub skip_s3: bool,
-    /// Also erases the matches in other outboxes' objects. Only the program reads it.
-    #[serde(skip_serializing)]
+    /// Also erase what other outboxes stored in these S3 locations, such as a deleted one of the same name
+    #[serde(skip_serializing)] // Only the program reads it.
+    #[cfg_attr(feature = "args", arg(long))]
     pub other_outboxes: bool,
+    /// Only name the S3 locations, and leave them as they are
+    #[cfg_attr(feature = "args", arg(long))]
+    pub skip_s3: bool,
     /// The reply to the previous step.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub so_far: Option<Erased>,
     /// After the last step: ids of messages with a body in S3. The reply then has their rows, and in `body_names` their names from
     /// before a redrive.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub archived_ids: Vec<i64>,
     /// After the program's work in S3: the result to record.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(skip))]
     pub end: Option<ErasureEnd>,
 }
 

@@ -5,6 +5,9 @@
 //! The command line, the console and the admin function all send a [`Request`], and get a [`Reply`] or a [`Failure`].
 //! Start at [`Request::run`].
 //!
+//! A verb's struct declares its options once, for JSON and for the command line. The comment of a
+//! field with `arg` is that option's help. The program fills the fields with `arg(skip)` itself.
+//!
 //! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a publisher. The purge and
 //! admin functions leave it off.
 
@@ -12,6 +15,8 @@
 
 mod advice;
 mod age;
+#[cfg(feature = "args")]
+mod args;
 mod audit;
 mod bookmark;
 #[cfg(feature = "sources")]

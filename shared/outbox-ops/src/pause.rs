@@ -9,30 +9,45 @@ use crate::failure::VerbError;
 
 /// Which destination to pause, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// The destination to pause. By default, all are paused.
+    /// Destination to pause (default: all)
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(value_name = "DESTINATION"))]
     pub destination: Option<String>,
-    /// The reason, which `outbox.audit` records.
+    /// Reason to record in outbox.audit
     #[serde(default)]
+    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT"))]
     pub reason: String,
 }
 
 /// What to resume, and why: a destination that is paused or whose circuit breaker is open, or a message group that a dead
 /// message holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
-    /// The destination to resume. Without one, it ends the pause of all destinations.
+    /// Destination to resume; omit it to end the pause of all destinations
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(value_name = "DESTINATION"))]
     pub destination: Option<String>,
-    /// Resumes this group instead of the whole destination. Its dead messages stay dead. JSON also
-    /// accepts `group`, as on the command line.
+    /// Let this group continue past its dead message, which stays dead
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
-    /// The reason, which `outbox.audit` records.
+    /// Reason to record in outbox.audit
     #[serde(default)]
+    #[cfg_attr(
+        feature = "args",
+        arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true,
+            required_unless_present = "dry_run"
+        )
+    )]
     pub reason: String,
 }
 

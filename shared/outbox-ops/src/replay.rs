@@ -38,39 +38,56 @@ const MAX_RATE: u32 = 10_000;
 
 /// Which dispatched messages to send again, and how. Every filter that is given must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(default, deny_unknown_fields)]
 pub struct Replay {
-    /// The destination that they were sent to.
+    /// Only messages that were sent to this destination
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
     pub destination: Option<String>,
-    /// Their type.
+    /// Only this message type
+    #[cfg_attr(feature = "args", arg(long = "type", value_name = "TYPE"))]
     pub message_type: Option<String>,
-    /// Their group.
+    /// Only this message group
     #[serde(alias = "group")]
+    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
-    /// Their correlation id.
+    /// Only this correlation id
+    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
     pub correlation_id: Option<String>,
-    /// Enqueued at this time or later.
+    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     pub since: Option<Moment>,
-    /// Enqueued at this time or earlier.
+    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     pub until: Option<Moment>,
-    /// Reads them from the archive at this `s3://` address, instead of the table.
+    /// Read purged messages from this archive, instead of the table
+    #[cfg_attr(feature = "args", arg(long, value_name = "s3://BUCKET/PREFIX"))]
     pub archive: Option<String>,
-    /// Also takes the messages that other outboxes have archived at that address.
+    /// Also take messages that another outbox archived there, such as a deleted one of the same name
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "args", arg(long, requires = "archive"))]
     pub other_outboxes: bool,
-    /// Sends them to this destination instead of their own.
+    /// Send them to this destination instead of their own
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
     pub to: Option<String>,
-    /// Which message ids the copies get. Only a dry run may leave it out.
+    /// The message ids to send; required except for --dry-run
+    #[cfg_attr(feature = "args", arg(long, value_enum))]
     pub ids: Option<ReplayIds>,
-    /// The most messages per second.
+    /// Most messages a second, up to 10000 [default: 100]
+    #[cfg_attr(feature = "args", arg(long, value_name = "N"))]
     pub rate: Option<u32>,
-    /// Starts a replay although the same request ended within the last day.
+    /// Send them although the same replay ended within the last day
+    #[cfg_attr(feature = "args", arg(long))]
     pub again: bool,
-    /// Only counts.
+    /// Only count the matches; needs no --reason
+    #[cfg_attr(feature = "args", arg(long))]
     pub dry_run: bool,
-    /// The reason, which `outbox.audit` records.
+    /// Reason to record in outbox.audit
+    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", default_value = "", hide_default_value = true,
+        required_unless_present_any = ["dry_run", "list", "resume"]))]
     pub reason: String,
     /// The reply to the previous step of this dry run.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub counted: Option<ReplayPreview>,
 }
 

@@ -22,11 +22,12 @@ use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Unfinished};
 
 /// The options of `status`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct StatusOptions {
-    /// How long a message may be due before that is a problem. The default is
-    /// [`OLDEST_DUE_LIMIT_SECONDS`].
+    /// Report messages due for longer than this, such as 90s (default: 5m)
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(long, value_name = "AGE"))]
     pub oldest_due_limit: Option<Age>,
 }
 

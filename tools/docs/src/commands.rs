@@ -46,6 +46,7 @@ fn help(arg: &Arg) -> String {
     }
     if let [default] = arg.get_default_values()
         && arg.get_action().takes_values()
+        && !arg.is_hide_default_value_set()
     {
         parts.push(format!("(default `{}`)", default.display()));
     }

@@ -5,89 +5,16 @@ use std::str::FromStr;
 
 use clap::{ValueEnum, value_parser};
 use clap_complete::Shell;
-use outbox_ops::{Age, Moment};
-use outbox_store::State;
+use outbox_ops::{Age, Show};
 use uuid::Uuid;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct List {
-    /// Only this status; pending includes due, retrying and scheduled
-    #[arg(long, value_enum)]
-    pub(crate) status: Option<Status>,
-    /// Only this destination
-    #[arg(long, value_name = "NAME")]
-    pub(crate) destination: Option<String>,
-    /// Only this message type
-    #[arg(long = "type", value_name = "TYPE")]
-    pub(crate) message_type: Option<String>,
-    /// Only this message group
-    #[arg(long)]
-    pub(crate) group: Option<String>,
-    /// Only this correlation id
-    #[arg(long, value_name = "ID")]
-    pub(crate) correlation_id: Option<String>,
-    /// Only this message id; can't be combined with other filters
-    #[arg(long, value_name = "UUID", conflicts_with_all = [
-        "status", "destination", "message_type", "group", "correlation_id", "code", "since", "until", "after",
-    ])]
-    pub(crate) message_id: Option<Uuid>,
-    /// Only messages whose last error has this code
-    #[arg(long)]
-    pub(crate) code: Option<String>,
-    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
-    #[arg(long, value_name = "TIME")]
-    pub(crate) since: Option<Moment>,
-    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
-    #[arg(long, value_name = "TIME")]
-    pub(crate) until: Option<Moment>,
-    /// List the oldest first
-    #[arg(long)]
-    pub(crate) oldest_first: bool,
-    /// Continue a listing after this id
-    #[arg(long, value_name = "ID")]
-    pub(crate) after: Option<i64>,
-    /// Maximum number of messages, 1 to 1000
-    #[arg(long, value_name = "N", default_value_t = 50, allow_negative_numbers = true)]
-    pub(crate) limit: i64,
-}
-
-/// Where a message is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Status {
-    Pending,
-    Due,
-    Retrying,
-    Scheduled,
-    Claimed,
-    Dispatched,
-    Dead,
-}
-
-impl From<Status> for State {
-    fn from(status: Status) -> Self {
-        match status {
-            Status::Pending => Self::Pending,
-            Status::Due => Self::Due,
-            Status::Retrying => Self::Retrying,
-            Status::Scheduled => Self::Scheduled,
-            Status::Claimed => Self::Claimed,
-            Status::Dispatched => Self::Dispatched,
-            Status::Dead => Self::Dead,
-        }
-    }
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct Show {
+pub(crate) struct ShowArgs {
     /// An id from `outbox list`, or a message id (UUID)
     #[arg(value_name = "ID|MESSAGE_ID")]
     pub(crate) which: Which,
-    /// Include the payload
-    #[arg(long)]
-    pub(crate) payload: bool,
-    /// Include the header values
-    #[arg(long)]
-    pub(crate) headers: bool,
+    #[command(flatten)]
+    pub(crate) request: Show,
     /// Print only the payload, byte for byte
     #[arg(long, conflicts_with_all = ["payload", "headers"])]
     pub(crate) payload_only: bool,
@@ -112,7 +39,7 @@ impl FromStr for Which {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Tail {
+pub(crate) struct TailArgs {
     /// Only this destination
     #[arg(long, value_name = "NAME")]
     pub(crate) destination: Option<String>,
@@ -133,14 +60,14 @@ pub(crate) enum Becomes {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Completions {
+pub(crate) struct CompletionsArgs {
     /// Your shell
     #[arg(value_parser = value_parser!(Shell))]
     pub(crate) shell: Shell,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Man {
+pub(crate) struct ManArgs {
     /// Write all man pages to this directory, creating it if needed
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,

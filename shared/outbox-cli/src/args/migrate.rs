@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ValueEnum, value_parser};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Migrate {
+pub(crate) struct MigrateArgs {
     /// Print the SQL of a new install without connecting, for your own migration tool
     #[arg(long, conflicts_with = "check")]
     pub(crate) print_sql: bool,

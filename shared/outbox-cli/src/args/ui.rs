@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use super::Who;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Ui {
+pub(crate) struct UiArgs {
     /// Port on 127.0.0.1; 0 picks a free one
     #[arg(long, default_value_t = 7117)]
     pub(crate) port: u16,

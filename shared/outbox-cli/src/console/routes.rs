@@ -43,7 +43,7 @@ const HEADERS: [(&str, &str); 6] = [
 
 /// What all connections share.
 pub(super) struct Console {
-    pub(super) args: args::Ui,
+    pub(super) args: args::UiArgs,
     pub(super) access: Access,
     pub(super) outboxes: Outboxes,
     pub(super) survey: Survey,

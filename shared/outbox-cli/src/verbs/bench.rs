@@ -42,7 +42,7 @@ use rounds::{Bed, Ended};
 /// The time limit for dropping the schema, which first waits for any abandoned statement.
 const REMOVE_WITHIN: Duration = Duration::from_mins(1);
 
-pub(crate) async fn run(args: &args::Bench, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, Failure> {
     let context = Context { role: None, ..Context::open(Role::Owner).await? };
     let load = Load::new(args, &context.settings.relay.policy)?;
     if !args.yes && !can_ask() {

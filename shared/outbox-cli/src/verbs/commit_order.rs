@@ -14,12 +14,12 @@ const UNKNOWN: &str = "no message has that destination yet, so check its spellin
 const OLDER: &str = "older transactions are still open, and their messages may be out of order";
 
 pub(crate) async fn run(
-    args: args::CommitOrder,
+    args: args::CommitOrderArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::CommitOrder { state, destination, reason, all_sources, who } = args;
-    let switch = CommitOrder { destination: destination.clone(), on: state == Switch::On, reason };
+    let args::CommitOrderArgs { state, request, all_sources, who } = args;
+    let switch = CommitOrder { on: state == Switch::On, ..request };
     switch.check().map_err(|error| Failure::usage(error.to_string()))?;
     let send = async |backend: &Backend| {
         let request = Request::CommitOrder(switch.clone());
@@ -27,7 +27,7 @@ pub(crate) async fn run(
             backend.send_as(request, &who, &ProgressBar::hidden()).await?;
         // The settings know a destination before its first message, so its name is no typo.
         if let Backend::Database { context, .. } = backend
-            && context.settings.relay.destinations.get(&destination).is_some()
+            && context.settings.relay.destinations.get(&switch.destination).is_some()
         {
             reply.is_unknown = false;
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use outbox_ops::{Diagnosis, Failure, Finding, ReceiverCheck, Request, Severity};
+use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{Role as SourceRole, wake_queue};
 use outbox_runtime::{Program, aws_config};
@@ -12,7 +12,6 @@ use tokio::sync::OnceCell;
 
 use crate::all_sources::AllSources;
 use crate::all_sources::summary::{Judged, Summary, Trouble};
-use crate::args::Doctor;
 use crate::backend::Backend;
 use crate::context::Context;
 use crate::exit::Exit;
@@ -75,7 +74,7 @@ struct Examiner {
 impl Examiner {
     async fn examine(&self, backend: &Backend) -> Result<Diagnosis, Failure> {
         let Backend::Database { context, store } = backend else {
-            return backend.send(Request::Doctor(outbox_ops::Doctor { role: self.role })).await;
+            return backend.send(Request::Doctor(Doctor { role: self.role })).await;
         };
         Ok(self.examine_here(context, store).await?.into())
     }
@@ -86,7 +85,7 @@ impl Examiner {
         context: &Context,
         store: &Store,
     ) -> Result<Vec<Finding>, Failure> {
-        let examined = outbox_ops::Doctor::examine_as(store, self.role).await;
+        let examined = Doctor::examine_as(store, self.role).await;
         let examined = match (examined, &self.lacks_destinations) {
             (Ok(examined), _) if examined.role != Role::Relay => examined,
             (Ok(examined), None) => examined,
@@ -96,8 +95,8 @@ impl Examiner {
         let mut findings = examined.findings;
         if examined.role == Role::Relay {
             let known = &context.settings.relay.destinations;
-            findings.extend(outbox_ops::Doctor::unknown_destinations(&examined.backlog, known));
-            findings.extend(outbox_ops::Doctor::suggest_commit_order(store, known).await);
+            findings.extend(Doctor::unknown_destinations(&examined.backlog, known));
+            findings.extend(Doctor::suggest_commit_order(store, known).await);
             findings
                 .extend(self.inspect_destinations(context, examined.allowed_bytes.as_ref()).await);
         }
@@ -110,7 +109,7 @@ impl Examiner {
         if let Some(url) = wake_queue() {
             let examine = async || {
                 let queue = WakeQueue::new(&Box::pin(aws_config()).await, url);
-                Box::pin(outbox_ops::Doctor::examine_wake_queue(&queue)).await
+                Box::pin(Doctor::examine_wake_queue(&queue)).await
             };
             findings.push(self.wake_queue.get_or_init(examine).await.clone());
         }
@@ -131,8 +130,7 @@ impl Examiner {
             Err(failure) => return vec![Finding::problem("AWS", &failure.message)],
         };
         let schema = &context.settings.schema;
-        outbox_ops::Doctor::examine_destinations(publisher, destinations, allowed_bytes, schema)
-            .await
+        Doctor::examine_destinations(publisher, destinations, allowed_bytes, schema).await
     }
 }
 

@@ -23,7 +23,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::args::{Enqueue, Form};
+use crate::args::{EnqueueArgs, Form};
 use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::{Output, messages};
@@ -62,7 +62,7 @@ struct InDoubt {
     transaction: String,
 }
 
-pub(crate) async fn run(args: Enqueue, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: EnqueueArgs, output: Output) -> Result<Exit, Failure> {
     let stop = stop_at_any_signal()?;
     let context = Context { role: Some("outbox_producer"), ..Context::open(Role::Producer).await? };
     let progress = ProgressBar::new_spinner();

@@ -11,23 +11,13 @@ use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask, progress_line};
 
 pub(crate) async fn run(
-    args: args::Erase,
+    args: args::EraseArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let terms = args.terms;
-    let erase = Erase {
-        message_group: args.group,
-        correlation_id: args.correlation_id,
-        destination: args.destination,
-        dry_run: terms.dry_run,
-        reason: terms.reason.unwrap_or_default(),
-        archives: args.archive,
-        bodies: args.bodies,
-        skip_s3: args.skip_s3,
-        other_outboxes: args.other_outboxes,
-        ..Erase::default()
-    };
+    let args::EraseArgs { request, terms } = args;
+    let reason = terms.reason.unwrap_or_default();
+    let erase = Erase { dry_run: terms.dry_run, reason, ..request };
     erase.check().map_err(|error| Failure::usage(error.to_string()))?;
     let must_ask = !terms.yes && !erase.dry_run;
     if must_ask && !can_ask() {

@@ -7,7 +7,7 @@ use crate::args;
 use crate::exit::Exit;
 use crate::output::Output;
 
-pub(crate) fn run(args: &args::Health, output: Output) -> Result<Exit, Failure> {
+pub(crate) fn run(args: &args::HealthArgs, output: Output) -> Result<Exit, Failure> {
     let state = outbox_service::health::probe(args.port)?;
     let healthy = if args.ready { state.is_ready() } else { state.is_alive() };
     output.show(&json!({ "healthy": healthy, "state": state.word() }), || state.sentence())?;

@@ -3,43 +3,19 @@
 use outbox_advice::Command;
 use outbox_ops::{Failure, Item, List, Moment, Page, Request, age_in_words};
 
-use crate::args;
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::Exit;
 use crate::output::{Output, hanging, messages, text_table, width, wrapped};
 use crate::wake::warn;
 
-pub(crate) async fn run(
-    args: args::List,
-    via: Option<&str>,
-    output: Output,
-) -> Result<Exit, Failure> {
-    let list = of(args);
+pub(crate) async fn run(list: List, via: Option<&str>, output: Output) -> Result<Exit, Failure> {
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
     warn(list.until.and_then(Moment::day_left_out).as_deref());
     let page: Page = Backend::open(via).await?.send(Request::List(Box::new(list))).await?;
     output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
     output.note_cut(cut(&page).as_deref());
     Ok(Exit::Ok)
-}
-
-fn of(args: args::List) -> List {
-    let args::List { status, destination, message_type, group, correlation_id, .. } = args;
-    List {
-        status: status.map(Into::into),
-        destination,
-        message_type,
-        message_group: group,
-        correlation_id,
-        message_id: args.message_id,
-        code: args.code,
-        since: args.since,
-        until: args.until,
-        oldest_first: args.oldest_first,
-        after: args.after,
-        limit: Some(args.limit),
-    }
 }
 
 fn text(page: &Page, width: usize, colour: Colour) -> String {

@@ -10,13 +10,13 @@ use crate::args::{self, Args};
 use crate::exit::Exit;
 use crate::output::print;
 
-pub(crate) fn completions(args: &args::Completions) -> Result<Exit, Failure> {
+pub(crate) fn completions(args: &args::CompletionsArgs) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Args::command(), "outbox", &mut script);
     print_text(script)
 }
 
-pub(crate) fn pages(args: &args::Man) -> Result<Exit, Failure> {
+pub(crate) fn pages(args: &args::ManArgs) -> Result<Exit, Failure> {
     let Some(dir) = &args.dir else {
         let mut page = Vec::new();
         let rendered = Man::new(Args::command()).render(&mut page);

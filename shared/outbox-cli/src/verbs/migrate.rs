@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble, sources_in_words};
 use crate::all_sources::{AllSources, visit_with_bar};
-use crate::args::Migrate;
+use crate::args::MigrateArgs;
 use crate::backend::Backend;
 use crate::context::Context;
 use crate::exit::Exit;
@@ -36,7 +36,7 @@ struct Printed {
 }
 
 pub(crate) async fn run(
-    args: &Migrate,
+    args: &MigrateArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {

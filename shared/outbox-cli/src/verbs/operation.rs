@@ -8,7 +8,7 @@ use std::io::{self, IsTerminal};
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
 
-use crate::args::{self, Selected, Terms, Who};
+use crate::args::{self, ChangeArgs, Who};
 use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
@@ -16,12 +16,12 @@ use crate::prompt::{ask, can_ask};
 use summary::{Summary, selected};
 
 pub(crate) async fn redrive(
-    args: args::Redrive,
+    args: args::RedriveArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Redrive { selected, to, rate, new_dedup_id, all_sources, terms } = args;
-    let operation = Operation { to, rate, new_dedup_id, ..operation(selected, &terms) };
+    let args::RedriveArgs { request, to, rate, new_dedup_id, all_sources, terms } = args;
+    let operation = Operation { to, rate, new_dedup_id, ..operation(request, &terms) };
     if all_sources {
         check(Action::Redrive, &operation, terms.yes)?;
         return Box::pin(redrive_all::run(&operation, &terms, via, output)).await;
@@ -32,35 +32,24 @@ pub(crate) async fn redrive(
 }
 
 pub(crate) async fn discard(
-    args: args::Discard,
+    args: args::DiscardArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Discard { selected, terms } = args;
-    let operation = operation(selected, &terms);
+    let args::DiscardArgs { request, terms } = args;
+    let operation = operation(request, &terms);
     carry_out(Action::Discard, &operation, terms.yes, &terms.who, via, output).await
 }
 
-/// The options that both verbs have.
-fn operation(selected: Selected, terms: &Terms) -> Operation {
-    let mut ids = selected.ids;
+/// Completes the selection with the options that both verbs have.
+fn operation(mut selected: Operation, terms: &ChangeArgs) -> Operation {
     // An id that is given twice counts once.
-    ids.sort_unstable();
-    ids.dedup();
-    Operation {
-        ids: (!ids.is_empty()).then_some(ids),
-        destination: selected.destination,
-        code: selected.code,
-        message_group: selected.group,
-        dead_before: selected.dead_before,
-        dead_after: selected.dead_after,
-        all: selected.all,
-        pending: selected.pending,
-        tried: selected.tried,
-        dry_run: terms.dry_run,
-        reason: terms.reason.clone().unwrap_or_default(),
-        ..Operation::default()
+    if let Some(ids) = &mut selected.ids {
+        ids.sort_unstable();
+        ids.dedup();
     }
+    let reason = terms.reason.clone().unwrap_or_default();
+    Operation { dry_run: terms.dry_run, reason, ..selected }
 }
 
 /// Refuses wrong options, and a change that nobody can confirm.

@@ -4,7 +4,7 @@ mod resume_all;
 
 use indicatif::ProgressBar;
 use outbox_advice::Command;
-use outbox_ops::{Failure, Pause, Paused, Request, Resume, Resumed};
+use outbox_ops::{Failure, Paused, Request, Resumed};
 
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary};
@@ -14,25 +14,24 @@ use crate::exit::Exit;
 use crate::output::{Output, plain};
 
 pub(crate) async fn pause(
-    args: args::Pause,
+    args: args::PauseArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Pause { destination, reason, all_sources, who } = args;
-    let pause = Pause { destination: destination.clone(), reason };
+    let args::PauseArgs { request: pause, all_sources, who } = args;
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
     let send = async |backend: &Backend| {
         let request = Request::Pause(pause.clone());
         let mut reply: Paused = backend.send_as(request, &who, &ProgressBar::hidden()).await?;
         // The settings know a destination before its first message, so its name is no typo.
-        if let (Backend::Database { context, .. }, Some(name)) = (backend, &destination)
+        if let (Backend::Database { context, .. }, Some(name)) = (backend, &pause.destination)
             && context.settings.relay.destinations.get(name).is_some()
         {
             reply.note = None;
         }
         Ok::<_, Failure>(reply)
     };
-    let what = what(destination.as_deref());
+    let what = what(pause.destination.as_deref());
     if all_sources {
         let all = Steering::open(via).await?.each(send).await;
         return all.show(output, Some(totals(&all, &what)));
@@ -59,29 +58,24 @@ fn totals(all: &Summary<Paused>, what: &str) -> String {
 }
 
 pub(crate) async fn resume(
-    args: args::Resume,
+    args: args::ResumeArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::Resume { destination, group, reason, who, .. } = &args;
-    let mut what = what(destination.as_deref());
-    if let Some(group) = group {
+    let args::ResumeArgs { request: resume, who, .. } = &args;
+    let mut what = what(resume.destination.as_deref());
+    if let Some(group) = &resume.message_group {
         what = format!("group {} of {what}", plain(group));
     }
-    let resume = Resume {
-        destination: destination.clone(),
-        message_group: group.clone(),
-        reason: reason.clone().unwrap_or_default(),
-    };
     if !args.dry_run {
         resume.check().map_err(|error| Failure::usage(error.to_string()))?;
     }
     if args.all_sources {
-        return Box::pin(resume_all::run(&resume, &what, &args, via, output)).await;
+        return Box::pin(resume_all::run(&what, &args, via, output)).await;
     }
     let backend = Backend::open(via).await?;
     let reply: Resumed =
-        backend.send_as(Request::Resume(resume), who, &ProgressBar::hidden()).await?;
+        backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;
     let text = if reply.resumed {
         format!("resumed {what}")
     } else {

@@ -27,7 +27,7 @@ use used::Used;
 const NOT_DRAINED: &str =
     "some messages were locked or not reached; the next purge will delete them";
 
-pub(crate) async fn run(args: &args::Purge, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, Failure> {
     let context = Context::quiet(Program::CommandLine)?;
     if args.dry_run {
         return Box::pin(preview(context, output)).await;

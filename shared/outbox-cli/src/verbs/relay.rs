@@ -8,14 +8,14 @@ use outbox_runtime::settings::Role;
 use outbox_service::Service;
 use tracing::level_filters::LevelFilter;
 
-use crate::args::Relay;
+use crate::args::RelayArgs;
 use crate::context::{Context, process_name};
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::signals::stop_at_signal;
 use crate::source::chosen;
 
-pub(crate) async fn run(args: &Relay, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &RelayArgs, output: Output) -> Result<Exit, Failure> {
     let level = if args.until_drained { LevelFilter::ERROR } else { LevelFilter::INFO };
     let mut context = Context::new(Program::Relay, level)?;
     let stop = stop_at_signal()?;

@@ -15,17 +15,17 @@ use crate::prompt::{ask, can_ask, progress_line};
 use crate::wake::warn;
 
 pub(crate) async fn run(
-    args: args::Replay,
+    args: args::ReplayArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
     let actor = actor(&args.who);
-    let reason = args.reason.unwrap_or_default();
+    let replay = args.request;
     if args.list {
         return list(&Backend::open(via).await?, output).await;
     }
     if let Some(id) = args.cancel {
-        let request = Request::CancelReplay(CancelReplay { id, reason });
+        let request = Request::CancelReplay(CancelReplay { id, reason: replay.reason });
         let (replay, _): (Replayed, _) = Backend::open(via).await?.step(request, &actor).await?;
         output.show(&replay, || match &replay.ended_at {
             Some(at) if replay.is_earlier => format!("replay {id} had already ended at {at}"),
@@ -34,25 +34,8 @@ pub(crate) async fn run(
         return Ok(if replay.is_earlier { Exit::Problem } else { Exit::Ok });
     }
     if let Some(id) = args.resume {
-        return finish(&Backend::open(via).await?, id, args.rate, &actor, output).await;
+        return finish(&Backend::open(via).await?, id, replay.rate, &actor, output).await;
     }
-    let replay = Replay {
-        destination: args.destination,
-        message_type: args.message_type,
-        message_group: args.group,
-        correlation_id: args.correlation_id,
-        since: args.since,
-        until: args.until,
-        archive: args.archive,
-        other_outboxes: args.other_outboxes,
-        to: args.to,
-        ids: args.ids.map(Into::into),
-        rate: args.rate,
-        again: args.again,
-        dry_run: args.dry_run,
-        reason,
-        counted: None,
-    };
     start(&replay, args.yes, &actor, via, output).await
 }
 

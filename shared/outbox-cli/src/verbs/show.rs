@@ -25,7 +25,7 @@ struct Report<'a> {
 }
 
 pub(crate) async fn run(
-    args: &args::Show,
+    args: &args::ShowArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
@@ -33,8 +33,8 @@ pub(crate) async fn run(
         Which::Id(id) => (Some(id), None),
         Which::MessageId(message_id) => (None, Some(message_id)),
     };
-    let payload = args.payload || args.payload_only;
-    let show = Show { id, message_id, payload, headers: args.headers };
+    let payload = args.request.payload || args.payload_only;
+    let show = Show { id, message_id, payload, ..args.request };
     let backend = Backend::open(via).await?;
     let shown: Shown = backend.send(Request::Show(show)).await?;
     if args.payload_only {

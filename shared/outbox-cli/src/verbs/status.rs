@@ -9,18 +9,16 @@ use outbox_runtime::settings::Role;
 
 use crate::all_sources::AllSources;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble, first_names};
-use crate::args;
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::Exit;
 use crate::output::Output;
 
 pub(crate) async fn run(
-    args: &args::Status,
+    options: StatusOptions,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let options = StatusOptions { oldest_due_limit: args.oldest_due_limit };
     let of = async |backend: &Backend| backend.send::<Status>(Request::Status(options)).await;
     let status = match Box::pin(async { of(&Backend::open(via).await?).await }).await {
         Err(failure) if failure.needs_source() => {

@@ -9,7 +9,7 @@ use outbox_advice::Command;
 use outbox_ops::{Failure, Request, TAIL_LIMIT};
 use outbox_store::Seen;
 
-use crate::args::{Becomes, Form, Tail};
+use crate::args::{Becomes, Form, TailArgs};
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::{self, Exit};
@@ -26,7 +26,7 @@ const CUT_NOTE: &str =
     "many messages are pending or dead, so changes to the older ones may be missing";
 
 pub(crate) async fn run(
-    args: &Tail,
+    args: &TailArgs,
     via: Option<&str>,
     Output(form): Output,
 ) -> Result<Exit, Failure> {
@@ -51,7 +51,7 @@ async fn interrupted() -> Result<(), Failure> {
 }
 
 /// Ends when nobody reads any more.
-async fn follow(args: &Tail, via: Option<&str>, form: Form) -> Result<Exit, Failure> {
+async fn follow(args: &TailArgs, via: Option<&str>, form: Form) -> Result<Exit, Failure> {
     let interval = args.interval.duration();
     let backend = Backend::open(via).await?;
     let mut following = begin(&backend).await?;
@@ -102,7 +102,7 @@ async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bo
     Ok((seen, n_new >= TAIL_LIMIT.unsigned_abs()))
 }
 
-fn is_wanted(args: &Tail, event: &Event) -> bool {
+fn is_wanted(args: &TailArgs, event: &Event) -> bool {
     let becomes = match event.what {
         "dispatched" => Becomes::Dispatched,
         "dead" => Becomes::Dead,

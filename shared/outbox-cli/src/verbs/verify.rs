@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::all_sources::AllSources;
 use crate::all_sources::summary::Summary;
-use crate::args::Verify;
+use crate::args::VerifyArgs;
 use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, width};
@@ -44,7 +44,7 @@ struct Report {
     sources: Option<Summary<sources::Verified>>,
 }
 
-pub(crate) async fn run(args: &Verify, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &VerifyArgs, output: Output) -> Result<Exit, Failure> {
     // The suggested commands must run on a machine without access to the database.
     let admin = format!("{}-admin", args.stack);
     let report = scope::through(Some(admin), Box::pin(verify(&args.stack))).await?;

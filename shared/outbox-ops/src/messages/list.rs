@@ -15,35 +15,51 @@ const MOST: i64 = 1_000;
 /// Which messages to list. A message must match every filter.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Only messages that are in this state now.
+    /// Only this status; pending includes due, retrying and scheduled
+    #[cfg_attr(feature = "args", arg(long, value_parser = crate::args::state()))]
     pub status: Option<State>,
-    /// This destination only.
+    /// Only this destination
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
     pub destination: Option<String>,
-    /// This type only. JSON also accepts `type`, as on the command line.
+    /// Only this message type
     #[serde(alias = "type")]
+    #[cfg_attr(feature = "args", arg(long = "type", value_name = "TYPE"))]
     pub message_type: Option<String>,
-    /// This message group only, in any destination. JSON also accepts `group`, as on the command
-    /// line.
+    /// Only this message group
     #[serde(alias = "group")]
+    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
-    /// This correlation id only.
+    /// Only this correlation id
+    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
     pub correlation_id: Option<String>,
-    /// The message with this message id, in each of its destinations. It can't be combined with
-    /// other filters.
+    /// Only this message id; can't be combined with other filters
+    #[cfg_attr(feature = "args", arg(long, value_name = "UUID", conflicts_with_all = [
+        "status", "destination", "message_type", "message_group", "correlation_id", "code", "since", "until", "after",
+    ]))]
     pub message_id: Option<Uuid>,
-    /// Only messages whose last error has this code.
+    /// Only messages whose last error has this code
+    #[cfg_attr(feature = "args", arg(long))]
     pub code: Option<String>,
-    /// Only messages enqueued at this time or later.
+    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     pub since: Option<Moment>,
-    /// Only messages enqueued at this time or earlier.
+    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     pub until: Option<Moment>,
-    /// Lists the oldest first, instead of the newest.
+    /// List the oldest first
+    #[cfg_attr(feature = "args", arg(long))]
     pub oldest_first: bool,
-    /// Starts after the message with this id. Pass the previous page's `next`.
+    /// Continue a listing after this id
+    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
     pub after: Option<i64>,
-    /// The most messages to return. The default is 50.
+    /// Maximum number of messages, 1 to 1000
+    #[cfg_attr(
+        feature = "args",
+        arg(long, value_name = "N", default_value = "50", allow_negative_numbers = true)
+    )]
     pub limit: Option<i64>,
 }
 

@@ -19,42 +19,58 @@ use crate::messages::action::Action;
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if there is none.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields of the released JSON")]
 pub struct Operation {
-    /// These ids only. An empty list is refused, so that a script with nothing to do doesn't select everything.
+    /// Ids from `outbox list`
     #[serde(deserialize_with = "not_null")]
+    #[cfg_attr(feature = "args", arg(value_name = "ID"))]
     pub ids: Option<Vec<i64>>,
-    /// This destination only.
+    /// Only this destination
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
     pub destination: Option<String>,
-    /// Only messages whose last error has this code.
+    /// Only messages whose last error has this code
+    #[cfg_attr(feature = "args", arg(long))]
     pub code: Option<String>,
-    /// This message group only, in any destination. JSON also accepts `group`, as on the command
-    /// line.
+    /// Only this message group
     #[serde(alias = "group")]
+    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
-    /// Only messages that died longer ago than this.
+    /// Only messages dead for longer than this, such as 30m or "1day 12h"
+    #[cfg_attr(feature = "args", arg(long, value_name = "AGE"))]
     pub dead_before: Option<Age>,
-    /// Only messages that died within this time.
+    /// Only messages dead for at most this long
+    #[cfg_attr(feature = "args", arg(long, value_name = "AGE"))]
     pub dead_after: Option<Age>,
-    /// Allows a selection without ids or filters, which nobody should make by accident.
+    /// Select all messages; filters still apply
+    #[cfg_attr(feature = "args", arg(long))]
     pub all: bool,
-    /// Selects pending messages that were never attempted, instead of dead ones.
+    /// Select pending messages that were never attempted, instead of dead ones; needs ids or
+    /// --destination
+    #[cfg_attr(feature = "args", arg(long))]
     pub pending: bool,
-    /// With `pending`: includes attempted messages, once their lease is over. Their destination may have them.
+    /// With --pending, include attempted messages, which may already have been delivered
+    #[cfg_attr(feature = "args", arg(long, requires = "pending"))]
     pub tried: bool,
     /// For a redrive: the destination to move the messages to.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub to: Option<String>,
     /// For a redrive: how many messages of each destination become due per second. By default, all
     /// are due at once.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub rate: Option<i64>,
     /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer then sees it as a duplicate.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub new_dedup_id: bool,
     /// Only counts the selected messages, and needs no reason.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub dry_run: bool,
     /// The reason, which `outbox.audit` records.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub reason: String,
     /// Makes it do one step from there. See [`Request::step_from`](crate::Request::step_from).
+    #[cfg_attr(feature = "args", arg(skip))]
     pub progress: Option<Progress>,
 }
 

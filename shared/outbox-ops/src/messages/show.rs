@@ -19,15 +19,20 @@ const MAX_AUDIT_ENTRIES: usize = 20;
 /// Which message to show, and whether with its content.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The message with this id.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub id: Option<i64>,
     /// Those with this message id: one for each destination that it was enqueued to.
+    #[cfg_attr(feature = "args", arg(skip))]
     pub message_id: Option<Uuid>,
-    /// Whether to show the payload.
+    /// Include the payload
+    #[cfg_attr(feature = "args", arg(long))]
     pub payload: bool,
-    /// Whether to show the values of the headers; their names are always shown.
+    /// Include the header values
+    #[cfg_attr(feature = "args", arg(long))]
     pub headers: bool,
 }
 

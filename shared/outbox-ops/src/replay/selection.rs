@@ -10,11 +10,12 @@ use crate::moment::Moment;
 /// Which message ids a replay's copies get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[cfg_attr(feature = "args", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum ReplayIds {
-    /// Those of the originals.
+    /// A consumer skips the messages that its inbox has, and a FIFO target those of the last five minutes
     Same,
-    /// A new one each.
+    /// Every consumer handles every message again
     New,
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct Load {
 
 impl Load {
     /// The requested load. Each number's own range is already checked.
-    pub(crate) fn new(args: &args::Bench, policy: &RunPolicy) -> Result<Self, Failure> {
+    pub(crate) fn new(args: &args::BenchArgs, policy: &RunPolicy) -> Result<Self, Failure> {
         let batch_size = args.batch_size.unwrap_or(policy.batch_size);
         let batch_bytes = u64::from(batch_size) * u64::from(args.payload_bytes);
         if batch_bytes > MAX_BATCH_BYTES {
@@ -48,7 +48,7 @@ impl Load {
                 MAX_BATCH_BYTES / u64::from(payload_bytes),
             )));
         }
-        let &args::Bench { messages, payload_bytes, rounds, .. } = args;
+        let &args::BenchArgs { messages, payload_bytes, rounds, .. } = args;
         Ok(Self { messages, payload_bytes, groups: args.groups.unwrap_or(0), batch_size, rounds })
     }
 
@@ -96,12 +96,12 @@ pub(crate) fn payload(n_bytes: u32) -> String {
 mod tests {
     use super::*;
 
-    fn args(payload_bytes: u32, batch_size: Option<u32>) -> args::Bench {
+    fn args(payload_bytes: u32, batch_size: Option<u32>) -> args::BenchArgs {
         let messages = 1_000;
         let groups = None;
         let rounds = 3;
         let yes = true;
-        args::Bench { messages, payload_bytes, groups, batch_size, rounds, yes }
+        args::BenchArgs { messages, payload_bytes, groups, batch_size, rounds, yes }
     }
 
     #[test]

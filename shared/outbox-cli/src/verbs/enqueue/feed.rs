@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::chunks::{Chunk, Chunks, lock};
 use super::reader::{BadLine, Reader};
 use super::source::{self, Source};
-use crate::args::Enqueue;
+use crate::args::EnqueueArgs;
 
 /// How long a line from a pipe waits for more lines to share its transaction.
 const PIPE_WAIT: Duration = Duration::from_millis(250);
@@ -36,7 +36,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) async fn open(args: Enqueue, progress: ProgressBar) -> Result<Self, Failure> {
+    pub(super) async fn open(args: EnqueueArgs, progress: ProgressBar) -> Result<Self, Failure> {
         // One waiting chunk is enough to keep the reader and the database busy.
         let (sender, chunks) = mpsc::channel(1);
         let (opened, on_open) = oneshot::channel();

@@ -7,11 +7,11 @@ use outbox_runtime::{Program, Settings};
 use outbox_store::{SCHEMA_VERSION, Schema, install_sql, migrations, roles_sql, upgrade_sql};
 
 use super::files::{Folder, Script};
-use crate::args::Migrate;
+use crate::args::MigrateArgs;
 use crate::exit::Exit;
 use crate::output::Output;
 
-pub(super) fn run(args: &Migrate, output: Output) -> Result<Exit, Failure> {
+pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
     if args.roles {
         let script = [Script { name: "roles".to_owned(), sql: roles_sql().to_owned() }];
         output.show_list(&script, &script, || roles_sql().trim_end().to_owned())?;

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::summary::{self, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
-use crate::args::Terms;
+use crate::args::ChangeArgs;
 use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table};
@@ -41,7 +41,7 @@ impl Judged for Preview {
 
 pub(super) async fn run(
     operation: &Operation,
-    terms: &Terms,
+    terms: &ChangeArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {

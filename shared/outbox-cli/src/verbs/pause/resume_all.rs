@@ -28,12 +28,12 @@ struct Change {
 impl Judged for Change {}
 
 pub(super) async fn run(
-    resume: &Resume,
     what: &str,
-    args: &args::Resume,
+    args: &args::ResumeArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
+    let resume = &args.request;
     if !args.dry_run && !args.yes && !can_ask() {
         return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
     }
