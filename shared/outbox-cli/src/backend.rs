@@ -1,10 +1,14 @@
 //! Where a request runs: in the database, or in the admin function. The verbs and the console get the same reply from both.
+//!
+//! The methods that every verb calls return a [`LocalBoxFuture`]. A release build copies an `async fn`,
+//! and all that it awaits, into each codegen unit that polls or drops it. A boxed one is compiled once.
 
 mod erase;
 mod errors;
 mod function;
 mod replay;
 
+use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
 use outbox_ops::{Effect, Failure, Reply, Request, VerbError};
 use outbox_runtime::settings::Role;
@@ -24,11 +28,13 @@ pub(crate) enum Backend {
 
 impl Backend {
     /// Reads the settings, or signs in to AWS. Only the catalogue is contacted yet, if a source is chosen.
-    pub(crate) async fn open(via: Option<&str>) -> Result<Self, Failure> {
-        if let Some(name) = via {
-            return Ok(AdminFunction::open(name).await?.on_source(chosen()));
-        }
-        Self::of(Context::open(Role::Admin).await?)
+    pub(crate) fn open(via: Option<&str>) -> LocalBoxFuture<'_, Result<Self, Failure>> {
+        Box::pin(async move {
+            match via {
+                Some(name) => Ok(AdminFunction::open(name).await?.on_source(chosen())),
+                None => Self::of(Context::open(Role::Admin).await?),
+            }
+        })
     }
 
     /// On connections of its own.
@@ -85,7 +91,16 @@ impl Backend {
 
     /// Runs a request to its end, and wakes the relay. A redrive or a discard moves the bar after each step. Also returns the
     /// warning about the wake, if there is one.
-    pub(crate) async fn run(
+    pub(crate) fn run<'a>(
+        &'a self,
+        request: Request,
+        who: &'a Who,
+        bar: &'a ProgressBar,
+    ) -> LocalBoxFuture<'a, Result<(Reply, Option<String>), Failure>> {
+        Box::pin(self.run_steps(request, who, bar))
+    }
+
+    async fn run_steps(
         &self,
         mut request: Request,
         who: &Who,
@@ -99,16 +114,8 @@ impl Backend {
         let mut needs_wake = false;
         let ended = loop {
             let action = request.step_from(&progress);
-            let answered = match self {
-                Self::Database { context, store } => {
-                    let run = Box::pin(request.run(store, &actor, TimeLimits::default())).await;
-                    needs_wake |=
-                        run.as_ref().map_or_else(VerbError::needs_wake, |it| it.needs_wake);
-                    run.map_err(|error| context.failure(error))
-                }
-                // The function wakes the relay itself.
-                Self::Function(function) => Box::pin(function.send(&request, &actor)).await,
-            };
+            let (answered, step_needs_wake) = self.answer(&request, &actor).await;
+            needs_wake |= step_needs_wake;
             let Some(action) = action else { break answered };
             match answered.as_ref().map(Reply::progress) {
                 Ok(Ok(Some(next))) => progress = next,
@@ -137,16 +144,16 @@ impl Backend {
     ) -> Result<Option<Reply>, Failure> {
         Ok(Some(match request {
             Request::Replay(replay) if replay.dry_run => {
-                Reply::new(&self.preview_replay(replay, actor, |_| {}).await?)
+                Reply::new(&self.preview_replay(replay, actor, &|_| {}).await?)
             }
             Request::Replay(replay) => {
                 let id = self.start_replay(replay, actor).await?.id;
-                Reply::new(&self.finish_replay(id, replay.rate, actor, |_| {}).await?)
+                Reply::new(&self.finish_replay(id, replay.rate, actor, &|_| {}).await?)
             }
             Request::ContinueReplay(step) => {
-                Reply::new(&self.finish_replay(step.id, step.rate, actor, |_| {}).await?)
+                Reply::new(&self.finish_replay(step.id, step.rate, actor, &|_| {}).await?)
             }
-            Request::Erase(erase) => Reply::new(&self.erase(erase, actor, |_| {}).await?),
+            Request::Erase(erase) => Reply::new(&self.erase(erase, actor, &|_| {}).await?),
             _ => return Ok(None),
         }))
     }
@@ -157,15 +164,29 @@ impl Backend {
         request: Request,
         actor: &str,
     ) -> Result<(T, bool), Failure> {
-        let reply = match self {
-            Self::Database { context, store } => {
-                let run = Box::pin(request.run(store, actor, TimeLimits::default())).await;
-                run.map_err(|error| context.failure(error))?
+        let (answered, needs_wake) = self.answer(&request, actor).await;
+        let read = answered?.read().map_err(|_| self.unreadable_reply(request.effect()))?;
+        Ok((read, needs_wake))
+    }
+
+    /// Also returns whether the caller has to wake the relay, which a failure may need too.
+    fn answer<'a>(
+        &'a self,
+        request: &'a Request,
+        actor: &'a str,
+    ) -> LocalBoxFuture<'a, (Result<Reply, Failure>, bool)> {
+        match self {
+            Self::Database { context, store } => Box::pin(async move {
+                let run = request.run(store, actor, TimeLimits::default()).await;
+                let needs_wake =
+                    run.as_ref().map_or_else(VerbError::needs_wake, |it| it.needs_wake);
+                (run.map_err(|error| context.failure(error)), needs_wake)
+            }),
+            // The function wakes the relay itself.
+            Self::Function(function) => {
+                Box::pin(async move { (function.send(request, actor).await, false) })
             }
-            Self::Function(function) => Box::pin(function.send(&request, actor)).await?,
-        };
-        let read = reply.read().map_err(|_| self.unreadable_reply(request.effect()))?;
-        Ok((read, reply.needs_wake))
+        }
     }
 
     /// The parser's error is left out, because it may quote a payload.

@@ -2,6 +2,8 @@
 
 use std::cell::RefCell;
 
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use outbox_ops::{Failure, SourceName, SourceNames};
 use outbox_sources::scheduler::{Address, Limits, Name, Outcome, Visit};
@@ -10,9 +12,10 @@ use outbox_sources::{Catalogue, Driver, Host};
 /// Each source's name, and how the work on it ended.
 pub(crate) type Visited<T> = Vec<(String, Result<T, Failure>)>;
 
-struct Visits<W, D> {
-    work: W,
-    done: D,
+/// It doesn't know the type of the results, so the driver is compiled once for all verbs.
+struct Visits<'a> {
+    work: &'a dyn Fn(Name) -> LocalBoxFuture<'a, Result<(), Failure>>,
+    failed: &'a dyn Fn(&str, Failure),
     /// The admin function doesn't say which sources share a password.
     knows_logins: bool,
 }
@@ -24,14 +27,23 @@ pub(super) async fn visit_all<T>(
     work: impl AsyncFn(&str) -> Result<T, Failure>,
     done: impl Fn(&str, Result<T, Failure>),
 ) {
+    let (work, done) = (&work, &done);
+    let visit = async |name: Name| work(&name).await.map(|result| done(&name, Ok(result)));
+    let visits = Visits {
+        work: &|name| visit(name).boxed_local(),
+        failed: &|name, failure| done(name, Err(failure)),
+        knows_logins: catalogue.is_some(),
+    };
+    sweep(names, catalogue, &visits).await;
+}
+
+async fn sweep(names: &SourceNames, catalogue: Option<&Catalogue>, visits: &Visits<'_>) {
     let mut listed = Vec::new();
     for source in &names.sources {
         match &source.problem {
             Some(problem) => {
-                done(
-                    &source.name,
-                    Err(Failure::usage(format!("it is defined wrongly: {problem}"))),
-                );
+                let failure = Failure::usage(format!("it is defined wrongly: {problem}"));
+                (visits.failed)(&source.name, failure);
             }
             None => listed.push((Name::from(&*source.name), address(source, catalogue))),
         }
@@ -41,12 +53,7 @@ pub(super) async fn visit_all<T>(
         scheduler.list(listed.into_iter(), now);
         scheduler.tick(now);
     });
-    driver
-        .run(
-            &Visits { work, done, knows_logins: catalogue.is_some() },
-            catalogue.map(|it| &it.connections),
-        )
-        .await;
+    driver.run(visits, catalogue.map(|it| &it.connections)).await;
 }
 
 fn address(source: &SourceName, catalogue: Option<&Catalogue>) -> Address {
@@ -58,9 +65,7 @@ fn address(source: &SourceName, catalogue: Option<&Catalogue>) -> Address {
     Address { server: server.into(), database, login: database }
 }
 
-impl<T, W: AsyncFn(&str) -> Result<T, Failure>, D: Fn(&str, Result<T, Failure>)> Host
-    for Visits<W, D>
-{
+impl Host for Visits<'_> {
     async fn visit(&self, visit: &Visit) -> Outcome {
         // The scheduler may repeat a visit that could not connect, so one that has changed messages doesn't count.
         let is_connection = |failure: &Failure| match &*failure.code {
@@ -69,18 +74,15 @@ impl<T, W: AsyncFn(&str) -> Result<T, Failure>, D: Fn(&str, Result<T, Failure>)>
             "database_sign_in" | "database_tls" | "database_credentials" => self.knows_logins,
             _ => false,
         };
-        match (self.work)(&visit.source).await {
+        match (self.work)(visit.source.clone()).await {
             Err(failure) if is_connection(&failure) => Outcome::NotConnected(failure),
             Err(failure) => Outcome::Failed(failure),
-            result => {
-                (self.done)(&visit.source, result);
-                Outcome::DONE
-            }
+            Ok(()) => Outcome::DONE,
         }
     }
 
     fn failed(&self, source: &str, failure: Failure, _: bool) {
-        (self.done)(source, Err(failure));
+        (self.failed)(source, failure);
     }
 }
 

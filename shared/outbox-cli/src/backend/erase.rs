@@ -32,7 +32,7 @@ impl Backend {
         &self,
         typed: &Erase,
         actor: &str,
-        show: impl Fn(String),
+        show: &dyn Fn(String),
     ) -> Result<Erased, Failure> {
         let mut erase = typed.clone();
         if let Self::Database { context, .. } = self {
@@ -77,7 +77,7 @@ impl Backend {
                 actor,
                 identity: identity.unwrap_or_default(),
             };
-            let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, &show)).await;
+            let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, show)).await;
             done.map_err(|failure| with_how_to_go_on(failure, &erase))?;
         }
         Ok(erased)
@@ -98,7 +98,7 @@ async fn erase_in_s3(
     job: &Job<'_>,
     body_names: &HashSet<String>,
     erased: &mut Erased,
-    show: &impl Fn(String),
+    show: &dyn Fn(String),
 ) -> Result<(), Failure> {
     let (source, identity) = (job.backend.source(), &job.identity);
     let recorded = recorded_places(identity);

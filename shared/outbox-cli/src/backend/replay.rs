@@ -74,7 +74,7 @@ impl Backend {
         &self,
         replay: &Replay,
         actor: &str,
-        show: impl Fn(&ReplayPreview),
+        show: &dyn Fn(&ReplayPreview),
     ) -> Result<ReplayPreview, Failure> {
         let replay = &self.in_own_archive(replay).await?;
         let mut counted = None;
@@ -130,7 +130,7 @@ impl Backend {
         id: i64,
         rate: Option<u32>,
         actor: &str,
-        show: impl Fn(&Replayed),
+        show: &dyn Fn(&Replayed),
     ) -> Result<Replayed, Failure> {
         let mut waker = StepWaker::default();
         let mut feed = None::<Feed>;

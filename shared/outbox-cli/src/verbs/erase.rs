@@ -27,7 +27,7 @@ pub(crate) async fn run(
     let carry_out = async |erase: &Erase| {
         let progress = progress_line();
         let show = |line| progress.set_message(line);
-        Box::pin(backend.erase(erase, &actor(&terms.who), show)).await
+        Box::pin(backend.erase(erase, &actor(&terms.who), &show)).await
     };
     if must_ask {
         let dry_run = Erase { dry_run: true, ..erase.clone() };

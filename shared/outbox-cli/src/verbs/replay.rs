@@ -91,7 +91,7 @@ async fn count(backend: &Backend, replay: &Replay, actor: &str) -> Result<Replay
     let show = |so_far: &ReplayPreview| {
         progress.set_message(format!("counting: {} so far", messages(so_far.matched)));
     };
-    Box::pin(backend.preview_replay(replay, actor, show)).await
+    Box::pin(backend.preview_replay(replay, actor, &show)).await
 }
 
 async fn finish(
@@ -115,7 +115,7 @@ async fn finish(
         let waits = waits.map(|waits| format!(", {waits}")).unwrap_or_default();
         progress.set_message(format!("replayed {}{waits}", messages(replay.replayed)));
     };
-    let replay = Box::pin(backend.finish_replay(id, rate, actor, show)).await;
+    let replay = Box::pin(backend.finish_replay(id, rate, actor, &show)).await;
     progress.finish_and_clear();
     let replay = replay?;
     output.show(&replay, || outcome(&replay))?;

@@ -36,7 +36,7 @@ struct Split<'a> {
 
 impl ArchiveEraser<'_, '_> {
     /// Returns `false` if the archive surely has no objects.
-    pub(super) async fn search(mut self, show: &impl Fn(String)) -> bool {
+    pub(super) async fn search(mut self, show: &dyn Fn(String)) -> bool {
         let listing = match self.archive.histories().await {
             Ok(listing) => listing,
             Err(problem) => {
