@@ -1,5 +1,7 @@
 //! What a database has lost or hides, in words: for `outbox doctor`, `status` and `migrate`.
 
+use std::fmt::Display;
+
 use outbox_store::{EVERYBODY, HiddenRows, Repair, Repairs};
 
 /// Missing rights, by role.
@@ -34,6 +36,13 @@ pub fn lost_ids(repairs: &Repairs) -> Option<(String, String)> {
         );
         (text, join(|repair| &repair.statement, "; "))
     })
+}
+
+/// What a sequence that reserves several ids does, and the statement that ends it.
+pub(crate) fn cached_ids(n_ids: impl Display, schema: &str) -> (String, String) {
+    let text =
+        format!("each session reserves {n_ids} ids, so a group's messages can overtake each other");
+    (text, format!("ALTER SEQUENCE {schema}.message_id_seq CACHE 1"))
 }
 
 /// What row security hides, and the statements that end it. A policy for a shared role usually covers the login too.

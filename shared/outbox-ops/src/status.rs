@@ -4,6 +4,7 @@
 //! This file gathers the facts. `status/verdict.rs` judges them, without I/O.
 
 pub(crate) mod activity;
+pub(crate) mod code;
 pub(crate) mod problem;
 pub(crate) mod verdict;
 
@@ -17,6 +18,7 @@ use crate::age::Age;
 use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
 use crate::words::schema_in_sql;
+use code::Code;
 use problem::Problem;
 use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Unfinished};
 
@@ -156,9 +158,9 @@ async fn unfinished(store: &Store) -> Result<Unfinished, outbox_store::Error> {
 impl Status {
     /// Whether the table may have waiting messages that the counts leave out, even if all counts are 0.
     pub fn may_miss_messages(&self) -> bool {
-        self.problems
-            .iter()
-            .any(|problem| verdict::COUNTS_IN_DOUBT.contains(&problem.code.as_str()))
+        // The console has the same list.
+        let in_doubt = [Code::RowsHidden, Code::BookmarkWrong, Code::TableUnchecked];
+        self.problems.iter().filter_map(Problem::kind).any(|code| in_doubt.contains(&code))
     }
 
     fn new(facts: Facts, options: StatusOptions) -> Self {

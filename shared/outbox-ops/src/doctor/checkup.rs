@@ -4,6 +4,9 @@
 use outbox_store::{Fact, Login};
 
 use super::finding::Finding;
+use crate::repairs::cached_ids;
+
+const SETTINGS: &str = "settings";
 
 /// Vacuum is late once the oldest row is this many transactions old. The server starts to freeze
 /// rows at 200 million, and stops accepting writes at about 2,100 million.
@@ -15,8 +18,8 @@ const NO_WRITES_SOON: u64 = 1_500_000_000;
 pub(super) fn judge(facts: &[Fact], schema: &str, role: Login) -> Vec<Finding> {
     let mut findings: Vec<_> =
         facts.iter().filter_map(|fact| finding(fact, schema, role)).collect();
-    if !findings.iter().any(|finding| finding.subject == "settings") {
-        findings.push(Finding::ok("settings", "no harmful server setting found"));
+    if !findings.iter().any(|finding| finding.subject == SETTINGS) {
+        findings.push(Finding::ok(SETTINGS, "no harmful server setting found"));
     }
     findings
 }
@@ -24,7 +27,7 @@ pub(super) fn judge(facts: &[Fact], schema: &str, role: Login) -> Vec<Finding> {
 fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
     let Fact { aspect, name, value } = fact;
     match aspect.as_str() {
-        "setting" => setting(name, value),
+        "setting" => setting(fact),
         "trigger" => Some(Finding::note(
             "triggers",
             format!(
@@ -47,16 +50,14 @@ fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
                  {schema}.{name} RESET (autovacuum_enabled)`"
             ),
         )),
-        "cache" => Some(Finding::problem(
-            "ids",
-            format!(
-                "each session reserves {value} ids, so a group's messages can overtake each other. \
-                 Run `ALTER SEQUENCE {schema}.{name} CACHE 1`"
-            ),
-        )),
+        "cache" => {
+            let (text, statement) = cached_ids(value, schema);
+            Some(Finding::problem("ids", format!("{text}. Run `{statement}`")))
+        }
         "shut_out" => Some(Finding::note("policies", shut_out(name, value, schema))),
         "login_shut_out" => Some(Finding::problem("policies", shut_out(name, value, schema))),
-        "too_many" if role == Login::Relay => Some(Finding::note(
+        "too_many" if role != Login::Relay => None,
+        "too_many" => Some(Finding::note(
             "rights",
             format!(
                 "this login has {name} on {value}, which the relay doesn't need. Find the grant \
@@ -73,9 +74,17 @@ fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
                 role.group()
             ),
         )),
-        "age" => age(name, value),
-        _ => None,
+        "age" => value.parse().map_or_else(|_| Some(unjudged(fact)), |n| age(name, n)),
+        _ => Some(unjudged(fact)),
     }
+}
+
+/// A fact without a rule fails the doctor, so that a check with a missing half can't pass.
+fn unjudged(Fact { aspect, name, .. }: &Fact) -> Finding {
+    Finding::problem(
+        "doctor",
+        format!("found {aspect} {name}, but has no rule for it. This is a bug"),
+    )
 }
 
 fn shut_out(role: &str, table: &str, schema: &str) -> String {
@@ -95,25 +104,22 @@ fn tls(protocol: &str, cipher: &str) -> String {
     format!("{protocol} at the server, cipher {cipher}")
 }
 
-fn setting(name: &str, value: &str) -> Option<Finding> {
-    let (allowed, harm) = match (name, value) {
-        ("synchronous_commit", "off") => {
-            ("on", "a server crash can lose committed messages and marks")
+/// Each of these settings does harm when it is off.
+fn setting(fact: &Fact) -> Option<Finding> {
+    let name = fact.name.as_str();
+    let (level, harm) = match name {
+        "synchronous_commit" => {
+            ("ROLE ...", "a server crash can lose committed messages and marks")
         }
-        ("autovacuum", "off") => ("on", "the message table keeps growing and claims get slower"),
-        ("track_counts", "off") => ("on", "autovacuum does not know what to vacuum"),
-        _ => return None,
+        "autovacuum" => ("SYSTEM", "the message table keeps growing and claims get slower"),
+        "track_counts" => ("SYSTEM", "autovacuum does not know what to vacuum"),
+        _ => return Some(unjudged(fact)),
     };
-    let mend = match name {
-        "autovacuum" | "track_counts" => format!("`ALTER SYSTEM SET {name} = '{allowed}'`"),
-        _ => format!("`ALTER ROLE ... SET {name} = '{allowed}'`"),
-    };
-    let advice = format!("{name} is {value}, so {harm}. Run {mend}");
-    Some(Finding::problem("settings", advice))
+    let advice = format!("{name} is off, so {harm}. Run `ALTER {level} SET {name} = 'on'`");
+    (fact.value == "off").then(|| Finding::problem(SETTINGS, advice))
 }
 
-fn age(database: &str, value: &str) -> Option<Finding> {
-    let age: u64 = value.parse().ok()?;
+fn age(database: &str, age: u64) -> Option<Finding> {
     let advice = format!(
         "the oldest row of {database} is {age} transactions old. Postgres stops accepting writes \
          at about 2.1 billion. End old transactions, then run `VACUUM (FREEZE)`"
@@ -164,6 +170,9 @@ mod tests {
             ("setting", "synchronous_commit", "off", Problem, "synchronous_commit = 'on'"),
             ("setting", "synchronous_commit", "local", Ok, "setting"),
             ("setting", "track_counts", "off", Problem, "ALTER SYSTEM"),
+            ("setting", "work_mem", "4096", Problem, "no rule"),
+            ("misspelt", "x", "y", Problem, "no rule"),
+            ("age", "shop", "old", Problem, "no rule"),
             ("cache", "message_id_seq", "100", Problem, "CACHE 1`"),
             ("shut_out", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
             ("tls", "TLSv1.3", "AES", Ok, "TLSv1.3"),

@@ -5,6 +5,7 @@
 use super::Finding;
 use crate::meaning::is_lasting;
 use crate::status::Status;
+use crate::status::code::Code;
 use crate::status::problem::{Problem, ProblemSeverity};
 
 const SUBJECT: &str = "delivery";
@@ -25,13 +26,13 @@ fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
     let is_critical = problem.severity == Some(ProblemSeverity::Critical);
     let breaker =
         status.breakers.iter().find(|it| problem.destination.as_ref() == Some(&it.destination));
-    let is_problem = match problem.code.as_str() {
-        "retrying" => is_critical,
-        "breaker_open" => {
+    let is_problem = match problem.kind()? {
+        Code::Retrying => is_critical,
+        Code::BreakerOpen => {
             is_critical && breaker.and_then(|it| it.error_code.as_deref()).is_some_and(is_lasting)
         }
         // Doctor often runs before the relay that will end these has started.
-        "relay_not_running" | "relay_failed" | "unknown_destination" => false,
+        Code::RelayNotRunning | Code::RelayFailed | Code::UnknownDestination => false,
         _ => return None,
     };
     let Problem { title, text, next, .. } = problem;

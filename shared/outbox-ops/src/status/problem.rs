@@ -4,6 +4,8 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
+use super::code::Code;
+
 /// A problem, or a note. An older admin function sends only `code`, `text` and `next`.
 #[serde_with::apply(Option => #[serde(default, skip_serializing_if = "Option::is_none")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,15 +48,15 @@ pub enum ProblemSeverity {
 impl Problem {
     pub(super) fn new(
         severity: ProblemSeverity,
-        code: &str,
+        code: Code,
         title: &str,
         text: impl Into<String>,
     ) -> Self {
         Self { severity: Some(severity), title: Some(title.to_owned()), ..Self::note(code, text) }
     }
 
-    pub(super) fn note(code: &str, text: impl Into<String>) -> Self {
-        Self { code: code.to_owned(), text: text.into(), ..Self::default() }
+    pub(super) fn note(code: impl Display, text: impl Into<String>) -> Self {
+        Self { code: code.to_string(), text: text.into(), ..Self::default() }
     }
 
     pub(super) fn advise(self, next: impl Display) -> Self {
@@ -68,6 +70,10 @@ impl Problem {
     pub(super) fn showing(mut self, symptoms: impl IntoIterator<Item = String>) -> Self {
         self.symptoms.extend(symptoms);
         self
+    }
+
+    pub(crate) fn kind(&self) -> Option<Code> {
+        Code::parse(&self.code)
     }
 
     /// Problems with the same value differ only in their destination and figures.

@@ -37,9 +37,6 @@ pub const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 pub const CUT_NOTES: [&str; 3] =
     ["bounded", "more_unknown_destinations", "more_pauses_or_breakers"];
 
-/// The codes of the problems that can keep messages out of the counts. The console has the same list.
-pub(super) const COUNTS_IN_DOUBT: [&str; 3] = ["rows_hidden", "bookmark_wrong", "table_unchecked"];
-
 /// The `LIMIT` of `destination_states.sql`.
 const MOST_STATES: usize = 1_000;
 

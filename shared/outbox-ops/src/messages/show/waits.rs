@@ -7,6 +7,7 @@ use crate::advice::{Cure, resume, resume_group, show};
 use crate::meaning::{can_be_redriven, is_lasting, is_like, meaning};
 use crate::moment::time;
 use crate::status::Status;
+use crate::status::code::Code;
 use crate::status::problem::{Problem, ProblemSeverity};
 
 /// Returns what it waits for, and the commands. `status` supplies the causes that are not in the
@@ -116,12 +117,14 @@ fn causes(message: &Message, status: &Status, is_free: bool) -> Vec<String> {
         |it: &&Problem| it.destination.as_ref().is_none_or(|name| *name == message.destination);
     let sentence = |problem: &Problem| {
         let is_critical = problem.severity == Some(ProblemSeverity::Critical);
-        let what = match problem.code.as_str() {
-            "read_only" | "rights_missing" => "the database to be repaired",
-            "relay_not_running" | "relay_failed" if is_critical || is_free => "a working relay",
-            "unknown_destination" => "a relay that has its destination",
-            "waiting_for_run" if is_free => "the relay's next run",
-            "retrying" if is_critical && message.last_error_code.is_none() => {
+        let what = match problem.kind()? {
+            Code::ReadOnly | Code::RightsMissing => "the database to be repaired",
+            Code::RelayNotRunning | Code::RelayFailed if is_critical || is_free => {
+                "a working relay"
+            }
+            Code::UnknownDestination => "a relay that has its destination",
+            Code::WaitingForRun if is_free => "the relay's next run",
+            Code::Retrying if is_critical && message.last_error_code.is_none() => {
                 "its destination to recover"
             }
             _ => return None,

@@ -6,6 +6,7 @@ use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
 use super::{Facts, exceeds};
 use crate::bookmark::BookmarkTrouble;
 use crate::repairs::{hidden_rows, lost_ids, lost_rights};
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
@@ -23,7 +24,7 @@ const DEAD_ROWS_LIMIT: i64 = 100_000;
 pub(super) fn problems(facts: &Facts) -> Vec<Problem> {
     let database = &facts.database;
     let ids = lost_ids(&facts.repairs).map(|(lost, statements)| {
-        Problem::new(Critical, "ids_behind", "Ids are behind after a copy", lost)
+        Problem::new(Critical, Code::IdsBehind, "Ids are behind after a copy", lost)
             .advise(format!("{}; or {statements}", migrate_as_owner()))
     });
     let stopping = stops_relays(facts);
@@ -50,13 +51,13 @@ pub(super) fn stops_relays(facts: &Facts) -> Option<Problem> {
     let text = "the database is read-only or a replica, so nothing can be sent or purged";
     let next =
         "set OUTBOX_DATABASE_URL to the primary, or check SHOW default_transaction_read_only";
-    Some(Problem::new(Critical, "read_only", "Database is read-only", text).advise(next))
+    Some(Problem::new(Critical, Code::ReadOnly, "Database is read-only", text).advise(next))
 }
 
 fn rights_missing(facts: &Facts) -> Option<Problem> {
     let lost = lost_rights(&facts.repairs)?;
     Some(
-        Problem::new(Critical, "rights_missing", "Roles have lost rights", lost)
+        Problem::new(Critical, Code::RightsMissing, "Roles have lost rights", lost)
             .advise(migrate_as_owner()),
     )
 }
@@ -68,20 +69,23 @@ fn row_security(hidden: &[HiddenRows]) -> Option<Problem> {
     };
     let (text, statements) = hidden_rows(&hidden.iter().filter(matters).collect::<Vec<_>>())?;
     let text = format!("{text}, so messages may wait unseen");
-    Some(Problem::new(Critical, "rows_hidden", "Row security hides rows", text).advise(statements))
+    Some(
+        Problem::new(Critical, Code::RowsHidden, "Row security hides rows", text)
+            .advise(statements),
+    )
 }
 
 fn bookmark(facts: &Facts) -> Option<Problem> {
     let trouble = facts.bookmark.as_ref()?;
     let wrong =
-        || Problem::new(Critical, "bookmark_wrong", "Bookmark hides messages", trouble.text());
+        || Problem::new(Critical, Code::BookmarkWrong, "Bookmark hides messages", trouble.text());
     let problem = match trouble {
         BookmarkTrouble::Hides { first_id, .. } => {
             Problem { message_id: Some(*first_id), ..wrong() }
         }
         BookmarkTrouble::Unreadable => wrong(),
         BookmarkTrouble::CheckTimedOut | BookmarkTrouble::CheckFailed(_) => {
-            Problem::new(Warning, "table_unchecked", "Could not check the table", trouble.text())
+            Problem::new(Warning, Code::TableUnchecked, "Could not check the table", trouble.text())
         }
     };
     Some(problem.advise(trouble.cure(&facts.schema)))
@@ -101,7 +105,7 @@ fn open_transaction(database: &DatabaseStatus) -> Option<Problem> {
             "a transaction has been open for {age} ({application}, {state}), which keeps vacuum \
              from removing old rows"
         );
-        Problem::new(Warning, "old_transaction", "Old transaction blocks vacuum", text)
+        Problem::new(Warning, Code::OldTransaction, "Old transaction blocks vacuum", text)
             .advise(format!("end it in that application, or: SELECT pg_terminate_backend({pid})"))
     })
 }
@@ -113,7 +117,7 @@ fn prepared_transaction(database: &DatabaseStatus) -> Option<Problem> {
         let age = age_in_words(prepared.age_seconds);
         let text = format!("the transaction {name} was prepared {age} ago and never ended");
         let title = "Prepared transaction blocks vacuum";
-        Problem::new(Warning, "old_prepared_transaction", title, text).advise(end_prepared(name))
+        Problem::new(Warning, Code::OldPreparedTransaction, title, text).advise(end_prepared(name))
     })
 }
 
@@ -129,7 +133,7 @@ fn replication_slot(database: &DatabaseStatus) -> Option<Problem> {
     (!slot.in_use && n > SLOT_LIMIT_TRANSACTIONS).then(|| {
         let text =
             format!("the unused replication slot {name} holds back vacuum by {n} transactions");
-        Problem::new(Warning, "unused_slot", "Unused replication slot blocks vacuum", text)
+        Problem::new(Warning, Code::UnusedSlot, "Unused replication slot blocks vacuum", text)
             .advise(format!("start its consumer, or: SELECT pg_drop_replication_slot('{name}')"))
     })
 }

@@ -9,6 +9,7 @@ use super::Facts;
 use super::waiting::{at_least, first_of, oldest};
 use crate::advice::{Cure, EXPIRED, resume_group, show};
 use crate::meaning::{is_too_large, meaning};
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::words::messages_in_words;
@@ -52,7 +53,7 @@ fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Fact
     let code = counts.first().and_then(|count| count.code.as_deref());
     let mut first = facts.first_dead.iter().filter(|first| first.destination == *name);
     let id = first.find(|first| first.code.as_deref() == code).map(|first| first.id);
-    let problem = Problem::new(Warning, "dead", "Dead messages", text)
+    let problem = Problem::new(Warning, Code::Dead, "Dead messages", text)
         .about(name)
         .showing([format!("{} dead", at_least(n_dead, is_cut(of)))])
         .advise(advice(of, code, id));
@@ -95,7 +96,7 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
     let groups = format!("{groups} {}", if n_groups == 1 { "group" } else { "groups" });
     let behind = messages_in_words(n_behind.unsigned_abs());
     let mut problem = Problem {
-        code: "groups_held".to_owned(),
+        code: Code::GroupsHeld.to_string(),
         title: Some("Dead messages hold their groups".to_owned()),
         text: format!("{name}: dead messages block {groups} with {behind} waiting; {}", dead.text),
         ..dead
@@ -133,7 +134,7 @@ fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
     } else {
         (Info, text)
     };
-    Problem::new(severity, EXPIRED, "Messages expired", text)
+    Problem::new(severity, Code::Expired, "Messages expired", text)
         .about(name)
         .showing([format!("{} expired", at_least(n_expired, is_cut(of)))])
         .advise(advice(of, Some(EXPIRED), None))

@@ -7,6 +7,7 @@ use super::waiting::Waiting;
 use super::{Facts, exceeds, failures};
 use crate::advice::resume;
 use crate::meaning::{class_of, is_lasting, meaning};
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::words::{age_in_words, messages_wait_in_words};
@@ -65,7 +66,7 @@ pub fn unknown_destination(of: &DestinationStatus) -> Problem {
     let messages_wait = messages_wait_in_words(n_waiting.unsigned_abs());
     let text = format!("{messages_wait} for {name}, which no relay has in its settings");
     let redrive = Command::new("redrive").flag("pending").option("destination", name);
-    Problem::new(Critical, "unknown_destination", "No relay has this destination", text)
+    Problem::new(Critical, Code::UnknownDestination, "No relay has this destination", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
         .advise(format!(
@@ -78,7 +79,7 @@ fn paused(of: &DestinationStatus, details: &str) -> Problem {
     let name = &of.backlog.destination;
     let age = age_in_words(of.backlog.oldest_due_seconds);
     let text = format!("{name} has been paused{details}. A message has been due for {age}");
-    Problem::new(Info, "paused", "Paused", text)
+    Problem::new(Info, Code::Paused, "Paused", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
         .advise(resume(name))
@@ -88,7 +89,7 @@ fn pause_of_all(waiting: &Waiting<'_>, facts: &Facts) -> Option<Problem> {
     let pause = facts.pause_of(ALL_DESTINATIONS).filter(|_| !waiting.destinations.is_empty())?;
     let text =
         format!("all destinations have been paused {}{}", who_and_why(pause), waiting.sentence());
-    let problem = Problem::new(Info, "paused", "All destinations are paused", text);
+    let problem = Problem::new(Info, Code::Paused, "All destinations are paused", text);
     Some(problem.showing(waiting.symptoms()).advise(resume(ALL_DESTINATIONS)))
 }
 
@@ -124,7 +125,7 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
         format!("The breaker then closes by itself. To retry now: {}", resume(name))
     };
     let text = format!("breaker open for {name}{details}{}", failures::its_target(name, facts));
-    Problem::new(severity, "breaker_open", title, text)
+    Problem::new(severity, Code::BreakerOpen, title, text)
         .about(name)
         .showing(symptoms)
         .advise(format!("{fix}. {retry}"))

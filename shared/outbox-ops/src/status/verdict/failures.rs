@@ -8,10 +8,9 @@ use super::destinations::has_listed_breaker;
 use super::waiting::{Waiting, first_of};
 use crate::advice::show;
 use crate::meaning::{is_lasting, is_like, meaning};
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
-
-const CODE: &str = "retrying";
 
 /// How many failures the note names.
 const MOST_NOTED: usize = 5;
@@ -66,14 +65,14 @@ pub(super) fn failing(
         format!("{name}: message {id} failed with {}{details}", code.unwrap_or("an unknown code"));
     let problem = match code.filter(|code| is_lasting(code)) {
         Some(code) => {
-            Problem::new(Critical, CODE, title, text + &its_target(name, facts)).advise(format!(
+            Problem::new(Critical, Code::Retrying, title, text + &its_target(name, facts)).advise(format!(
                 "{}. Once the cause is fixed, the waiting messages go out at their next attempt, and this \
                  problem ends. To see the error: {}",
                 meaning(code).1,
                 show(id)
             ))
         }
-        None => Problem::new(Warning, CODE, title, text)
+        None => Problem::new(Warning, Code::Retrying, title, text)
             .advise(format!("see the error and its fix: {}", show(id))),
     };
     Problem { message_id: Some(id), ..problem.about(name) }
@@ -95,7 +94,7 @@ pub(super) fn note(facts: &Facts) -> Option<Problem> {
         .collect();
     let text =
         format!("messages have failed, and will be tried again: {}", first_of(&named, MOST_NOTED));
-    Some(Problem::note(CODE, text).advise(show(first_id)))
+    Some(Problem::note(Code::Retrying, text).advise(show(first_id)))
 }
 
 /// Each destination and code, with the first message. An open breaker or a missing setting is the better explanation.

@@ -13,6 +13,7 @@ use super::waiting::Waiting;
 use super::{Facts, database, exceeds, failures};
 use crate::advice::show;
 use crate::meaning::class_of;
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
@@ -119,7 +120,7 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
         format!("{name}: message {id} {due}, and the rest of its group {group} waits for it");
     let problem = Problem::new(
         Warning,
-        "behind_scheduled",
+        Code::BehindScheduled,
         "Scheduled message holds its group",
         text,
     )
@@ -170,7 +171,7 @@ fn due_too_long(
     };
     let age = age_in_words(waiting.oldest_seconds);
     let text = format!("{name}: a message has been due for {age}; {why}");
-    let problem = Problem::new(Critical, "due_too_long", title, text);
+    let problem = Problem::new(Critical, Code::DueTooLong, title, text);
     let problem = problem.about(name).showing(waiting.symptoms()).advise(next);
     match wait {
         Some(wait) => pointing_at(wait, problem),
@@ -183,7 +184,7 @@ fn too_many(of: &DestinationStatus, schema: &str) -> Problem {
     let name = &of.backlog.destination;
     let text =
         format!("{name}: the backlog is too large to scan, so its oldest message may be overdue");
-    Problem::new(Warning, "too_many_due", "Backlog is too large to scan", text)
+    Problem::new(Warning, Code::TooManyDue, "Backlog is too large to scan", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
         .advise(format!("for exact figures (slow): SELECT * FROM {schema}.backlog"))

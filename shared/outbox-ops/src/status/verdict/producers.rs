@@ -4,6 +4,8 @@ use outbox_store::{BlockedProducers, Blocker};
 
 use super::database::end_prepared;
 use super::{Facts, exceeds};
+use crate::repairs::cached_ids;
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
@@ -40,21 +42,18 @@ fn blocked(of: &BlockedProducers) -> Problem {
     let producers = if *n_producers == 1 { "producer waits" } else { "producers wait" };
     let text =
         format!("{destination}: {n_producers} {producers} for commit order, blocked by {blocker}");
-    Problem::new(Critical, "producers_blocked", "Commit order blocks producers", text)
+    Problem::new(Critical, Code::ProducersBlocked, "Commit order blocks producers", text)
         .about(destination)
         .showing([format!("longest wait {}", age_in_words(of.waited_seconds))])
         .showing(of.open_seconds.map(|age| format!("transaction open for {}", age_in_words(age))))
         .advise(next)
 }
 
-fn ids_cached(Facts { cached_ids, schema, .. }: &Facts) -> Option<Problem> {
-    (*cached_ids > 1).then(|| {
-        let text = format!(
-            "each session reserves {cached_ids} ids, so a group's messages can overtake each other"
-        );
-        Problem::new(Warning, "ids_cached", "Cached ids break the order of groups", text).advise(
-            format!("as the schema's owner: ALTER SEQUENCE {schema}.message_id_seq CACHE 1"),
-        )
+fn ids_cached(facts: &Facts) -> Option<Problem> {
+    (facts.cached_ids > 1).then(|| {
+        let (text, statement) = cached_ids(facts.cached_ids, &facts.schema);
+        Problem::new(Warning, Code::IdsCached, "Cached ids break the order of groups", text)
+            .advise(format!("as the schema's owner: {statement}"))
     })
 }
 

@@ -4,38 +4,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use super::Facts;
+use crate::status::code::Code;
 use crate::status::problem::{Problem, ProblemSeverity};
-
-/// The order within one severity. `rows_hidden` is first because every other figure may be wrong.
-const CODES: [&str; 27] = [
-    "rows_hidden",
-    "bookmark_wrong",
-    "read_only",
-    "rights_missing",
-    "relay_not_running",
-    "relay_failed",
-    "ids_behind",
-    "producers_blocked",
-    "breaker_open",
-    "unknown_destination",
-    "groups_held",
-    "due_too_long",
-    "table_unchecked",
-    "ids_cached",
-    "dead",
-    "retrying",
-    "waiting_for_run",
-    "behind_scheduled",
-    "too_many_due",
-    "erasure_unfinished",
-    "replay_unfinished",
-    "purge_failed",
-    "old_transaction",
-    "old_prepared_transaction",
-    "unused_slot",
-    "expired",
-    "paused",
-];
 
 /// If more destinations than this have the same cause, only the worst keeps its rank.
 const MOST_ALIKE: usize = 2;
@@ -49,8 +19,7 @@ pub(super) fn ranked(mut problems: Vec<Problem>, facts: &Facts) -> Vec<Problem> 
         .collect();
     problems.sort_by_cached_key(|problem| {
         let size = problem.destination.as_deref().map(|name| sizes.get(name).copied().unwrap_or(0));
-        let code = CODES.iter().position(|code| *code == problem.code);
-        (problem.severity, code, size.map(Reverse))
+        (problem.severity, problem.kind(), size.map(Reverse))
     });
 
     let mut alike: HashMap<_, Vec<usize>> = HashMap::new();
@@ -70,7 +39,11 @@ pub(super) fn ranked(mut problems: Vec<Problem>, facts: &Facts) -> Vec<Problem> 
     }
     let mut marked: Vec<_> = problems.into_iter().zip(is_repeat).collect();
     marked.sort_by_key(|(problem, is_repeat)| {
-        (problem.code == "paused", problem.severity == Some(ProblemSeverity::Info), *is_repeat)
+        (
+            problem.kind() == Some(Code::Paused),
+            problem.severity == Some(ProblemSeverity::Info),
+            *is_repeat,
+        )
     });
     marked.into_iter().map(|(problem, _)| problem).collect()
 }

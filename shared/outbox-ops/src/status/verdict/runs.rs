@@ -7,6 +7,7 @@ use super::waiting::Waiting;
 use super::{Facts, exceeds};
 use crate::advice::drain;
 use crate::meaning::advice_for_run;
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
@@ -26,7 +27,7 @@ pub(super) fn send_now() -> String {
 /// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a message needs one.
 pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem> {
     let not_running = |text: String| {
-        Problem::new(Critical, "relay_not_running", "No relay is running", text)
+        Problem::new(Critical, Code::RelayNotRunning, "No relay is running", text)
             .advise(format!("check the relay's schedule and logs, or {}", send_now()))
     };
     let Some(last) = &facts.last_runs.relay else {
@@ -47,7 +48,7 @@ pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem>
     let text = format!("the relay's last run, {age} ago, failed with {code}");
     let next = advice_for_run(code);
     let next = next.as_deref().unwrap_or("search the relay's log for \"run failed\"");
-    Some(Problem::new(Critical, "relay_failed", "Relay's last run failed", text).advise(next))
+    Some(Problem::new(Critical, Code::RelayFailed, "Relay's last run failed", text).advise(next))
 }
 
 /// The problem of messages that fell due after the last run, which is usual with a slow timer and no wake.
@@ -58,7 +59,7 @@ pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem 
     let timer =
         timer.map(|timer| format!(", and its timer runs every {timer}")).unwrap_or_default();
     let text = format!("the relay last ran {age} ago{timer}{}", waiting.sentence());
-    Problem::new(Warning, "waiting_for_run", "Waiting for the relay's next run", text)
+    Problem::new(Warning, Code::WaitingForRun, "Waiting for the relay's next run", text)
         .showing(waiting.symptoms())
         .advise(format!("check {check}, or {}", send_now()))
 }
@@ -69,13 +70,13 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let age = age_in_words(last.ended_seconds_ago);
     let text = format!("the purge's last run, {age} ago, failed with {code}");
     let next = format!("check the purge's log, or run it now: {}", Command::new("purge"));
-    Some(Problem::new(Warning, "purge_failed", "Purge's last run failed", text).advise(next))
+    Some(Problem::new(Warning, Code::PurgeFailed, "Purge's last run failed", text).advise(next))
 }
 
 pub(super) fn notes(facts: &Facts) -> Vec<Problem> {
     let mut notes = Vec::new();
     if facts.last_runs.relay.is_none() {
-        notes.push(Problem::note("relay_not_running", "no relay has run yet"));
+        notes.push(Problem::note(Code::RelayNotRunning, "no relay has run yet"));
     }
     match &facts.last_runs.purge {
         None if facts.database.storage.live_rows > 0 => {

@@ -5,6 +5,7 @@ use outbox_store::{StoppedOperation, StoredReplay, UnfinishedErasure};
 use serde_json::Value;
 
 use crate::replay::INTERRUPTED_AFTER_SECONDS;
+use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::Warning;
 use crate::words::age_in_words;
@@ -30,7 +31,7 @@ impl Unfinished {
 }
 
 fn replay(replay: &StoredReplay) -> Problem {
-    const CODE: &str = "replay_unfinished";
+    const CODE: Code = Code::ReplayUnfinished;
     let StoredReplay { id, actor, n_messages, idle_seconds, .. } = replay;
     let go_on = Command::new("replay").option("continue", id);
     if *idle_seconds <= INTERRUPTED_AFTER_SECONDS {
@@ -48,7 +49,7 @@ fn replay(replay: &StoredReplay) -> Problem {
 
 /// The audit has only a digest of the group or correlation id, so the operator has to fill it in.
 fn erasure(erasure: &UnfinishedErasure) -> Problem {
-    const CODE: &str = "erasure_unfinished";
+    const CODE: Code = Code::ErasureUnfinished;
     let UnfinishedErasure { id, is_group, destination, actor, reason, idle_seconds } = erasure;
     let (option, value) = if *is_group { ("group", "GROUP") } else { ("correlation-id", "ID") };
     let mut erase = Command::new("erase").option(option, value);
