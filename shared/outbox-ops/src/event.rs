@@ -32,6 +32,7 @@ pub const EXAMPLES: &[&str] = &[
 /// Verbs that only the program `outbox` has.
 const COMMAND_LINE_ONLY: [&str; 4] = ["tail", "enqueue", "relay", "bench"];
 
+/// The name goes into every audit row of a command.
 const MAX_OPERATOR_CHARS: usize = 128;
 
 /// An event, as far as it could be read.

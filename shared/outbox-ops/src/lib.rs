@@ -29,6 +29,7 @@ mod event;
 mod explain;
 mod failure;
 mod json;
+mod limits;
 pub mod meaning;
 mod messages;
 mod migrate;

@@ -122,7 +122,7 @@ const END_OF_9999: i64 = 253_402_300_800;
 pub(crate) fn time(ms: i64) -> String {
     let since_1970 = std::time::Duration::from_millis(ms.max(0).unsigned_abs());
     // The last day of the year 9999 is the last that has this form.
-    let latest = std::time::Duration::from_secs(253_402_300_799);
+    let latest = std::time::Duration::from_secs(END_OF_9999.unsigned_abs() - 1);
     humantime::format_rfc3339_millis(UNIX_EPOCH + since_1970.min(latest)).to_string()
 }
 

@@ -29,6 +29,7 @@ const SHORTEST_TURN: Duration = Duration::from_secs(3);
 /// Each holds up to 32 MB of messages.
 const ARCHIVING_AT_ONCE: usize = 2;
 
+/// An outage fails every source of a server, and must not flood the log.
 const MOST_LOGGED: usize = 20;
 
 const ROLE: Option<&str> = Some("outbox_admin");

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::failure::VerbError;
+use crate::limits::MAX_RATE;
 use crate::moment::Moment;
 pub use preview::ReplayPreview;
 use selection::Plan;
@@ -33,8 +34,6 @@ pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
 /// Messages a second. It is low, because consumers get their live messages from the same queue.
 const DEFAULT_REPLAY_RATE: u32 = 100;
-
-const MAX_RATE: u32 = 10_000;
 
 /// Which dispatched messages to send again, and how. Every filter that is given must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,6 +18,7 @@ use crate::wake::StepWaker;
 /// Lambda takes requests of 6 MB. A batch can exceed this by one message, and JSON makes it larger.
 const MOST_BATCH_BYTES: usize = 1 << 20;
 
+/// A third of the time after which `outbox status` calls a replay interrupted.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
 
 impl Backend {

@@ -13,6 +13,7 @@ use hyper::HeaderMap;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
+/// A link stays in the terminal's history, so it must expire.
 pub(super) const LINK_MINUTES: u64 = 10;
 
 pub(super) struct Access {

@@ -24,6 +24,7 @@ use crate::args;
 use crate::backend::Backend;
 use crate::source::chosen;
 
+/// The pages' requests hold only filters, ids and a reason.
 const MAX_BODY_BYTES: usize = 64 * 1024;
 
 const JSON: &str = "application/json";

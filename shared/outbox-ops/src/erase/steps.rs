@@ -16,6 +16,7 @@ use crate::walk::{STEP_TIME, rest_ms};
 
 const MOST_IN_A_STEP: usize = 500;
 
+/// They go into a suggested command, which must stay short enough to copy.
 const MOST_WAITING_IDS: usize = 20;
 
 /// Messages by message id and row id, which name their bodies.

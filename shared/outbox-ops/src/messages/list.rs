@@ -8,9 +8,10 @@ use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::moment::{Moment, time};
 
-/// The default and the largest number of messages on a page.
-const LIMIT: i64 = 50;
-const MOST: i64 = 1_000;
+/// A page of this many messages fits a screen.
+const DEFAULT_LIMIT: i64 = 50;
+/// It keeps a page far below the size of reply that Lambda allows.
+const MAX_LIMIT: i64 = 1_000;
 
 /// Which messages to list. A message must match every filter.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
@@ -117,9 +118,9 @@ impl List {
         let problem = if let Some((part, _, example)) = named.iter().find(|(_, of, _)| is_blank(of))
         {
             format!("the {part} is empty; omit it or give a value, for example \"{example}\"")
-        } else if let Some(limit) = self.limit.filter(|limit| !(1..=MOST).contains(limit)) {
+        } else if let Some(limit) = self.limit.filter(|limit| !(1..=MAX_LIMIT).contains(limit)) {
             format!(
-                "the limit {limit} is not allowed; allowed: 1 to {MOST} messages, for example {LIMIT}"
+                "the limit {limit} is not allowed; allowed: 1 to {MAX_LIMIT} messages, for example {DEFAULT_LIMIT}"
             )
         } else if self.message_id.is_some() && has_more {
             "a message id can't be combined with other filters".to_owned()
@@ -166,7 +167,7 @@ impl List {
             until: self.until.map(Moment::when),
             oldest_first: self.oldest_first,
             after: self.after,
-            limit: self.limit.unwrap_or(LIMIT),
+            limit: self.limit.unwrap_or(DEFAULT_LIMIT),
         }
     }
 }

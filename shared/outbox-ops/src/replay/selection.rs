@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::usage;
 use crate::failure::VerbError;
+use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::Moment;
 
 /// Which message ids a replay's copies get.
@@ -74,8 +75,13 @@ impl ReplaySelection {
             return usage("that destination is only for the probes of outbox verify");
         }
         for name in [&self.destination, &self.to].into_iter().flatten() {
-            if name.trim().is_empty() || name == ALL_DESTINATIONS || name.chars().count() > 128 {
-                return usage("a destination is one name of 1 to 128 characters, such as orders");
+            if name.trim().is_empty()
+                || name == ALL_DESTINATIONS
+                || name.chars().count() > MAX_DESTINATION_CHARS
+            {
+                return usage(format!(
+                    "a destination is one name of 1 to {MAX_DESTINATION_CHARS} characters, such as orders"
+                ));
             }
         }
         Ok(())

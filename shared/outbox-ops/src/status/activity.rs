@@ -4,6 +4,7 @@ use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::VerbError;
+use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::time;
 
 /// `outbox.run` keeps seven days.
@@ -77,11 +78,14 @@ pub struct ActivityRun {
 impl ActivityOptions {
     /// Checks the period and the destination's name.
     pub fn check(&self) -> Result<(), VerbError> {
-        let is_name =
-            |name: &str| (1..=128).contains(&name.chars().count()) && !name.contains('\0');
+        let is_name = |name: &str| {
+            (1..=MAX_DESTINATION_CHARS).contains(&name.chars().count()) && !name.contains('\0')
+        };
         if !self.destination.as_deref().is_none_or(is_name) {
-            let allowed = "allowed: 1 to 128 characters, for example \"orders\"";
-            return Err(VerbError::Usage(format!("the destination's name is invalid; {allowed}")));
+            return Err(VerbError::Usage(format!(
+                "the destination's name is invalid; allowed: 1 to {MAX_DESTINATION_CHARS} characters, \
+                 for example \"orders\""
+            )));
         }
         match self.hours {
             Some(hours) if !(1..=MAX_HOURS).contains(&hours) => Err(VerbError::Usage(format!(

@@ -17,6 +17,7 @@ use crate::archive::{Line, Whose, fits};
 
 const REQUESTS_AT_ONCE: usize = 16;
 
+/// It keeps a request and its reply far below the sizes that Lambda allows.
 const IDS_IN_A_REQUEST: usize = 2_000;
 
 pub(super) struct BodyEraser<'a> {

@@ -4,16 +4,11 @@ use outbox_advice::Command;
 
 use super::Operation;
 use crate::failure::VerbError;
+use crate::limits::{MAX_DESTINATION_CHARS, MAX_RATE};
 use crate::messages::action::Action;
 
 /// To select more messages, use a filter.
 const MAX_IDS: usize = 10_000;
-
-/// As `outbox.enqueue` allows.
-const MAX_NAME_CHARS: usize = 128;
-
-/// A higher rate would limit nothing, because a relay is no faster.
-const MAX_RATE: u32 = 10_000;
 
 impl Operation {
     /// Checks the selection, the reason and each option.
@@ -108,11 +103,11 @@ impl Operation {
                 "{to} is only for the probes of outbox verify, and would lose your messages"
             ));
         }
-        let is_name = (1..=MAX_NAME_CHARS).contains(&to.chars().count()) && to.trim() == to;
-        (!is_name || to == "*").then(|| {
+        let is_name = (1..=MAX_DESTINATION_CHARS).contains(&to.chars().count()) && to.trim() == to;
+        (!is_name || to == outbox_store::ALL_DESTINATIONS).then(|| {
             format!(
                 "the new destination {to:?} is not allowed; allowed: a name of 1 to \
-                 {MAX_NAME_CHARS} characters, for example \"orders\""
+                 {MAX_DESTINATION_CHARS} characters, for example \"orders\""
             )
         })
     }

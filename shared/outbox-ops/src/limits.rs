@@ -1,0 +1,8 @@
+//! The limits that several verbs share. A limit of one verb stands beside that verb.
+
+/// The longest name of a destination that `outbox.enqueue` accepts.
+pub(crate) const MAX_DESTINATION_CHARS: usize = 128;
+
+/// Messages a second, for a redrive or a replay. A higher rate would limit nothing, because a relay
+/// is no faster.
+pub(crate) const MAX_RATE: u32 = 10_000;
