@@ -7,8 +7,8 @@ use outbox_runtime::logs;
 use serde_json::json;
 
 use crate::log;
-use crate::migrate::{Job, Mode};
-use crate::sources::Sources;
+use crate::migrate::{MigrationJob, Mode};
+use crate::sources::AdminSources;
 
 /// Only a function can read a file in a layer. Failing here keeps the working relay.
 pub(crate) fn require_destinations(error: Option<&str>) -> Result<(), Failure> {
@@ -16,13 +16,13 @@ pub(crate) fn require_destinations(error: Option<&str>) -> Result<(), Failure> {
         .map_or(Ok(()), |error| Err(not_ready(format!("the relay would refuse to start: {error}"))))
 }
 
-pub(crate) async fn single(job: Job<'_>) -> Result<Reply, Failure> {
+pub(crate) async fn single(job: MigrationJob<'_>) -> Result<Reply, Failure> {
     let report = job.run(Mode::Deploy).await.and_then(require_ready)?;
     Ok(reply(1, has_changed(&report).into()))
 }
 
 /// Stops at the first source that fails. The deploy is then rolled back, so migrating the others would gain nothing.
-pub(crate) async fn all(job: Job<'_>, sources: &Sources) -> Result<Reply, Failure> {
+pub(crate) async fn all(job: MigrationJob<'_>, sources: &AdminSources) -> Result<Reply, Failure> {
     let listing = job.with_retries(Mode::Deploy, async || sources.all_to_migrate().await).await;
     let listing = listing.inspect_err(log::failed)?;
     if let Some((name, problem)) = listing.broken.first_key_value() {

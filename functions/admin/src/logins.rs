@@ -55,31 +55,32 @@ impl<'a> Logins<'a> {
         Ok((statements, problems))
     }
 
-    fn all(&self) -> impl Iterator<Item = Wanted<'_>> {
+    fn all(&self) -> impl Iterator<Item = WantedLogin<'_>> {
         let Migration { iam_logins, producers, consumers, .. } = self.migration;
-        let with_iam =
-            iam_logins.iter().map(|(name, role)| Wanted::new(name, *role, IfMissing::CreateForIam));
-        let with_password = self.from_secrets.iter().map(|(login, role)| Wanted {
+        let with_iam = iam_logins
+            .iter()
+            .map(|(name, role)| WantedLogin::new(name, *role, IfMissing::CreateForIam));
+        let with_password = self.from_secrets.iter().map(|(login, role)| WantedLogin {
             password: Some(&login.password),
-            ..Wanted::new(&login.name, *role, IfMissing::CreateWithHash(&login.password_hash))
+            ..WantedLogin::new(&login.name, *role, IfMissing::CreateWithHash(&login.password_hash))
         });
         let producers =
-            producers.iter().map(|it| Wanted::new(it, Login::Producer, IfMissing::Report));
+            producers.iter().map(|it| WantedLogin::new(it, Login::Producer, IfMissing::Report));
         let consumers =
-            consumers.iter().map(|it| Wanted::new(it, Login::Consumer, IfMissing::Report));
+            consumers.iter().map(|it| WantedLogin::new(it, Login::Consumer, IfMissing::Report));
         with_iam.chain(with_password).chain(producers).chain(consumers)
     }
 }
 
 /// One login, and the role that it should have.
-struct Wanted<'a> {
+struct WantedLogin<'a> {
     name: &'a str,
     role: Login,
     if_missing: IfMissing<'a>,
     password: Option<&'a str>,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> WantedLogin<'a> {
     fn new(name: &'a str, role: Login, if_missing: IfMissing<'a>) -> Self {
         Self { name, role, if_missing, password: None }
     }

@@ -27,8 +27,8 @@ use outbox_sources::{Connections, Outbox, wake};
 use outbox_store::{Login, Schema, Store, TimeLimits};
 use outbox_wake::WakeQueue;
 
-use crate::migrate::Job;
-use crate::sources::Sources;
+use crate::migrate::MigrationJob;
+use crate::sources::AdminSources;
 
 /// Time left for the reply when a wake is given up.
 const REPLY_MARGIN: Duration = Duration::from_millis(200);
@@ -49,8 +49,8 @@ async fn main() -> anyhow::Result<()> {
 
     let metrics = Metrics::new(&settings, Program::Admin);
     let migration = Migration::from_env(&settings.database);
-    let sources = Sources::from_env(&settings, migration.as_ref());
-    let function = Function {
+    let sources = AdminSources::from_env(&settings, migration.as_ref());
+    let function = AdminHandler {
         settings,
         destinations_error,
         migration,
@@ -66,11 +66,11 @@ async fn main() -> anyhow::Result<()> {
 }
 
 /// What invocations share.
-struct Function {
+struct AdminHandler {
     settings: Settings,
     destinations_error: Option<String>,
     migration: Option<Migration>,
-    sources: Option<Sources>,
+    sources: Option<AdminSources>,
     schema: Schema,
     store: Store,
     queue: Option<WakeQueue>,
@@ -87,7 +87,7 @@ struct Call<'a> {
     deadline: Instant,
 }
 
-impl Function {
+impl AdminHandler {
     async fn invoke(&self, event: LambdaEvent<Event>) -> Result<Reply, Diagnostic> {
         let _invocation = Invocation::begin(&event.context.request_id);
         let is_via = event.payload.is_via;
@@ -217,8 +217,8 @@ impl Function {
         }
     }
 
-    fn job<'a>(&'a self, call: &Call<'a>) -> Job<'a> {
-        Job {
+    fn job<'a>(&'a self, call: &Call<'a>) -> MigrationJob<'a> {
+        MigrationJob {
             migration: self.migration.as_ref(),
             own: &self.settings.database,
             schema: &self.schema,

@@ -43,7 +43,7 @@ impl From<Migrate> for Mode {
 
 /// The migration of one outbox.
 #[derive(Clone, Copy)]
-pub(crate) struct Job<'a> {
+pub(crate) struct MigrationJob<'a> {
     pub(crate) migration: Option<&'a Migration>,
     /// The database with the function's own login.
     pub(crate) own: &'a Database,
@@ -53,7 +53,7 @@ pub(crate) struct Job<'a> {
     pub(crate) limits: TimeLimits,
 }
 
-impl Job<'_> {
+impl MigrationJob<'_> {
     /// Migrates that source instead of the outbox of the settings.
     pub(crate) async fn run_on(
         self,
@@ -65,7 +65,7 @@ impl Job<'_> {
         // `outbox.database` has the owner's login if the owner has read the list.
         let own = outbox.source.database(self.own, Role::Admin);
         let own = own.map_err(Failure::usage).inspect_err(log::failed)?;
-        let job = Job {
+        let job = MigrationJob {
             migration: migration.as_ref(),
             own: &own,
             schema: &outbox.schema,

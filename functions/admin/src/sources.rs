@@ -10,13 +10,13 @@ use outbox_sources::{Catalogue, Listing, Outbox};
 const NAME_A_SOURCE: &str =
     r#"In an event, add "source": "NAME"; {"command": "sources"} lists them"#;
 
-pub(crate) struct Sources {
+pub(crate) struct AdminSources {
     pub(crate) catalogue: Catalogue,
     /// Runs the query with the migration secret, because the function's own login may not exist before the first migration.
     as_owner: Option<Catalogue>,
 }
 
-impl Sources {
+impl AdminSources {
     /// `None` with a single outbox.
     pub(crate) fn from_env(settings: &Settings, migration: Option<&Migration>) -> Option<Self> {
         let catalogue = Catalogue::of_sources(

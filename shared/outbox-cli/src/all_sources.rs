@@ -17,7 +17,7 @@ use outbox_sources::Catalogue;
 
 use crate::backend::{AdminFunction, Backend};
 use crate::context::Context;
-pub(crate) use visits::{Visited, visit_with_bar};
+pub(crate) use visits::{SourceResults, visit_with_bar};
 
 pub(crate) enum AllSources {
     Direct(Box<Direct>),
@@ -67,7 +67,7 @@ impl AllSources {
     pub(crate) async fn each<T>(
         &self,
         work: impl AsyncFn(&Backend) -> Result<T, Failure>,
-    ) -> Result<Visited<T>, Failure> {
+    ) -> Result<SourceResults<T>, Failure> {
         let names = self.list(false).await?;
         let bar = visits::Bar::new(&names);
         self.each_of(&names, work, |name, result| bar.add(name, result)).await;

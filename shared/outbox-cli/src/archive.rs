@@ -16,7 +16,7 @@ pub(crate) use merge::{Merge, named_folder, size};
 
 /// A line of the archive. A field that later releases added is optional.
 #[derive(Deserialize)]
-pub(crate) struct Line<'a> {
+pub(crate) struct ArchiveLine<'a> {
     pub(crate) id: i64,
     pub(crate) message_id: Uuid,
     pub(crate) destination: String,
@@ -93,7 +93,7 @@ pub(crate) fn whose(
     source: Option<&str>,
     address: &str,
     object: &StoredObject,
-    line: &Line<'_>,
+    line: &ArchiveLine<'_>,
 ) -> Whose {
     if let Some(id) = object.outbox {
         return whose_mark(identity, source, address, |candidate| candidate == id);
@@ -140,7 +140,7 @@ pub(crate) fn lines<'a>(
     archive: &Archive,
     object: &StoredObject,
     contents: &'a Contents,
-) -> Result<Vec<(&'a str, Line<'a>)>, String> {
+) -> Result<Vec<(&'a str, ArchiveLine<'a>)>, String> {
     let numbered = contents.text.lines().zip(1..).filter(|(text, _)| !text.trim().is_empty());
     let read = |(text, number): (&'a str, u64)| match serde_json::from_str(text) {
         Ok(line) => Ok((text, line)),

@@ -20,7 +20,7 @@ use outbox_ops::Failure;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{LocalSet, spawn_local};
 
-use self::access::Access;
+use self::access::ConsoleAccess;
 use self::outboxes::Outboxes;
 use self::routes::Console;
 use self::survey::Survey;
@@ -35,7 +35,7 @@ pub(crate) async fn run(args: args::UiArgs, via: Option<&str>) -> Result<Exit, F
         Failure::usage(format!("cannot listen on port {}: {error}; {advice}", args.port))
     };
     let listener = TcpListener::bind((args.bind, args.port)).await.map_err(cannot_listen)?;
-    let access = Access::new(listener.local_addr().map_err(cannot_listen)?.port());
+    let access = ConsoleAccess::new(listener.local_addr().map_err(cannot_listen)?.port());
     access.print_link(&format!("Console for {}. Ctrl-C stops it.", outboxes.name()));
     let console = Rc::new(Console { args, access, outboxes, survey: Survey::default() });
     let accept = async {

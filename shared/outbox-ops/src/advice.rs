@@ -15,7 +15,7 @@ pub(crate) fn count_replay() -> Command {
 
 /// What helps a dead message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cure {
+pub(crate) enum DeadCure {
     /// The failure may have passed.
     Redrive,
     /// A redrive fails again until a setting or the target changes.
@@ -28,7 +28,7 @@ pub(crate) enum Cure {
     Discard,
 }
 
-impl Cure {
+impl DeadCure {
     pub(crate) fn of(code: Option<&str>) -> Self {
         match code.unwrap_or_default() {
             EXPIRED | "erased" => Self::Discard,
@@ -122,18 +122,18 @@ mod tests {
     #[test]
     fn only_a_failure_that_may_have_passed_gets_a_plain_redrive() {
         for (code, cure) in [
-            ("InternalError", Cure::Redrive),
-            ("timeout", Cure::Redrive),
-            ("Nonesuch", Cure::Redrive),
-            ("too_large", Cure::FixFirst),
-            ("InvalidParameterValue", Cure::FixFirst),
-            ("no_outcome", Cure::FixFirst),
-            ("no_route", Cure::Reroute),
-            ("payload_not_json", Cure::Replace),
-            ("invalid_character", Cure::Replace),
-            ("expired", Cure::Discard),
+            ("InternalError", DeadCure::Redrive),
+            ("timeout", DeadCure::Redrive),
+            ("Nonesuch", DeadCure::Redrive),
+            ("too_large", DeadCure::FixFirst),
+            ("InvalidParameterValue", DeadCure::FixFirst),
+            ("no_outcome", DeadCure::FixFirst),
+            ("no_route", DeadCure::Reroute),
+            ("payload_not_json", DeadCure::Replace),
+            ("invalid_character", DeadCure::Replace),
+            ("expired", DeadCure::Discard),
         ] {
-            assert_eq!(Cure::of(Some(code)), cure, "{code}");
+            assert_eq!(DeadCure::of(Some(code)), cure, "{code}");
         }
     }
 

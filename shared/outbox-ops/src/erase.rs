@@ -122,11 +122,11 @@ pub struct Erased {
     /// Where the next step starts.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    next: Option<Next>,
+    next: Option<NextSearch>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Next {
+struct NextSearch {
     operation: Uuid,
     place: SearchPosition,
     wait_ms: u64,

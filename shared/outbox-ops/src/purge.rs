@@ -23,7 +23,7 @@ use serde::Serialize;
 
 use deployed::Deployed;
 pub use report::{PurgeError, PurgeFailure, PurgeReport};
-use run::Run;
+use run::PurgeRun;
 
 /// What to purge, and how.
 pub struct Purge<'a> {
@@ -55,7 +55,7 @@ pub struct PurgePreview {
 
 /// A run's report in `outbox.run`. `purge_history.sql` reads the fields that it adds.
 #[derive(Debug, Serialize)]
-struct StoredReport<'a> {
+struct StoredPurgeReport<'a> {
     #[serde(flatten)]
     report: &'a PurgeReport,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -101,7 +101,7 @@ impl Purge<'_> {
         limits: TimeLimits,
         progress: impl Fn(&PurgeReport),
     ) -> Result<PurgeReport, PurgeError> {
-        let mut run = Run::new(self, limits);
+        let mut run = PurgeRun::new(self, limits);
         let end = Box::pin(run.until_drained(deployed, progress)).await;
         run.report.duration_ms = milliseconds(run.started.elapsed());
         self.write_down(&run.report, end.as_ref().err(), deployed.is_some(), limits).await;
@@ -162,7 +162,7 @@ impl Purge<'_> {
             run_by: self.run_by,
             duration: Duration::from_millis(report.duration_ms),
             error_code,
-            report: &StoredReport { report, archive, deployed },
+            report: &StoredPurgeReport { report, archive, deployed },
         };
         if let Err(error) = limits.in_time(self.store.record_run(&run)).await {
             tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");

@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 
 use crate::purge::deployed::Deployed;
 use crate::purge::{Purge, PurgeFailure, PurgeReport};
-pub use terms::Terms;
+pub use terms::PurgeTerms;
 
 /// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
 const TURN: Duration = Duration::from_secs(10);
@@ -66,7 +66,7 @@ pub struct Purged {
     /// For each outbox whose purge has begun.
     pub reports: BTreeMap<String, PurgeReport>,
     /// For the same outboxes.
-    pub terms: BTreeMap<String, Terms>,
+    pub terms: BTreeMap<String, PurgeTerms>,
     /// For each outbox that failed.
     pub failures: BTreeMap<String, Failure>,
     /// Sources that got no turn in time.
@@ -76,7 +76,7 @@ pub struct Purged {
     took: Duration,
 }
 
-struct Visits<'a, D, P> {
+struct PurgeVisits<'a, D, P> {
     purger: &'a Purger<'a>,
     driver: Driver,
     limits: TimeLimits,
@@ -120,7 +120,7 @@ impl Purger<'_> {
                 .list(self.catalogue.last().addresses().filter(|(name, _)| is_wanted(name)), now);
             scheduler.tick(now);
         });
-        let visits = Visits {
+        let visits = PurgeVisits {
             purger: self,
             driver,
             limits,
@@ -181,7 +181,7 @@ impl Purger<'_> {
     }
 }
 
-impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Visits<'_, D, P> {
+impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for PurgeVisits<'_, D, P> {
     async fn visit(&self, visit: &Visit) -> Outcome {
         let catalogue = self.purger.catalogue;
         let outbox = catalogue.last().find(&visit.source).expect("the list stays the same");
@@ -202,7 +202,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Visits
     }
 }
 
-impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Visits<'_, D, P> {
+impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_, D, P> {
     async fn take_turn(
         &self,
         visit: &Visit,
@@ -226,8 +226,8 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Visits<'_, D, P
             return Ok(Outcome::DONE);
         }
         let terms = match start {
-            Start::Deployed => Terms::of(settings),
-            Start::ByHand { .. } => Terms::by_hand(settings, store, source, explain).await?,
+            Start::Deployed => PurgeTerms::of(settings),
+            Start::ByHand { .. } => PurgeTerms::by_hand(settings, store, source, explain).await?,
         };
         let archive = match terms.folder(source) {
             Some(folder) => Some(Archive::new(self.aws().await?, folder)),

@@ -47,7 +47,7 @@ pub struct ReceiverCheck {
 }
 
 /// One outbox that is being checked.
-struct Outbox<'a> {
+struct CheckedOutbox<'a> {
     /// Locked for each query, so that the check needs one connection and holds one large payload at most.
     store: Mutex<&'a Store>,
     destinations: &'a Destinations,
@@ -80,13 +80,17 @@ impl ReceiverCheck {
             return has_recorded_topic_or_bus(store).await.then(note).into_iter().collect();
         }
         let deadline = Instant::now() + TIME_FOR_ALL;
-        let outbox = Outbox { store: Mutex::new(store), destinations, deadline };
+        let outbox = CheckedOutbox { store: Mutex::new(store), destinations, deadline };
         let filtered = destinations.iter().filter(|it| has_receivers(&it.target));
         let examined = filtered.map(|destination| Box::pin(self.examine_one(&outbox, destination)));
         stream::iter(examined).buffered(CONCURRENCY).concat().await
     }
 
-    async fn examine_one(&self, outbox: &Outbox<'_>, destination: &Destination) -> Vec<Finding> {
+    async fn examine_one(
+        &self,
+        outbox: &CheckedOutbox<'_>,
+        destination: &Destination,
+    ) -> Vec<Finding> {
         let subject = format!("{SUBJECT} of {}", destination.name);
         let note = |advice: &str| Finding::note(&subject, advice);
         let sample = match outbox.sample(destination).await {
@@ -133,7 +137,7 @@ impl ReceiverCheck {
     }
 }
 
-impl Outbox<'_> {
+impl CheckedOutbox<'_> {
     async fn sample(&self, destination: &Destination) -> Result<Sample, String> {
         let store = self.store.lock().await;
         self.check_time()?;

@@ -26,7 +26,7 @@ use crate::failure::VerbError;
 use crate::limits::MAX_RATE;
 use crate::moment::Moment;
 pub use preview::ReplayPreview;
-use selection::Plan;
+use selection::ReplayPlan;
 pub use selection::{ReplayIds, ReplaySelection};
 pub(crate) use state::INTERRUPTED_AFTER_SECONDS;
 pub use state::{ReplayState, Replayed, Replays};
@@ -122,7 +122,7 @@ impl Replay {
         if let Some(earlier) = self.earlier(store).await? {
             return Ok(Replayed { is_earlier: true, ..Replayed::of(earlier)? });
         }
-        let (plan, _) = Plan::of(self.selection(), store).await?;
+        let (plan, _) = ReplayPlan::of(self.selection(), store).await?;
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
         let (request, after_id) = (json!(self.selection()), plan.after_id);
         let id =

@@ -7,7 +7,7 @@ use outbox_runtime::settings::Role;
 
 use super::AllSources;
 use super::summary::{Judged, Summary};
-use super::visits::{Bar, Visited};
+use super::visits::{Bar, SourceResults};
 use crate::backend::Backend;
 use crate::source::chosen;
 
@@ -52,7 +52,10 @@ impl Steering {
         Summary::of(visited).expecting_sources()
     }
 
-    async fn visit<T>(&self, work: impl AsyncFn(&Backend) -> Result<T, Failure>) -> Visited<T> {
+    async fn visit<T>(
+        &self,
+        work: impl AsyncFn(&Backend) -> Result<T, Failure>,
+    ) -> SourceResults<T> {
         let bar = Bar::new(&self.names);
         Box::pin(self.sources.each_of(&self.names, work, |name, it| bar.add(name, it))).await;
         bar.finish()

@@ -9,10 +9,10 @@ use outbox_runtime::logs::about_source;
 use outbox_sources::EMPTY_CATALOGUE;
 use serde::Serialize;
 
-use super::Visited;
+use super::SourceResults;
 use crate::exit::Exit;
 use crate::output::{Output, hanging, plain, width};
-pub(crate) use cause::{Cause, Rank, Trouble, by_cause};
+pub(crate) use cause::{Rank, SharedCause, Trouble, by_cause};
 
 /// These keep the text to a screen or two, however many sources there are.
 const MOST_CAUSES: usize = 10;
@@ -51,11 +51,11 @@ pub(crate) struct Summary<T> {
     n_with_problems: usize,
     n_failed: usize,
     /// The worst first.
-    pub(crate) sources: Vec<Row<T>>,
+    pub(crate) sources: Vec<SummaryRow<T>>,
 }
 
 #[derive(Serialize)]
-pub(crate) struct Row<T> {
+pub(crate) struct SummaryRow<T> {
     pub(crate) source: String,
     ok: bool,
     /// What the command prints with `--source`.
@@ -68,14 +68,14 @@ pub(crate) struct Row<T> {
 }
 
 impl<T: Judged> Summary<T> {
-    pub(crate) fn of(visited: Visited<T>) -> Self {
+    pub(crate) fn of(visited: SourceResults<T>) -> Self {
         let row = |(source, ended): (String, Result<T, Failure>)| {
             let troubles = match &ended {
                 Ok(result) => about_source(&source, || result.troubles(&source)),
                 Err(failure) => vec![Trouble::of_failure(&source, failure)],
             };
             let error = ended.as_ref().err().cloned();
-            Row { source, ok: troubles.is_empty(), result: ended.ok(), error, troubles }
+            SummaryRow { source, ok: troubles.is_empty(), result: ended.ok(), error, troubles }
         };
         let mut sources: Vec<_> = visited.into_iter().map(row).collect();
         sources.sort_by_cached_key(|row| {
@@ -136,7 +136,7 @@ impl<T: Judged> Summary<T> {
         if let Some(error) = &self.error {
             return Err(error.clone());
         }
-        let is_unreachable = |row: &Row<T>| {
+        let is_unreachable = |row: &SummaryRow<T>| {
             row.error.as_ref().is_some_and(|it| it.kind() == FailureKind::Unreachable)
         };
         Ok(if self.ok {
@@ -163,13 +163,15 @@ impl<T: Judged> Summary<T> {
     }
 }
 
-fn cause_text<T: Judged>(Cause { first, sources }: &Cause<'_, Row<T>>) -> String {
+fn cause_text<T: Judged>(
+    SharedCause { first, sources }: &SharedCause<'_, SummaryRow<T>>,
+) -> String {
     let rank = format!("{:?}", first.rank).to_lowercase();
     let text = match sources[..] {
         [_] => first.text.clone(),
         _ => format!("{}: {}", sources[0].source, first.text),
     };
-    let marked = |row: &&Row<T>| match &row.result {
+    let marked = |row: &&SummaryRow<T>| match &row.result {
         Some(result) if result.is_paused() => format!("{} (paused)", row.source),
         _ => row.source.clone(),
     };

@@ -10,10 +10,10 @@ use outbox_sources::scheduler::{Address, Limits, Name, Outcome, Visit};
 use outbox_sources::{Catalogue, Driver, Host};
 
 /// Each source's name, and how the work on it ended.
-pub(crate) type Visited<T> = Vec<(String, Result<T, Failure>)>;
+pub(crate) type SourceResults<T> = Vec<(String, Result<T, Failure>)>;
 
 /// It doesn't know the type of the results, so the driver is compiled once for all verbs.
-struct Visits<'a> {
+struct CommandVisits<'a> {
     work: &'a dyn Fn(Name) -> LocalBoxFuture<'a, Result<(), Failure>>,
     failed: &'a dyn Fn(&str, Failure),
     /// The admin function doesn't say which sources share a password.
@@ -29,7 +29,7 @@ pub(super) async fn visit_all<T>(
 ) {
     let (work, done) = (&work, &done);
     let visit = async |name: Name| work(&name).await.map(|result| done(&name, Ok(result)));
-    let visits = Visits {
+    let visits = CommandVisits {
         work: &|name| visit(name).boxed_local(),
         failed: &|name, failure| done(name, Err(failure)),
         knows_logins: catalogue.is_some(),
@@ -37,7 +37,7 @@ pub(super) async fn visit_all<T>(
     sweep(names, catalogue, &visits).await;
 }
 
-async fn sweep(names: &SourceNames, catalogue: Option<&Catalogue>, visits: &Visits<'_>) {
+async fn sweep(names: &SourceNames, catalogue: Option<&Catalogue>, visits: &CommandVisits<'_>) {
     let mut listed = Vec::new();
     for source in &names.sources {
         match &source.problem {
@@ -65,7 +65,7 @@ fn address(source: &SourceName, catalogue: Option<&Catalogue>) -> Address {
     Address { server: server.into(), database, login: database }
 }
 
-impl Host for Visits<'_> {
+impl Host for CommandVisits<'_> {
     async fn visit(&self, visit: &Visit) -> Outcome {
         // The scheduler may repeat a visit that could not connect, so one that has changed messages doesn't count.
         let is_connection = |failure: &Failure| match &*failure.code {
@@ -89,7 +89,7 @@ impl Host for Visits<'_> {
 /// Collects the results, and shows the progress on a terminal.
 pub(super) struct Bar<T> {
     progress: ProgressBar,
-    visited: RefCell<Visited<T>>,
+    visited: RefCell<SourceResults<T>>,
 }
 
 impl<T> Bar<T> {
@@ -107,7 +107,7 @@ impl<T> Bar<T> {
         self.progress.inc(1);
     }
 
-    pub(super) fn finish(self) -> Visited<T> {
+    pub(super) fn finish(self) -> SourceResults<T> {
         self.visited.take()
     }
 }
@@ -116,7 +116,7 @@ impl<T> Bar<T> {
 pub(crate) async fn visit_with_bar<T>(
     names: &SourceNames,
     work: impl AsyncFn(&str) -> Result<T, Failure>,
-) -> Visited<T> {
+) -> SourceResults<T> {
     let bar = Bar::new(names);
     visit_all(names, None, work, |name, result| bar.add(name, result)).await;
     bar.finish()

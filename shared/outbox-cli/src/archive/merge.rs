@@ -12,9 +12,9 @@ use outbox_archive::StoredObject;
 use outbox_ops::{ArchivedLine, Failure, ReplaySelection, read_time};
 use outbox_store::{Identity, PROBE_DESTINATION};
 
-use super::{Line, Whose, fits, lines, whose};
+use super::{ArchiveLine, Whose, fits, lines, whose};
 use crate::output::messages;
-use folders::Folder;
+use folders::ArchiveFolder;
 pub(crate) use folders::named_folder;
 
 /// Above this, the objects that are needed last are closed, and read again when their turn comes.
@@ -25,7 +25,7 @@ const LINE_BYTES: usize = 512;
 
 pub(crate) struct Merge {
     /// The first is the one that the operator named.
-    folders: Vec<Folder>,
+    folders: Vec<ArchiveFolder>,
     identity: Identity,
     source: Option<String>,
     folder_notes: Vec<String>,
@@ -85,7 +85,7 @@ impl Merge {
     /// Which other folders it reads, and what it has left out so far.
     pub(crate) fn notes(&self) -> Vec<String> {
         let counts = self.folders.iter().zip(&self.left_out).filter(|(_, n)| **n > 0);
-        let left_out = counts.map(|(Folder { address, .. }, n)| {
+        let left_out = counts.map(|(ArchiveFolder { address, .. }, n)| {
             format!(
                 "Left out {} at {address} that another outbox seems to have archived. To take them too, name that archive and \
                  add --other-outboxes.",
@@ -134,7 +134,7 @@ impl Merge {
     }
 
     async fn read(&mut self, input: &mut Input, from_id: i64) -> Result<(), String> {
-        let Folder { address, archive, .. } = &self.folders[input.folder];
+        let ArchiveFolder { address, archive, .. } = &self.folders[input.folder];
         // The outbox's earlier folder may be a new tenant's by now, so the flag applies only to the named one.
         let takes_all = self.selection.other_outboxes && input.folder == 0;
         let contents = archive.read(&input.object).await?;
@@ -158,7 +158,7 @@ impl Merge {
 }
 
 /// As in `walk.sql`. A replay's copy is no original. An empty payload was erased, and archived by the purge of an older release.
-fn is_selected(line: &Line<'_>, selection: &ReplaySelection) -> bool {
+fn is_selected(line: &ArchiveLine<'_>, selection: &ReplaySelection) -> bool {
     let (since_ms, until_ms) = selection.times_ms();
     let is_in_time = || {
         let since_1970 =
@@ -176,7 +176,7 @@ fn is_selected(line: &Line<'_>, selection: &ReplaySelection) -> bool {
         && is_in_time()
 }
 
-fn owned(line: Line<'_>) -> Option<ArchivedLine> {
+fn owned(line: ArchiveLine<'_>) -> Option<ArchivedLine> {
     Some(ArchivedLine {
         id: line.id,
         message_id: line.message_id,

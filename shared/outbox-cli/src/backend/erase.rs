@@ -23,8 +23,8 @@ use crate::output::messages;
 use archives::ArchiveEraser;
 use bodies::BodyEraser;
 use findings::Findings;
-use job::Job;
-use place::Place;
+use job::ErasureJob;
+use place::ErasurePlace;
 
 impl Backend {
     /// Erases, or counts in a dry run. `show` gets a line of progress.
@@ -70,7 +70,7 @@ impl Backend {
             erased.left.push(problem.to_owned());
         }
         if has_places && !erase.skip_s3 {
-            let job = Job {
+            let job = ErasureJob {
                 backend: self,
                 typed,
                 erase: &erase,
@@ -95,7 +95,7 @@ fn with_how_to_go_on(failure: Failure, erase: &Erase) -> Failure {
 }
 
 async fn erase_in_s3(
-    job: &Job<'_>,
+    job: &ErasureJob<'_>,
     body_names: &HashSet<String>,
     erased: &mut Erased,
     show: &dyn Fn(String),
@@ -121,7 +121,8 @@ async fn erase_in_s3(
             findings.leave(format!("cannot search {places}: {message}"));
         }
         Ok(aws) => {
-            let places = Place::open_all(&aws, "--bodies", &erased.bodies, &confirmed.bodies)?;
+            let places =
+                ErasurePlace::open_all(&aws, "--bodies", &erased.bodies, &confirmed.bodies)?;
             let mut bodies = BodyEraser::new(job, body_names, &own_bodies);
             for place in &places {
                 show(format!("searching {}", place.location()));
@@ -129,7 +130,7 @@ async fn erase_in_s3(
             }
             let mut existing = Vec::new();
             let archives =
-                Place::open_all(&aws, "--archive", &erased.archives, &confirmed.archives)?;
+                ErasurePlace::open_all(&aws, "--archive", &erased.archives, &confirmed.archives)?;
             for archive in &archives {
                 let of_archive =
                     ArchiveEraser { job, archive, bodies: &mut bodies, findings: &mut findings };
@@ -163,7 +164,7 @@ async fn erase_in_s3(
 }
 
 /// The places that this database's programs have used, and those in the operator's options and settings.
-fn confirmed_places(job: &Job<'_>) -> Result<PlacesInS3, Failure> {
+fn confirmed_places(job: &ErasureJob<'_>) -> Result<PlacesInS3, Failure> {
     let as_typed = |typed: &[String]| -> Result<Vec<_>, Failure> {
         typed.iter().map(|it| Ok(location(it)?.to_string())).collect()
     };

@@ -134,7 +134,7 @@ impl Backend {
         show: &dyn Fn(&Replayed),
     ) -> Result<Replayed, Failure> {
         let mut waker = StepWaker::default();
-        let mut feed = None::<Feed>;
+        let mut feed = None::<ArchiveFeed>;
         let mut archived = None;
         let mut n_replayed = None;
         loop {
@@ -157,7 +157,7 @@ impl Backend {
                     let read = async {
                         let feed = match &mut feed {
                             Some(feed) => feed,
-                            None => feed.insert(Feed::new(
+                            None => feed.insert(ArchiveFeed::new(
                                 self.merge(&replay.selection, replay.position).await?,
                             )),
                         };
@@ -187,13 +187,13 @@ fn with_how_to_go_on(failure: Failure, id: i64, n_replayed: Option<u64>) -> Fail
 }
 
 /// The archive's next messages. It keeps those that a step did not take.
-struct Feed {
+struct ArchiveFeed {
     merge: Merge,
     lines: Vec<ArchivedLine>,
     is_last: bool,
 }
 
-impl Feed {
+impl ArchiveFeed {
     fn new(merge: Merge) -> Self {
         Self { merge, lines: Vec::new(), is_last: false }
     }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 /// A link stays in the terminal's history, so it must expire.
 pub(super) const LINK_MINUTES: u64 = 10;
 
-pub(super) struct Access {
+pub(super) struct ConsoleAccess {
     port: u16,
     token: RefCell<Token>,
     cookie: String,
@@ -41,7 +41,7 @@ impl Token {
     }
 }
 
-impl Access {
+impl ConsoleAccess {
     pub(super) fn new(port: u16) -> Self {
         let cookie = format!("outbox-{port}={}", secret());
         Self { port, token: Token::new(SystemTime::now()).into(), cookie, key: secret() }
@@ -107,14 +107,14 @@ mod tests {
 
     const LIFE: Duration = Duration::from_mins(LINK_MINUTES);
 
-    fn token(access: &Access) -> (String, SystemTime) {
+    fn token(access: &ConsoleAccess) -> (String, SystemTime) {
         let token = access.token.borrow();
         (token.secret.clone(), token.made_at)
     }
 
     #[test]
     fn a_link_works_once_until_it_expires() {
-        let access = Access::new(7117);
+        let access = ConsoleAccess::new(7117);
         let (link, made_at) = token(&access);
         let last_second = made_at + LIFE - Duration::from_secs(1);
         assert!(access.sign_in(&link, last_second).is_some());
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn an_expired_link_is_refused_and_replaced_by_one_that_works() {
-        let access = Access::new(7117);
+        let access = ConsoleAccess::new(7117);
         let (expired, made_at) = token(&access);
         let later = made_at + LIFE;
         assert!(access.sign_in(&expired, later).is_none());
@@ -133,14 +133,14 @@ mod tests {
 
     #[test]
     fn setting_the_clock_back_does_not_keep_a_link_alive() {
-        let access = Access::new(7117);
+        let access = ConsoleAccess::new(7117);
         let (link, made_at) = token(&access);
         assert!(access.sign_in(&link, made_at - LIFE).is_none());
     }
 
     #[test]
     fn a_wrong_token_does_not_replace_the_link() {
-        let access = Access::new(7117);
+        let access = ConsoleAccess::new(7117);
         let before = token(&access);
         assert!(access.sign_in("guess", before.1 + LIFE).is_none());
         assert_eq!(token(&access), before);

@@ -15,7 +15,7 @@ use outbox_runtime::settings::Source;
 use serde_json::{Value, json};
 use tokio::task::spawn_local;
 
-use super::access::{Access, LINK_MINUTES, is_same_origin};
+use super::access::{ConsoleAccess, LINK_MINUTES, is_same_origin};
 use super::files;
 use super::outboxes::Outboxes;
 use super::survey::Survey;
@@ -45,7 +45,7 @@ const HEADERS: [(&str, &str); 6] = [
 /// What all connections share.
 pub(super) struct Console {
     pub(super) args: args::UiArgs,
-    pub(super) access: Access,
+    pub(super) access: ConsoleAccess,
     pub(super) outboxes: Outboxes,
     pub(super) survey: Survey,
 }
@@ -63,7 +63,7 @@ impl Console {
 
 struct Refusal(StatusCode, String);
 
-type Answer = Result<Response<String>, Refusal>;
+type HttpAnswer = Result<Response<String>, Refusal>;
 
 pub(super) async fn respond(
     console: &Rc<Console>,
@@ -81,7 +81,7 @@ pub(super) async fn respond(
     response
 }
 
-async fn route(console: &Rc<Console>, head: Parts, body: Incoming) -> Answer {
+async fn route(console: &Rc<Console>, head: Parts, body: Incoming) -> HttpAnswer {
     let not_found = || refuse(StatusCode::NOT_FOUND, "no such page");
     if !console.access.is_own_host(&head.headers) {
         return refuse(StatusCode::FORBIDDEN, "use the address that outbox ui printed");
@@ -103,7 +103,7 @@ async fn route(console: &Rc<Console>, head: Parts, body: Incoming) -> Answer {
     }
 }
 
-async fn sign_in(console: &Console, request: &Value) -> Answer {
+async fn sign_in(console: &Console, request: &Value) -> HttpAnswer {
     let token = request["token"].as_str().unwrap_or_default();
     let Some((cookie, key)) = console.access.sign_in(token, SystemTime::now()) else {
         return not_signed_in();
@@ -121,7 +121,7 @@ async fn sign_in(console: &Console, request: &Value) -> Answer {
     Ok(response)
 }
 
-async fn command(console: Rc<Console>, mut body: Value) -> Answer {
+async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
     if body["command"] == "survey" {
         return survey(&console, &body);
     }
@@ -169,7 +169,7 @@ async fn command(console: Rc<Console>, mut body: Value) -> Answer {
 }
 
 /// Answers from memory, and starts another survey if the last one is old or the page says `again`.
-fn survey(console: &Rc<Console>, body: &Value) -> Answer {
+fn survey(console: &Rc<Console>, body: &Value) -> HttpAnswer {
     if matches!(console.outboxes, Outboxes::One(_)) {
         return refuse(StatusCode::BAD_REQUEST, "this console has no list of sources");
     }
@@ -221,7 +221,7 @@ fn ok(media_type: &'static str, body: String) -> Response<String> {
     response
 }
 
-fn not_signed_in() -> Answer {
+fn not_signed_in() -> HttpAnswer {
     let advice = format!(
         "this browser is not signed in. Open the latest link that outbox ui printed. A link works \
          once, within {LINK_MINUTES} minutes. If yours had expired, outbox ui has just printed a new one"

@@ -21,7 +21,7 @@ const MOST_NAMES: usize = 20;
 
 #[derive(Default)]
 pub(super) struct Survey {
-    rows: RefCell<HashMap<String, Row>>,
+    rows: RefCell<HashMap<String, SurveyRow>>,
     /// Sources that the running survey has not finished yet.
     n_left: Cell<Option<usize>>,
     /// When the last survey ended, and how long it took.
@@ -31,7 +31,7 @@ pub(super) struct Survey {
 }
 
 #[derive(Default, Serialize)]
-struct Row {
+struct SurveyRow {
     name: String,
     is_checked: bool,
     is_paused: bool,
@@ -77,12 +77,15 @@ impl Survey {
             return Err(Failure::problem(EMPTY_LIST));
         }
         for name in listed {
-            self.rows.borrow_mut().entry(name.clone()).or_insert_with(|| Row::unchecked(name));
+            self.rows
+                .borrow_mut()
+                .entry(name.clone())
+                .or_insert_with(|| SurveyRow::unchecked(name));
         }
         self.n_left.set(Some(names.sources.len()));
         let status = async |it: &Backend| it.send(Request::Status(StatusOptions::default())).await;
         let done = |name: &str, status| {
-            self.rows.borrow_mut().insert(name.to_owned(), Row::of(name, status));
+            self.rows.borrow_mut().insert(name.to_owned(), SurveyRow::of(name, status));
             self.n_left.update(|n_left| n_left.map(|n| n - 1));
         };
         sources.each_of(&names, status, done).await;
@@ -93,16 +96,16 @@ impl Survey {
     /// `SourceSurvey` in `ui/types.d.ts` is its type.
     pub(super) fn page(&self, search: &str) -> Value {
         let (rows, search) = (self.rows.borrow(), search.to_lowercase());
-        let mut found: Vec<&Row> =
+        let mut found: Vec<&SurveyRow> =
             rows.values().filter(|row| row.name.to_lowercase().contains(&search)).collect();
         found.sort_by_key(|row| (row.rank.is_none(), row.rank, Reverse(row.weight), &row.name));
         let causes = by_cause(found.iter().copied(), |row| &row.troubles);
-        let mut others: Vec<&Row> =
+        let mut others: Vec<&SurveyRow> =
             found.iter().copied().filter(|row| row.troubles.is_empty()).collect();
         others.sort_by_key(|row| !row.is_paused);
         let troubled = causes.iter().map(|cause| group(Some(cause.first), &cause.sources));
         let groups = troubled.chain(others.iter().map(|row| group(None, &[row])));
-        let count = |test: fn(&Row) -> bool| rows.values().filter(|row| test(row)).count();
+        let count = |test: fn(&SurveyRow) -> bool| rows.values().filter(|row| test(row)).count();
         json!({
             "groups": groups.take(MOST_ROWS).collect::<Vec<_>>(),
             "n_groups": causes.len() + others.len(),
@@ -122,7 +125,7 @@ impl Survey {
 }
 
 /// One line of the page's table.
-fn group(trouble: Option<&Trouble>, sources: &[&Row]) -> Value {
+fn group(trouble: Option<&Trouble>, sources: &[&SurveyRow]) -> Value {
     json!({
         "rank": trouble.map(|it| it.rank),
         "text": trouble.map(|it| &it.text),
@@ -134,7 +137,7 @@ fn group(trouble: Option<&Trouble>, sources: &[&Row]) -> Value {
     })
 }
 
-impl Row {
+impl SurveyRow {
     fn unchecked(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
     }
@@ -165,7 +168,8 @@ mod tests {
 
     #[test]
     fn a_long_list_is_cut_and_keeps_its_paused_source() {
-        let row = |n: usize| Row { is_paused: n == 999, ..Row::unchecked(&format!("t{n}")) };
+        let row =
+            |n: usize| SurveyRow { is_paused: n == 999, ..SurveyRow::unchecked(&format!("t{n}")) };
         let survey = Survey::default();
         survey.rows.replace((0..3_000).map(row).map(|row| (row.name.clone(), row)).collect());
         let page = survey.page("");

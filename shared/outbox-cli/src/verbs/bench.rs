@@ -34,17 +34,17 @@ use crate::output::Output;
 use crate::prompt::{ask, can_ask};
 use crate::signals::stop_at_signal;
 
-use load::{Load, size};
-use progress::Progress;
-use report::Report;
-use rounds::{Bed, Ended};
+use load::{BenchLoad, size};
+use progress::BenchProgress;
+use report::BenchReport;
+use rounds::{Bed, BenchError};
 
 /// The time limit for dropping the schema, which first waits for any abandoned statement.
 const REMOVE_WITHIN: Duration = Duration::from_mins(1);
 
 pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, Failure> {
     let context = Context { role: None, ..Context::open(Role::Owner).await? };
-    let load = Load::new(args, &context.settings.relay.policy)?;
+    let load = BenchLoad::new(args, &context.settings.relay.policy)?;
     if !args.yes && !can_ask() {
         return Err(Failure::usage(format!(
             "not a terminal: pass --yes to confirm. The bench {}",
@@ -67,7 +67,7 @@ pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, 
     let pool = outbox_runtime::pool(&context.settings.database)?;
     let store = Store::new(pool, bench.schema().clone());
     let policy = load.policy(&context.settings.relay.policy);
-    let progress = Progress::new(4 * u64::from(load.rounds) * u64::from(load.messages));
+    let progress = BenchProgress::new(4 * u64::from(load.rounds) * u64::from(load.messages));
     let bed =
         Bed { bench: &mut bench, store, load, policy, stop: &stop, progress: progress.clone() };
     let measured = bed.measure().await;
@@ -82,7 +82,7 @@ pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, 
     })?;
     removed?;
 
-    let report = Report::new(server, &load, &measured, left_over);
+    let report = BenchReport::new(server, &load, &measured, left_over);
     output.show(&report, || report.text())?;
     Ok(Exit::Ok)
 }
@@ -152,12 +152,12 @@ async fn remove(context: &Context, bench: &mut Bench) -> Result<(), Failure> {
 }
 
 /// Explains why the bench ended early.
-fn failure(context: &Context, load: &Load, ended: &Ended) -> Failure {
+fn failure(context: &Context, load: &BenchLoad, ended: &BenchError) -> Failure {
     match ended {
-        Ended::Store(error) => context.store_failure(error),
-        Ended::Relay(error) => run_failure(&context.settings.database, error),
-        Ended::Stopped => Failure::problem("stopped by a signal, so there are no results"),
-        Ended::Incomplete { dispatched, what } => Failure::problem(format!(
+        BenchError::Store(error) => context.store_failure(error),
+        BenchError::Relay(error) => run_failure(&context.settings.database, error),
+        BenchError::Stopped => Failure::problem("stopped by a signal, so there are no results"),
+        BenchError::Incomplete { dispatched, what } => Failure::problem(format!(
             "{what} dispatched only {dispatched} of {} messages, so there are no results",
             load.messages
         )),

@@ -13,7 +13,7 @@ use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask};
-use summary::{Summary, selected};
+use summary::{OperationSummary, selected};
 
 pub(crate) async fn redrive(
     args: args::RedriveArgs,
@@ -80,7 +80,7 @@ async fn carry_out(
     };
     let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
     let count = backend.send::<Preview>(dry_run);
-    let summary = Summary::new(action, operation, is_to_unused);
+    let summary = OperationSummary::new(action, operation, is_to_unused);
     if operation.dry_run {
         let preview = count.await?;
         return summary.of_dry_run(&preview).show(&preview, output);

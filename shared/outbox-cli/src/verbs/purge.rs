@@ -5,7 +5,7 @@ mod used;
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
-use outbox_ops::purger::{Purged, Purger, Start, Terms};
+use outbox_ops::purger::{PurgeTerms, Purged, Purger, Start};
 use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport};
 use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
@@ -22,7 +22,7 @@ use crate::exit::Exit;
 use crate::output::{Output, messages, table};
 use crate::prompt::progress_line;
 use crate::source::chosen;
-use used::Used;
+use used::UsedTerms;
 
 const NOT_DRAINED: &str =
     "some messages were locked or not reached; the next purge will delete them";
@@ -63,7 +63,9 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
     let (report, failure) = (ended.report(name), ended.failures.remove(name));
     // A failure before anything was done has nothing to show.
     if failure.is_none() || report.purged + report.archived > 0 {
-        output.show(&report, || text(&report, &Used::of(settings, ended.terms.values(), only)))?;
+        output.show(&report, || {
+            text(&report, &UsedTerms::of(settings, ended.terms.values(), only))
+        })?;
     }
     failure.map_or(Ok(Exit::Ok), Err)
 }
@@ -81,7 +83,7 @@ fn show_sources(purger: &Purger<'_>, ended: &Purged, output: Output) -> Result<E
     let names = listing.outboxes.keys().chain(listing.broken.keys());
     let all = Summary::of(names.map(|name| (name.clone(), result(name))).collect());
     let sum = PurgeReport { drained: all.results().all(|it| it.drained), ..ended.sum() };
-    all.show(output, Some(text(&sum, &Used::of(purger.settings, ended.terms.values(), None))))
+    all.show(output, Some(text(&sum, &UsedTerms::of(purger.settings, ended.terms.values(), None))))
 }
 
 async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
@@ -92,7 +94,7 @@ async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
             unreachable!("a purge never goes through the admin function")
         };
         let explain = |error| context.store_failure(&error);
-        let terms = Terms::by_hand(settings, store, backend.source(), explain).await?;
+        let terms = PurgeTerms::by_hand(settings, store, backend.source(), explain).await?;
         let (retention, batch_size) = (terms.retention, settings.batch_size);
         let purge = Purge { store, retention, batch_size, archive: None, run_by: "" };
         let counted = purge.preview().await.map_err(explain)?;
@@ -100,7 +102,7 @@ async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
         all_terms.borrow_mut().push(terms);
         Ok::<_, Failure>(PurgePreview { archive, ..counted })
     };
-    let used = || Used::of(settings, &*all_terms.borrow(), chosen());
+    let used = || UsedTerms::of(settings, &*all_terms.borrow(), chosen());
     if chosen().is_some() || context.catalogue(Role::Admin).is_none() {
         let preview = of(&Backend::of(context.on_one_outbox(Role::Admin).await?)?).await?;
         output.show(&preview, || preview_text(&preview, &used()))?;
@@ -127,7 +129,7 @@ fn so_far(n_purged: u64, since: Instant) -> String {
     format!("purged {}, {rate} a second", messages(n_purged))
 }
 
-fn text(report: &PurgeReport, used: &Used) -> String {
+fn text(report: &PurgeReport, used: &UsedTerms) -> String {
     let mut lines = vec![format!("purged {}{}", messages(report.purged), used.age)];
     if let Some(archive) = &used.archive {
         let archived = messages(report.archived);
@@ -145,7 +147,7 @@ fn text(report: &PurgeReport, used: &Used) -> String {
 }
 
 /// What would go, by destination, and whether a copy would stay.
-fn preview_text(preview: &PurgePreview, used: &Used) -> String {
+fn preview_text(preview: &PurgePreview, used: &UsedTerms) -> String {
     let more = if preview.is_bounded { " or more" } else { "" };
     let matched = messages(preview.matched.unsigned_abs());
     let mut parts = Vec::new();

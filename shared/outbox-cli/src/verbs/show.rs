@@ -18,7 +18,7 @@ const AUDIT_IS_CUT: &str = "there may be older audit entries: see the table outb
 
 /// The command's JSON.
 #[derive(Serialize)]
-struct Report<'a> {
+struct ShowReport<'a> {
     #[serde(flatten)]
     shown: &'a Shown,
     wire: &'a [WireMessage],
@@ -41,7 +41,7 @@ pub(crate) async fn run(
         return write_payload(&shown);
     }
     let wire = wire::fetch(&backend, show, &shown).await;
-    let report = Report { shown: &shown, wire: &wire };
+    let report = ShowReport { shown: &shown, wire: &wire };
     output.show(&report, || text(&shown, &wire, width(), Colour::for_stdout()))?;
     output.note_cut(shown.audit_is_cut.then_some(AUDIT_IS_CUT));
     Ok(if shown.messages.is_empty() { Exit::Problem } else { Exit::Ok })

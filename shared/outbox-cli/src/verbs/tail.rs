@@ -17,7 +17,7 @@ use crate::output::{Output, plain};
 use crate::signals::stop_at_signal;
 use crate::wake::warn;
 
-use follow::{Event, Following};
+use follow::{Following, TailEvent};
 
 /// Longest wait between two tries while the database is away.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -102,7 +102,7 @@ async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bo
     Ok((seen, n_new >= TAIL_LIMIT.unsigned_abs()))
 }
 
-fn is_wanted(args: &TailArgs, event: &Event) -> bool {
+fn is_wanted(args: &TailArgs, event: &TailEvent) -> bool {
     let becomes = match event.what {
         "dispatched" => Becomes::Dispatched,
         "dead" => Becomes::Dead,
@@ -112,12 +112,12 @@ fn is_wanted(args: &TailArgs, event: &Event) -> bool {
         && args.destination.as_ref().is_none_or(|wanted| *wanted == event.destination)
 }
 
-fn line(event: &Event, form: Form, colour: Colour) -> String {
+fn line(event: &TailEvent, form: Form, colour: Colour) -> String {
     if form == Form::Ndjson {
         return serde_json::to_string(event)
             .expect("an event has string keys and writes to memory");
     }
-    let Event { seen_at, what, id, destination, message_type, .. } = event;
+    let TailEvent { seen_at, what, id, destination, message_type, .. } = event;
     let group = event.message_group.as_ref().map(|group| format!("  group {group}"));
     let code = event.code.as_ref().map(|code| format!("  {code}"));
     let more = [group, code].into_iter().flatten().collect::<String>();

@@ -28,7 +28,7 @@ use stack::Stack;
 
 /// It has names and addresses, but no payload or secret.
 #[derive(Serialize)]
-struct Report {
+struct VerifyReport {
     stack: String,
     region: String,
     /// Of this program.
@@ -55,18 +55,18 @@ pub(crate) async fn run(args: &VerifyArgs, output: Output) -> Result<Exit, Failu
     Ok(if report.healthy { Exit::Ok } else { Exit::Problem })
 }
 
-async fn verify(name: &str) -> Result<Report, Failure> {
+async fn verify(name: &str) -> Result<VerifyReport, Failure> {
     let mut progress = progress_line().with_message("looking for the stack");
     let stack = Stack::find(name).await?;
     progress.set_message("each function checks its own access");
-    let functions::Checked { mut findings, passed, has_outbox, has_sources, lacks_sqs } =
+    let functions::CheckedFunctions { mut findings, passed, has_outbox, has_sources, lacks_sqs } =
         match chosen() {
             Some(_) => Box::pin(functions::check_source(&stack, &stack.admin)).await?,
             None => Box::pin(functions::check(&stack)).await,
         };
     let wakes = stack.check_wake_source().await;
     let is_woken = wakes.as_ref().is_some_and(|it| it.severity == Severity::Ok);
-    let parts = alarms::Parts {
+    let parts = alarms::StackParts {
         has_sources: has_sources || chosen().is_some(),
         has_wakes: wakes.is_some(),
     };
@@ -108,7 +108,7 @@ async fn verify(name: &str) -> Result<Report, Failure> {
     findings.extend(alarms::check(&stack, parts, runs.and_then(|runs| runs.first_seconds)).await);
     findings.push(stack.check_failure_queue().await);
 
-    Ok(Report {
+    Ok(VerifyReport {
         stack: name.to_owned(),
         region: stack.region(),
         version: env!("CARGO_PKG_VERSION"),

@@ -9,7 +9,7 @@ use outbox_store::{
 };
 use uuid::Uuid;
 
-use super::{Erase, Erased, ErasureEnd, Handover, Next, SearchPosition, body_name};
+use super::{Erase, Erased, ErasureEnd, Handover, NextSearch, SearchPosition, body_name};
 use crate::failure::VerbError;
 use crate::repairs::hidden_rows;
 use crate::walk::{STEP_TIME, rest_ms};
@@ -31,7 +31,7 @@ impl Erase {
             None => self.begin(store, actor).await?,
         };
         erased.body_names.clear();
-        let Some(Next { operation, place, .. }) = erased.next else {
+        let Some(NextSearch { operation, place, .. }) = erased.next else {
             self.answer_the_program(store, actor, &mut erased).await?;
             return Ok(erased);
         };
@@ -54,7 +54,7 @@ impl Erase {
                 .body_names
                 .extend(emptied.iter().map(|&(message_id, id)| body_name(message_id, id)));
         }
-        erased.next = next.map(|place| Next { operation, place, wait_ms: rest_ms(started) });
+        erased.next = next.map(|place| NextSearch { operation, place, wait_ms: rest_ms(started) });
         erased.is_finished = erased.next.is_none();
         if erased.is_finished {
             self.conclude(store, operation, &mut erased).await?;
@@ -84,7 +84,7 @@ impl Erase {
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
             bodies: [self.bodies.clone(), unfinished.bodies].concat(),
-            next: Some(Next {
+            next: Some(NextSearch {
                 operation,
                 place: SearchPosition::Table(BEFORE_FIRST_ID),
                 wait_ms: 0,

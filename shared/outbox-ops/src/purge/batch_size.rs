@@ -12,12 +12,12 @@ const LEAST: u32 = 100;
 
 /// The size of the next batch, between 100 and what the settings allow.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct BatchSize {
+pub(super) struct PurgeBatchSize {
     size: u32,
     most: u32,
 }
 
-impl BatchSize {
+impl PurgeBatchSize {
     /// Starts small, because the storage's speed is unknown. A large first batch that outlasts the
     /// deadline would fail in every run.
     pub(super) fn up_to(most: u32) -> Self {
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     fn sizes(most: u32, times_ms: &[u64]) -> Vec<u32> {
-        let mut size = BatchSize::up_to(most);
+        let mut size = PurgeBatchSize::up_to(most);
         let adapted = times_ms.iter().map(|&time_ms| {
             size.took(Duration::from_millis(time_ms));
             size.get()
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_batch_grows_while_statements_are_quick_and_no_larger_than_allowed() {
-        assert_eq!(BatchSize::up_to(2_000).get(), 100);
+        assert_eq!(PurgeBatchSize::up_to(2_000).get(), 100);
         assert_eq!(sizes(2_000, &[9; 6]), [200, 400, 800, 1_600, 2_000, 2_000]);
         assert_eq!(sizes(2_000, &[9, 249, 250, 1_000]), [200, 400, 400, 400]);
     }
@@ -72,13 +72,13 @@ mod tests {
 
     #[test]
     fn a_batch_that_is_to_be_smaller_than_a_hundred_stays_as_it_is() {
-        assert_eq!(BatchSize::up_to(4).get(), 4);
+        assert_eq!(PurgeBatchSize::up_to(4).get(), 4);
         assert_eq!(sizes(4, &[9, 5_000, 9]), [4, 4, 4]);
     }
 
     #[test]
     fn a_failure_halves_it_too() {
-        let mut size = BatchSize { size: 1_600, most: 2_000 };
+        let mut size = PurgeBatchSize { size: 1_600, most: 2_000 };
         size.halve();
         assert_eq!(size.get(), 800);
     }

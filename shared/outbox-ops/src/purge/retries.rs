@@ -12,13 +12,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
 /// The state of a series of failures.
-pub(super) struct Retries {
+pub(super) struct PurgeRetries {
     until: Option<Instant>,
     failing_since: Option<Instant>,
     pause: Duration,
 }
 
-impl Retries {
+impl PurgeRetries {
     /// Retries until that moment, or else until two minutes pass without a success.
     pub(super) fn until(moment: Option<Instant>) -> Self {
         Self { until: moment, failing_since: None, pause: PAUSE }

@@ -8,9 +8,9 @@ use outbox_store::{
 };
 use uuid::Uuid;
 
-use super::batch_size::BatchSize;
+use super::batch_size::PurgeBatchSize;
 use super::deployed::Deployed;
-use super::retries::Retries;
+use super::retries::PurgeRetries;
 use super::{Purge, PurgeFailure, PurgeReport};
 
 /// The most messages in one object. One statement reads them all.
@@ -26,11 +26,11 @@ const WALKED: u32 = 20_000;
 const OBJECT_BYTES: u32 = 16 << 20;
 
 /// One run, with what it has done so far.
-pub(super) struct Run<'a> {
+pub(super) struct PurgeRun<'a> {
     purge: &'a Purge<'a>,
     limits: TimeLimits,
     pub(super) started: Instant,
-    batch_size: BatchSize,
+    batch_size: PurgeBatchSize,
     /// Up to this id nothing is left to purge.
     after: i64,
     /// Whether the last batch deleted nothing, so that many more rows to keep may follow.
@@ -52,7 +52,7 @@ pub(super) struct Run<'a> {
 
 /// What is left after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum PurgeStep {
     /// There may be more.
     More,
     /// Nothing past its retention is left.
@@ -61,13 +61,13 @@ enum Step {
     Stuck,
 }
 
-impl<'a> Run<'a> {
+impl<'a> PurgeRun<'a> {
     pub(super) fn new(purge: &'a Purge<'a>, limits: TimeLimits) -> Self {
         Self {
             purge,
             limits,
             started: Instant::now(),
-            batch_size: BatchSize::up_to(purge.batch_size),
+            batch_size: PurgeBatchSize::up_to(purge.batch_size),
             after: BEFORE_FIRST_ID,
             is_among_kept: false,
             left_some: false,
@@ -97,12 +97,12 @@ impl<'a> Run<'a> {
             let address = archive.location().to_string();
             self.limits.in_time(self.purge.store.record_archive(&address)).await?;
         }
-        let mut retries = Retries::until(self.limits.start_until);
+        let mut retries = PurgeRetries::until(self.limits.start_until);
         loop {
             match self.step().await {
-                Ok(Step::More) => retries.reset(),
+                Ok(PurgeStep::More) => retries.reset(),
                 Ok(step) => {
-                    self.report.drained = step == Step::Drained;
+                    self.report.drained = step == PurgeStep::Drained;
                     return Ok(());
                 }
                 Err(failure) if self.is_over(&failure) => return Ok(()),
@@ -133,7 +133,7 @@ impl<'a> Run<'a> {
     }
 
     /// Deletes one batch. If no archived rows are waiting, it first archives the next object.
-    async fn step(&mut self) -> Result<Step, PurgeFailure> {
+    async fn step(&mut self) -> Result<PurgeStep, PurgeFailure> {
         let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
         if self.archived.is_empty() {
             if !self.got_further {
@@ -153,17 +153,17 @@ impl<'a> Run<'a> {
             self.archive(archive, first_id).await?;
             if self.archived.is_empty() {
                 // Another purge has deleted them meanwhile.
-                return Ok(Step::More);
+                return Ok(PurgeStep::More);
             }
         }
         self.delete_archived().await?;
         if self.archived.is_empty() {
             self.object_took = self.object_began.elapsed();
         }
-        Ok(Step::More)
+        Ok(PurgeStep::More)
     }
 
-    async fn delete(&mut self) -> Result<Step, Error> {
+    async fn delete(&mut self) -> Result<PurgeStep, Error> {
         let Purge { store, retention, .. } = *self.purge;
         if self.is_among_kept {
             // Searching is cheaper than deleting, so it can pass more rows at once.
@@ -181,16 +181,16 @@ impl<'a> Run<'a> {
         // left.
         self.is_among_kept = purged.n_deleted == 0;
         self.after = purged.last_id.unwrap_or(self.after);
-        Ok(Step::More)
+        Ok(PurgeStep::More)
     }
 
     /// Moves past a window that has nothing to purge.
-    fn go_on_behind(&mut self, last_id: Option<i64>, is_last: bool) -> Step {
+    fn go_on_behind(&mut self, last_id: Option<i64>, is_last: bool) -> PurgeStep {
         self.after = last_id.unwrap_or(self.after);
         match is_last {
-            true if self.left_some => Step::Stuck,
-            true => Step::Drained,
-            false => Step::More,
+            true if self.left_some => PurgeStep::Stuck,
+            true => PurgeStep::Drained,
+            false => PurgeStep::More,
         }
     }
 

@@ -12,14 +12,14 @@ use crate::purge::deployed::Record;
 
 /// What a purge keeps of one outbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct PurgeTerms {
     /// How long a dispatched message stays in the table.
     pub retention: Duration,
     /// Where it goes then, without the source's folder.
     pub archive: Option<S3Location>,
 }
 
-impl Terms {
+impl PurgeTerms {
     /// These settings, with their defaults.
     pub fn of(settings: &settings::Purge) -> Self {
         Self { retention: settings.retention, archive: settings.archive.clone() }
@@ -169,7 +169,7 @@ mod tests {
     fn an_archive_that_is_not_confirmed_must_be_given() {
         let mut copy = recorded();
         copy.confirmed.archives = vec!["s3://staging/acme".to_owned()];
-        let choose = |given| Terms::choose(&given, &copy, Some(PurgeHistory::default()), None);
+        let choose = |given| PurgeTerms::choose(&given, &copy, Some(PurgeHistory::default()), None);
         let said = choose(given(Some(0), None)).unwrap_err().message;
         assert!(said.contains("OUTBOX_ARCHIVE=s3://old."), "{said}");
         assert_eq!(choose(given(None, Some("off"))).unwrap().retention, Duration::from_hours(2));
@@ -186,7 +186,8 @@ mod tests {
             (given(None, Some("off")), Some("acme"), 2, None),
         ] {
             let terms =
-                Terms::choose(&given, &recorded(), Some(PurgeHistory::default()), source).unwrap();
+                PurgeTerms::choose(&given, &recorded(), Some(PurgeHistory::default()), source)
+                    .unwrap();
             assert_eq!(terms.retention, Duration::from_hours(hours));
             assert_eq!(terms.folder(source).map(|it| it.to_string()).as_deref(), folder);
         }
@@ -204,7 +205,7 @@ mod tests {
             (Identity { archives: vec!["s3://old".to_owned()], ..Identity::default() }, Some(none)),
         ] {
             for (hours, archive) in [(None, None), (Some(0), None), (None, Some("off"))] {
-                let refusal = Terms::choose(&given(hours, archive), &identity, history, None);
+                let refusal = PurgeTerms::choose(&given(hours, archive), &identity, history, None);
                 let said = refusal.unwrap_err().message;
                 assert_eq!(said.contains("OUTBOX_RETENTION_HOURS"), hours.is_none(), "{said}");
                 assert_eq!(said.contains("OUTBOX_ARCHIVE"), archive.is_none(), "{said}");

@@ -21,7 +21,7 @@ pub(super) struct Compared {
     id: i64,
     message_type: String,
     /// `None` if somebody receives it.
-    trouble: Option<Trouble>,
+    trouble: Option<SampleTrouble>,
     matched_by: Vec<String>,
     /// The receivers that refuse it only because it lacks something. If nobody matches, `trouble` says that instead.
     lacking: Vec<(String, Miss)>,
@@ -31,7 +31,7 @@ pub(super) struct Compared {
 
 /// Why a message may reach nobody. Types with the same trouble share a finding.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Trouble {
+enum SampleTrouble {
     /// The relay would mark it dead, with this code.
     Defect(String),
     Nobody(Reasons),
@@ -59,11 +59,13 @@ pub(super) struct Comparison<'a> {
 impl Compared {
     pub(super) fn new(id: i64, message_type: String, reception: Result<Reception, Defect>) -> Self {
         let (trouble, answers) = match reception {
-            Err(defect) => (Some(Trouble::Defect(defect.code().to_owned())), Vec::new()),
+            Err(defect) => (Some(SampleTrouble::Defect(defect.code().to_owned())), Vec::new()),
             Ok(reception) => match reception.reach() {
                 Reach::Somebody => (None, reception.answers),
-                Reach::Nobody => (Some(Trouble::Nobody(Reasons::of(&reception))), Vec::new()),
-                Reach::CantTell => (Some(Trouble::CantTell(Reasons::of(&reception))), Vec::new()),
+                Reach::Nobody => (Some(SampleTrouble::Nobody(Reasons::of(&reception))), Vec::new()),
+                Reach::CantTell => {
+                    (Some(SampleTrouble::CantTell(Reasons::of(&reception))), Vec::new())
+                }
             },
         };
         let (mut matched_by, mut lacking, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
@@ -153,16 +155,16 @@ impl Comparison<'_> {
             let some = if is_partly { "some " } else { "" };
             let which = format!("{some}{}", describe(&messages));
             let (is_problem, text, lack) = match trouble {
-                Trouble::Defect(code) => {
+                SampleTrouble::Defect(code) => {
                     (true, format!("the relay would mark {which} as dead ({code})"), None)
                 }
                 // A filter that chooses among a type's messages by their values is doing its job.
-                Trouble::Nobody(Reasons { text, lack }) => (
+                SampleTrouble::Nobody(Reasons { text, lack }) => (
                     !is_partly || lack.is_some(),
                     format!("nobody would receive {which}: {text}"),
                     lack.as_ref(),
                 ),
-                Trouble::CantTell(Reasons { text, lack }) => (
+                SampleTrouble::CantTell(Reasons { text, lack }) => (
                     lack.is_some(),
                     format!("can't tell whether anybody would receive {which}: {text}"),
                     lack.as_ref(),

@@ -16,7 +16,7 @@ const MOST_IN_A_STEP: usize = 1_000;
 const MOST_BYTES_IN_A_STEP: usize = 4 << 20;
 
 /// A message that is next to be copied.
-pub(super) struct Candidate<'a> {
+pub(super) struct NextCopy<'a> {
     /// Where its copy goes.
     pub(super) destination: &'a str,
     pub(super) message_group: Option<&'a str>,
@@ -24,7 +24,7 @@ pub(super) struct Candidate<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Admitted {
+pub(super) struct Admission {
     /// How many of the first candidates to copy.
     pub(super) n_messages: usize,
     /// Whether the next one has to wait for a relay that is not sending.
@@ -42,10 +42,10 @@ pub(super) fn allowance(saved_seconds: f64, rate: u32) -> usize {
 
 /// Stops at the first candidate that has to wait, because a replay has only one position.
 pub(super) fn admit(
-    candidates: &[Candidate<'_>],
+    candidates: &[NextCopy<'_>],
     unsent: &[UnsentCopy],
     allowance: usize,
-) -> Admitted {
+) -> Admission {
     #[derive(Default)]
     struct Ahead {
         n_unsent: usize,
@@ -74,21 +74,21 @@ pub(super) fn admit(
             || ahead.n_recent >= MOST_RECENT_IN_A_GROUP
             || n_bytes >= MOST_BYTES_IN_A_STEP
         {
-            return Admitted { n_messages, is_blocked };
+            return Admission { n_messages, is_blocked };
         }
         ahead.n_unsent += 1;
         ahead.n_recent += 1;
         n_bytes += candidate.n_bytes;
     }
-    Admitted { n_messages: candidates.len(), is_blocked: false }
+    Admission { n_messages: candidates.len(), is_blocked: false }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn candidates(n: usize, group: Option<&str>, n_bytes: usize) -> Vec<Candidate<'_>> {
-        let candidate = |_| Candidate { destination: "orders", message_group: group, n_bytes };
+    fn candidates(n: usize, group: Option<&str>, n_bytes: usize) -> Vec<NextCopy<'_>> {
+        let candidate = |_| NextCopy { destination: "orders", message_group: group, n_bytes };
         (0..n).map(candidate).collect()
     }
 
@@ -97,8 +97,8 @@ mod tests {
         vec![UnsentCopy { id: 0, destination: "orders".into(), message_group, is_recent }; n]
     }
 
-    fn admitted(candidates: &[Candidate<'_>], unsent: &[UnsentCopy]) -> (usize, bool) {
-        let Admitted { n_messages, is_blocked } = admit(candidates, unsent, 100);
+    fn admitted(candidates: &[NextCopy<'_>], unsent: &[UnsentCopy]) -> (usize, bool) {
+        let Admission { n_messages, is_blocked } = admit(candidates, unsent, 100);
         (n_messages, is_blocked)
     }
 

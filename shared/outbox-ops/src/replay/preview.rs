@@ -7,7 +7,7 @@ use outbox_advice::{Command, for_a_shell};
 use outbox_store::{Identity, Store, StoredReplay};
 use serde::{Deserialize, Serialize};
 
-use super::selection::Plan;
+use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed};
 use crate::failure::VerbError;
 use crate::moment::{Moment, time};
@@ -45,7 +45,7 @@ pub struct ReplayPreview {
 /// What is left to count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Rest {
-    plan: Plan,
+    plan: ReplayPlan,
     wait_ms: u64,
 }
 
@@ -74,7 +74,7 @@ impl Replay {
         for message in walked.found {
             preview.add(message.destination);
         }
-        let plan = Plan { after_id: walked.to_id, ..plan };
+        let plan = ReplayPlan { after_id: walked.to_id, ..plan };
         preview.rest = (!walked.is_last).then(|| Rest { plan, wait_ms: rest_ms(started) });
         Ok(preview)
     }
@@ -85,9 +85,9 @@ impl Replay {
         let unfinished = earlier.as_ref().filter(|earlier| earlier.ended_ms.is_none());
         let (plan, first_created_ms) = match unfinished {
             Some(replay) => {
-                (Plan { after_id: replay.position, ..super::state::plan_of(replay)? }, None)
+                (ReplayPlan { after_id: replay.position, ..super::state::plan_of(replay)? }, None)
             }
-            None => Plan::of(self.selection(), store).await?,
+            None => ReplayPlan::of(self.selection(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
         let identity = store.own_past().await?;

@@ -99,14 +99,14 @@ impl ReplaySelection {
 
 /// The column `plan` of `outbox.replay`. The SQL functions read `selection`, and its fields `to` and `ids`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Plan {
+pub(super) struct ReplayPlan {
     pub(super) selection: ReplaySelection,
     pub(super) started_ms: i64,
     pub(super) after_id: i64,
     pub(super) last_id: i64,
 }
 
-impl Plan {
+impl ReplayPlan {
     /// Also returns when the table's first original was enqueued.
     pub(super) async fn of(
         mut selection: ReplaySelection,

@@ -3,7 +3,7 @@
 use outbox_store::{Store, StoredReplay};
 use serde::{Deserialize, Serialize};
 
-use super::selection::{Plan, ReplaySelection};
+use super::selection::{ReplayPlan, ReplaySelection};
 use crate::failure::VerbError;
 use crate::moment::time;
 
@@ -118,8 +118,8 @@ impl Replays {
     }
 }
 
-pub(super) fn plan_of(stored: &StoredReplay) -> Result<Plan, VerbError> {
-    Plan::deserialize(&stored.plan).map_err(|_| {
+pub(super) fn plan_of(stored: &StoredReplay) -> Result<ReplayPlan, VerbError> {
+    ReplayPlan::deserialize(&stored.plan).map_err(|_| {
         let id = stored.id;
         VerbError::Usage(format!("replay {id} has a plan that this release can't read"))
     })

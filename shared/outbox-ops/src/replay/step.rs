@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::pace::{Candidate, admit, allowance};
-use super::selection::Plan;
+use super::pace::{NextCopy, admit, allowance};
+use super::selection::ReplayPlan;
 use super::state::{Replayed, plan_of};
 use super::{check_rate, stored, usage};
 use crate::failure::VerbError;
@@ -64,15 +64,15 @@ pub struct ArchivedLine {
 }
 
 /// What a step is about to do.
-struct Next {
+struct PlannedStep {
     step: ReplayStep,
     is_blocked: bool,
 }
 
 /// What decides a step.
-struct Facts<'a> {
+struct StepFacts<'a> {
     replay: &'a StoredReplay,
-    plan: Plan,
+    plan: ReplayPlan,
     unsent: Vec<UnsentCopy>,
     rate: u32,
 }
@@ -86,7 +86,7 @@ impl ContinueReplay {
         if replay.ended_ms.is_some() {
             return Ok((Replayed { is_earlier: true, ..Replayed::of(replay)? }, false));
         }
-        let facts = Facts {
+        let facts = StepFacts {
             replay: &replay,
             plan: plan_of(&replay)?,
             unsent: store.unsent_copies(self.id).await?,
@@ -113,14 +113,14 @@ impl ContinueReplay {
     }
 }
 
-impl Facts<'_> {
-    async fn next_of_table(&self, store: &Store) -> Result<Next, VerbError> {
+impl StepFacts<'_> {
+    async fn next_of_table(&self, store: &Store) -> Result<PlannedStep, VerbError> {
         let range = (self.replay.position, self.plan.last_id);
         // One more shows whether these are the last.
         let walked =
             store.walk_table(self.plan.sought(), range, self.allowance() + 1, STEP_TIME).await?;
         let candidates: Vec<_> = (walked.found.iter())
-            .map(|found| Candidate {
+            .map(|found| NextCopy {
                 destination: self.destination_of(&found.destination),
                 message_group: found.message_group.as_deref(),
                 n_bytes: usize::try_from(found.n_bytes).unwrap_or_default(),
@@ -134,16 +134,16 @@ impl Facts<'_> {
             ids: copied.iter().map(|found| found.id).collect(),
             ..self.empty_step()
         };
-        Ok(Next { step, is_blocked: admitted.is_blocked })
+        Ok(PlannedStep { step, is_blocked: admitted.is_blocked })
     }
 
-    fn next_of(&self, batch: &ArchivedBatch) -> Result<Next, VerbError> {
+    fn next_of(&self, batch: &ArchivedBatch) -> Result<PlannedStep, VerbError> {
         let ArchivedBatch { after, lines, is_last } = batch;
         if !lines.is_sorted_by_key(|line| line.id) || lines.iter().any(|line| line.id <= *after) {
             return usage("the archive's lines must follow the position, in order of id");
         }
         let candidates: Vec<_> = (lines.iter())
-            .map(|line| Candidate {
+            .map(|line| NextCopy {
                 destination: self.destination_of(&line.destination),
                 message_group: line.message_group.as_deref(),
                 n_bytes: line.payload.len(),
@@ -159,7 +159,7 @@ impl Facts<'_> {
             lines: Some(json!(copied)),
             ..self.empty_step()
         };
-        Ok(Next { step, is_blocked: admitted.is_blocked })
+        Ok(PlannedStep { step, is_blocked: admitted.is_blocked })
     }
 
     fn allowance(&self) -> usize {

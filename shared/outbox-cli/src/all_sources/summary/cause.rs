@@ -66,7 +66,7 @@ fn is_name_in(word: &str, name: &str) -> bool {
 }
 
 /// The sources that share a cause.
-pub(crate) struct Cause<'a, S> {
+pub(crate) struct SharedCause<'a, S> {
     /// The trouble of the first source.
     pub(crate) first: &'a Trouble,
     pub(crate) sources: Vec<&'a S>,
@@ -76,14 +76,14 @@ pub(crate) struct Cause<'a, S> {
 pub(crate) fn by_cause<'a, S>(
     sources: impl IntoIterator<Item = &'a S>,
     troubles: impl Fn(&'a S) -> &'a [Trouble],
-) -> Vec<Cause<'a, S>> {
+) -> Vec<SharedCause<'a, S>> {
     let mut causes = Vec::new();
     let mut positions = HashMap::new();
     for source in sources {
         let mut seen = HashSet::new();
         for first in troubles(source) {
             let position = *positions.entry((first.rank, &first.cause)).or_insert_with(|| {
-                causes.push(Cause { first, sources: Vec::new() });
+                causes.push(SharedCause { first, sources: Vec::new() });
                 causes.len() - 1
             });
             if seen.insert(position) {

@@ -9,7 +9,7 @@ use crate::archive::{location, typed_location};
 
 const DISPATCHED: &str = "/dispatched";
 
-pub(super) struct Folder {
+pub(super) struct ArchiveFolder {
     pub(super) address: String,
     pub(super) archive: Archive,
     pub(super) objects: Vec<StoredObject>,
@@ -44,13 +44,13 @@ pub(super) async fn list(
     named: &str,
     identity: &Identity,
     is_source: bool,
-) -> Result<(Vec<Folder>, Vec<String>), Failure> {
+) -> Result<(Vec<ArchiveFolder>, Vec<String>), Failure> {
     let named = location(named)?.to_string();
     let aws = sign_in(Some("the archive")).await?;
     let open = async |address: String| {
         let archive = Archive::new(&aws, location(&address)?);
         let objects = archive.list().await.map_err(Failure::problem)?;
-        Ok::<_, Failure>(Folder { address, archive, objects })
+        Ok::<_, Failure>(ArchiveFolder { address, archive, objects })
     };
     let (root, days) = split(&named);
     let mut folders = vec![open(named.clone()).await?];

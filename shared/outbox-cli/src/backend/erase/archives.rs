@@ -6,16 +6,16 @@ use uuid::Uuid;
 
 use super::bodies::BodyEraser;
 use super::findings::Findings;
-use super::job::Job;
-use super::place::Place;
-use crate::archive::{Line, Whose, fits, lines, whose};
+use super::job::ErasureJob;
+use super::place::ErasurePlace;
+use crate::archive::{ArchiveLine, Whose, fits, lines, whose};
 
 /// An object is listed and read again after each change, whether this erasure made it or another.
 const MOST_PASSES: usize = 12;
 
 pub(super) struct ArchiveEraser<'a, 'b> {
-    pub(super) job: &'a Job<'a>,
-    pub(super) archive: &'a Place,
+    pub(super) job: &'a ErasureJob<'a>,
+    pub(super) archive: &'a ErasurePlace,
     pub(super) bodies: &'a mut BodyEraser<'b>,
     pub(super) findings: &'a mut Findings,
 }
@@ -167,7 +167,7 @@ impl ArchiveEraser<'_, '_> {
     }
 }
 
-fn has_key(line: &Line<'_>, erase: &Erase) -> bool {
+fn has_key(line: &ArchiveLine<'_>, erase: &Erase) -> bool {
     fits(erase.message_group.as_deref(), line.message_group.as_deref())
         && fits(erase.correlation_id.as_deref(), line.correlation_id.as_deref())
 }

@@ -11,9 +11,9 @@ use outbox_ops::{Failure, body_name};
 use outbox_store::ErasureRow;
 
 use super::findings::Findings;
-use super::job::Job;
-use super::place::Place;
-use crate::archive::{Line, Whose, fits};
+use super::job::ErasureJob;
+use super::place::ErasurePlace;
+use crate::archive::{ArchiveLine, Whose, fits};
 
 const REQUESTS_AT_ONCE: usize = 16;
 
@@ -21,18 +21,18 @@ const REQUESTS_AT_ONCE: usize = 16;
 const IDS_IN_A_REQUEST: usize = 2_000;
 
 pub(super) struct BodyEraser<'a> {
-    job: &'a Job<'a>,
+    job: &'a ErasureJob<'a>,
     /// How the names of the erased rows' bodies begin.
     erased_names: &'a HashSet<String>,
     own_places: &'a [String],
     /// The bodies without tags whose row is gone, by that row's id.
-    orphans: HashMap<i64, Vec<Body<'a>>>,
+    orphans: HashMap<i64, Vec<FoundBody<'a>>>,
     /// Whether a body without tags may be left. Only its line in the archive would lead to it again.
     pub(super) needs_lines: bool,
 }
 
-pub(super) struct Body<'a> {
-    place: &'a Place,
+pub(super) struct FoundBody<'a> {
+    place: &'a ErasurePlace,
     key: String,
     name: BodyName,
     history: History,
@@ -43,7 +43,7 @@ pub(super) struct Body<'a> {
 
 impl<'a> BodyEraser<'a> {
     pub(super) fn new(
-        job: &'a Job<'a>,
+        job: &'a ErasureJob<'a>,
         erased_names: &'a HashSet<String>,
         own_places: &'a [String],
     ) -> Self {
@@ -52,7 +52,7 @@ impl<'a> BodyEraser<'a> {
 
     pub(super) async fn search(
         &mut self,
-        place: &'a Place,
+        place: &'a ErasurePlace,
         findings: &mut Findings,
     ) -> Result<(), Failure> {
         let mut candidates = self.list(place, findings).await.into_iter().peekable();
@@ -80,7 +80,11 @@ impl<'a> BodyEraser<'a> {
     }
 
     /// Lists the bodies that may be the customer's.
-    async fn list(&mut self, place: &'a Place, findings: &mut Findings) -> Vec<Body<'a>> {
+    async fn list(
+        &mut self,
+        place: &'a ErasurePlace,
+        findings: &mut Findings,
+    ) -> Vec<FoundBody<'a>> {
         let (erase, erased_names) = (self.job.erase, self.erased_names);
         let has_key = |tags: BodyTags| {
             erase.message_group.as_ref().is_some_and(|group| tags.has_group(group))
@@ -104,13 +108,18 @@ impl<'a> BodyEraser<'a> {
                 None if is_own_place => Whose::Own,
                 None => Whose::Unsure,
             };
-            Some(Body { place, key, name, history, whose, was_redriven: false })
+            Some(FoundBody { place, key, name, history, whose, was_redriven: false })
         });
         bodies.collect()
     }
 
     /// Whether a listed body is to be erased. One whose message may still be sent has to stay.
-    fn is_match(&self, body: &Body<'_>, row: Option<&ErasureRow>, findings: &mut Findings) -> bool {
+    fn is_match(
+        &self,
+        body: &FoundBody<'_>,
+        row: Option<&ErasureRow>,
+        findings: &mut Findings,
+    ) -> bool {
         if self.erased_names.contains(&start_of(&body.name)) {
             return true;
         }
@@ -138,18 +147,18 @@ impl<'a> BodyEraser<'a> {
     /// Takes the bodies without tags that this line of the archive accounts for.
     pub(super) fn take_orphans(
         &mut self,
-        line: &Line<'_>,
+        line: &ArchiveLine<'_>,
         whose: impl Fn() -> Whose,
-    ) -> Vec<Body<'a>> {
+    ) -> Vec<FoundBody<'a>> {
         let Some(bodies) = self.orphans.get_mut(&line.id) else { return Vec::new() };
-        let is_its = |body: &mut Body<'_>| {
+        let is_its = |body: &mut FoundBody<'_>| {
             body.name.message_id == line.message_id || body.was_redriven && whose() == Whose::Own
         };
         bodies.extract_if(.., is_its).collect()
     }
 
     /// Deletes all versions of these bodies, unless they may be another outbox's or another database's.
-    pub(super) async fn delete(&mut self, bodies: Vec<Body<'_>>, findings: &mut Findings) {
+    pub(super) async fn delete(&mut self, bodies: Vec<FoundBody<'_>>, findings: &mut Findings) {
         let (taken, skipped): (Vec<_>, Vec<_>) =
             bodies.into_iter().partition(|body| self.job.takes(body.place, body.whose));
         for body in skipped.iter().filter(|body| !body.history.versions.is_empty()) {

@@ -6,7 +6,7 @@ use outbox_archive::{Archive, Listing};
 use outbox_ops::{Erased, ErasedInS3};
 use uuid::Uuid;
 
-use super::place::Place;
+use super::place::ErasurePlace;
 use crate::archive::Whose;
 
 #[derive(Default)]
@@ -26,18 +26,22 @@ impl Findings {
     }
 
     /// The same for a place that may be another database's. It does nothing for a confirmed one.
-    pub(super) fn ask_about(&mut self, place: &Place) {
+    pub(super) fn ask_about(&mut self, place: &ErasurePlace) {
         self.left.extend(place.question());
     }
 
     /// Names a place that could not be searched.
-    pub(super) fn leave_unsearched(&mut self, place: &Place, problem: String) {
+    pub(super) fn leave_unsearched(&mut self, place: &ErasurePlace, problem: String) {
         self.leave(problem);
         self.ask_about(place);
     }
 
     /// Names objects that were seen. Later erasures search that place again.
-    pub(super) fn leave_at(&mut self, place: &Place, problems: impl IntoIterator<Item = String>) {
+    pub(super) fn leave_at(
+        &mut self,
+        place: &ErasurePlace,
+        problems: impl IntoIterator<Item = String>,
+    ) {
         for problem in problems {
             self.places_with_copies.insert(place.location().to_string());
             self.leave(problem);
@@ -67,7 +71,7 @@ impl Findings {
     }
 
     /// Reports what a listing could not show.
-    pub(super) fn check(&mut self, place: &Place, listing: &Listing) {
+    pub(super) fn check(&mut self, place: &ErasurePlace, listing: &Listing) {
         if let Some(cause) = &listing.why_partial {
             let address = place.location();
             let problem = format!(

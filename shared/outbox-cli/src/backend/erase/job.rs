@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::findings::Findings;
-use super::place::Place;
+use super::place::ErasurePlace;
 use crate::archive::{Whose, is_own, whose_mark};
 use crate::backend::Backend;
 
@@ -17,7 +17,7 @@ use crate::backend::Backend;
 const UPLOAD_CHECKS: u32 = 40;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) struct Job<'a> {
+pub(super) struct ErasureJob<'a> {
     pub(super) backend: &'a Backend,
     /// The request as the operator gave it.
     pub(super) typed: &'a Erase,
@@ -27,14 +27,20 @@ pub(super) struct Job<'a> {
     pub(super) identity: Identity,
 }
 
-impl Job<'_> {
+impl ErasureJob<'_> {
     /// Whether it erases a match with this owner. Every change in S3 depends on this.
-    pub(super) fn takes(&self, place: &Place, whose: Whose) -> bool {
+    pub(super) fn takes(&self, place: &ErasurePlace, whose: Whose) -> bool {
         place.is_confirmed && self.wants(place, whose)
     }
 
     /// Reports a match that it doesn't take.
-    pub(super) fn skip(&self, place: &Place, key: &str, whose: Whose, findings: &mut Findings) {
+    pub(super) fn skip(
+        &self,
+        place: &ErasurePlace,
+        key: &str,
+        whose: Whose,
+        findings: &mut Findings,
+    ) {
         let is_wanted = self.wants(place, whose);
         if !is_wanted {
             findings.skip_foreign(place, key, whose);

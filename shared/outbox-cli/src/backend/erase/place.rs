@@ -8,7 +8,7 @@ use outbox_runtime::SdkConfig;
 
 use crate::archive::location;
 
-pub(super) struct Place {
+pub(super) struct ErasurePlace {
     objects: Archive,
     /// Whether this database's relay or purge has used it, or the operator has named it.
     pub(super) is_confirmed: bool,
@@ -16,7 +16,7 @@ pub(super) struct Place {
     option: &'static str,
 }
 
-impl Place {
+impl ErasurePlace {
     pub(super) fn open_all(
         aws: &SdkConfig,
         option: &'static str,
@@ -43,7 +43,7 @@ impl Place {
     }
 }
 
-impl Deref for Place {
+impl Deref for ErasurePlace {
     type Target = Archive;
 
     fn deref(&self) -> &Archive {

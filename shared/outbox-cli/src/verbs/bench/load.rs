@@ -24,7 +24,7 @@ const INDEX_BYTES: u64 = 150;
 
 /// What each round sends through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Load {
+pub(crate) struct BenchLoad {
     pub(crate) messages: u32,
     pub(crate) payload_bytes: u32,
     /// 0: without groups.
@@ -33,7 +33,7 @@ pub(crate) struct Load {
     pub(crate) rounds: u32,
 }
 
-impl Load {
+impl BenchLoad {
     /// The requested load. Each number's own range is already checked.
     pub(crate) fn new(args: &args::BenchArgs, policy: &RunPolicy) -> Result<Self, Failure> {
         let batch_size = args.batch_size.unwrap_or(policy.batch_size);
@@ -107,31 +107,35 @@ mod tests {
     #[test]
     fn the_batch_size_is_that_of_the_settings_unless_given() {
         let policy = RunPolicy { batch_size: 77, ..RunPolicy::default() };
-        assert_eq!(Load::new(&args(300, None), &policy).unwrap().batch_size, 77);
-        assert_eq!(Load::new(&args(300, Some(5)), &policy).unwrap().policy(&policy).batch_size, 5);
+        assert_eq!(BenchLoad::new(&args(300, None), &policy).unwrap().batch_size, 77);
+        assert_eq!(
+            BenchLoad::new(&args(300, Some(5)), &policy).unwrap().policy(&policy).batch_size,
+            5
+        );
     }
 
     #[test]
     fn a_batch_that_would_fill_the_memory_is_refused_with_one_that_does_not() {
-        let failure = Load::new(&args(262_144, Some(500)), &RunPolicy::default()).unwrap_err();
+        let failure = BenchLoad::new(&args(262_144, Some(500)), &RunPolicy::default()).unwrap_err();
         assert!(failure.message.contains("125 MiB; allowed: up to 64 MiB"), "{failure:?}");
         assert!(failure.message.contains("--batch-size 256"), "{failure:?}");
-        assert!(Load::new(&args(262_144, Some(256)), &RunPolicy::default()).is_ok());
+        assert!(BenchLoad::new(&args(262_144, Some(256)), &RunPolicy::default()).is_ok());
     }
 
     #[test]
     fn a_statement_inserts_no_more_than_a_few_mebibytes() {
         for (payload_bytes, n_messages) in [(1, 20_000), (300, 15_252), (262_144, 31)] {
-            let load = Load::new(&args(payload_bytes, Some(1)), &RunPolicy::default()).unwrap();
+            let load =
+                BenchLoad::new(&args(payload_bytes, Some(1)), &RunPolicy::default()).unwrap();
             assert_eq!(load.fill_messages(), n_messages);
         }
     }
 
     #[test]
     fn the_cost_grows_with_messages_payload_and_rounds() {
-        let load = Load::new(&args(300, None), &RunPolicy::default()).unwrap();
+        let load = BenchLoad::new(&args(300, None), &RunPolicy::default()).unwrap();
         assert!(load.cost().contains("9 MiB of WAL") && load.cost().contains("2 MiB of disk"));
-        let load = Load { messages: 1_000_000, payload_bytes: 1_000, ..load };
+        let load = BenchLoad { messages: 1_000_000, payload_bytes: 1_000, ..load };
         assert!(load.cost().starts_with("writes about 12 GiB of WAL"), "{}", load.cost());
     }
 

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use indicatif::{ProgressBar, ProgressStyle};
 
 #[derive(Clone)]
-pub(crate) struct Progress(ProgressBar);
+pub(crate) struct BenchProgress(ProgressBar);
 
-impl Progress {
+impl BenchProgress {
     /// Each message counts once when it is inserted, and once when it is dispatched.
     pub(crate) fn new(n_messages: u64) -> Self {
         let style = ProgressStyle::with_template("{bar:32} {percent}%  {msg}  {eta} left");

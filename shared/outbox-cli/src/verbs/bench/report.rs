@@ -5,8 +5,8 @@ use std::time::Duration;
 use outbox_store::{BenchServer, LeftOver};
 use serde::Serialize;
 
-use super::load::Load;
-use super::rounds::{Drained, Measured, Round};
+use super::load::BenchLoad;
+use super::rounds::{BenchRound, Measurements, Throughput};
 use crate::output::{hanging, table, width};
 
 const NOT_MEASURED: &str =
@@ -17,11 +17,11 @@ const FAR_MS: f64 = 1.0;
 
 /// What `outbox bench` answers.
 #[derive(Debug, Serialize)]
-pub(crate) struct Report {
-    server: Server,
+pub(crate) struct BenchReport {
+    server: ServerFigures,
     load: LoadOf,
     /// The statements of a claim and a mark, one after another.
-    database: Statements,
+    database: StatementFigures,
     /// The whole relay, from its first scan to its last, with several claims at once.
     relay: Whole,
     /// The median of each round's own ratio, because other load affects both parts of a round
@@ -33,7 +33,7 @@ pub(crate) struct Report {
 }
 
 #[derive(Debug, Serialize)]
-struct Server {
+struct ServerFigures {
     version: String,
     synchronous_commit: String,
     fsync: String,
@@ -51,7 +51,7 @@ struct LoadOf {
 }
 
 #[derive(Debug, Serialize)]
-struct Statements {
+struct StatementFigures {
     messages_per_second: f64,
     claim_p50_ms: f64,
     claim_p99_ms: f64,
@@ -68,7 +68,7 @@ struct Whole {
 
 #[derive(Debug, Serialize)]
 struct RoundOf {
-    database: Part<Statements>,
+    database: Part<StatementFigures>,
     relay: Part<Whole>,
     /// Other clients' writing transactions during the database's part. Absent if the server doesn't
     /// report them.
@@ -89,23 +89,23 @@ struct LeftOverOf {
     drop_statement: String,
 }
 
-impl Report {
+impl BenchReport {
     pub(crate) fn new(
         server: BenchServer,
-        load: &Load,
-        measured: &Measured,
+        load: &BenchLoad,
+        measured: &Measurements,
         left_over: Vec<LeftOver>,
     ) -> Self {
         let round_trip_p50_ms = percentile_ms(&measured.round_trips, 50);
         let notes = notes(&server, round_trip_p50_ms, measured);
         let BenchServer { version, synchronous_commit, fsync, full_page_writes, .. } = server;
-        let &Load { messages, payload_bytes, groups, batch_size, rounds } = load;
+        let &BenchLoad { messages, payload_bytes, groups, batch_size, rounds } = load;
         let rounds_of: Vec<RoundOf> = measured.rounds.iter().map(RoundOf::new).collect();
         let ratio = |round: &RoundOf| {
             round.relay.figures.messages_per_second / round.database.figures.messages_per_second
         };
         Self {
-            server: Server {
+            server: ServerFigures {
                 version,
                 synchronous_commit,
                 fsync,
@@ -113,7 +113,7 @@ impl Report {
                 round_trip_p50_ms,
             },
             load: LoadOf { messages, payload_bytes, groups, batch_size, rounds },
-            database: Statements {
+            database: StatementFigures {
                 messages_per_second: of_database(&rounds_of, |it| it.messages_per_second),
                 claim_p50_ms: of_database(&rounds_of, |it| it.claim_p50_ms),
                 claim_p99_ms: of_database(&rounds_of, |it| it.claim_p99_ms),
@@ -205,8 +205,8 @@ impl Report {
 }
 
 impl RoundOf {
-    fn new(round: &Round) -> Self {
-        let figures = Statements {
+    fn new(round: &BenchRound) -> Self {
+        let figures = StatementFigures {
             messages_per_second: rate(&round.database),
             claim_p50_ms: percentile_ms(&round.claims, 50),
             claim_p99_ms: percentile_ms(&round.claims, 99),
@@ -233,7 +233,7 @@ impl From<LeftOver> for LeftOverOf {
 }
 
 /// Caveats for reading the figures.
-fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measured) -> Vec<String> {
+fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measurements) -> Vec<String> {
     let mut notes = vec![NOT_MEASURED.to_owned()];
     notes.push(
         "other load on this machine or the server affects the results, so compare figures only \
@@ -277,7 +277,7 @@ fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measured) -> Vec<S
     notes
 }
 
-fn of_database(rounds: &[RoundOf], figure: fn(&Statements) -> f64) -> f64 {
+fn of_database(rounds: &[RoundOf], figure: fn(&StatementFigures) -> f64) -> f64 {
     median(rounds.iter().map(|round| figure(&round.database.figures)))
 }
 
@@ -285,7 +285,7 @@ fn of_database(rounds: &[RoundOf], figure: fn(&Statements) -> f64) -> f64 {
     clippy::cast_precision_loss,
     reason = "a count of messages or bytes, told to three places"
 )]
-fn rate(drained: &Drained) -> f64 {
+fn rate(drained: &Throughput) -> f64 {
     rounded(drained.dispatched as f64 / drained.time.as_secs_f64())
 }
 
@@ -293,7 +293,7 @@ fn rate(drained: &Drained) -> f64 {
     clippy::cast_precision_loss,
     reason = "a count of messages or bytes, told to three places"
 )]
-fn wal(drained: &Drained) -> Option<f64> {
+fn wal(drained: &Throughput) -> Option<f64> {
     drained.wal_bytes.map(|bytes| rounded(bytes as f64 / drained.dispatched as f64))
 }
 

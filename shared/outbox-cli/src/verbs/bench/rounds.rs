@@ -7,10 +7,10 @@ use outbox_engine::Relay;
 use outbox_store::{Bench, Error, Store, Written};
 use tokio_util::sync::CancellationToken;
 
-use super::load::{Load, payload};
+use super::load::{BenchLoad, payload};
 use super::null::Null;
-use super::progress::Progress;
-use super::statements::{DESTINATION, Statements, claim_and_mark};
+use super::progress::BenchProgress;
+use super::statements::{DESTINATION, StatementTimes, claim_and_mark};
 
 /// How many round trips to the server are timed.
 const ROUND_TRIPS: usize = 50;
@@ -19,34 +19,34 @@ const ROUND_TRIPS: usize = 50;
 pub(crate) struct Bed<'a> {
     pub(crate) bench: &'a mut Bench,
     pub(crate) store: Store,
-    pub(crate) load: Load,
+    pub(crate) load: BenchLoad,
     pub(crate) policy: RunPolicy,
     pub(crate) stop: &'a CancellationToken,
-    pub(crate) progress: Progress,
+    pub(crate) progress: BenchProgress,
 }
 
 /// What was measured.
 #[derive(Debug, Default)]
-pub(crate) struct Measured {
+pub(crate) struct Measurements {
     pub(crate) round_trips: Vec<Duration>,
-    pub(crate) rounds: Vec<Round>,
+    pub(crate) rounds: Vec<BenchRound>,
 }
 
 /// One round.
 #[derive(Debug)]
-pub(crate) struct Round {
-    pub(crate) database: Drained,
+pub(crate) struct BenchRound {
+    pub(crate) database: Throughput,
     pub(crate) claims: Vec<Duration>,
     pub(crate) marks: Vec<Duration>,
     /// Other clients' writing transactions during the database's part. `None` if the server doesn't
     /// report them.
     pub(crate) other_transactions: Option<u64>,
-    pub(crate) relay: Drained,
+    pub(crate) relay: Throughput,
 }
 
 /// Messages sent through, and what that took.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Drained {
+pub(crate) struct Throughput {
     pub(crate) dispatched: u64,
     pub(crate) time: Duration,
     /// For the whole server. `None` if it doesn't report that.
@@ -55,7 +55,7 @@ pub(crate) struct Drained {
 
 /// Why there is no result.
 #[derive(Debug)]
-pub(crate) enum Ended {
+pub(crate) enum BenchError {
     Store(Error),
     Relay(outbox_engine::Error),
     /// By a signal.
@@ -67,7 +67,7 @@ pub(crate) enum Ended {
     },
 }
 
-impl From<Error> for Ended {
+impl From<Error> for BenchError {
     fn from(error: Error) -> Self {
         Self::Store(error)
     }
@@ -76,12 +76,12 @@ impl From<Error> for Ended {
 impl Bed<'_> {
     /// Creates the schema and measures in it. Afterwards nothing uses the schema, and the caller
     /// drops it.
-    pub(crate) async fn measure(self) -> Result<Measured, Ended> {
+    pub(crate) async fn measure(self) -> Result<Measurements, BenchError> {
         self.bench.create().await?;
         let payload = payload(self.load.payload_bytes);
         let relay = self.relay();
         let mut measured =
-            Measured { round_trips: self.round_trips().await?, ..Measured::default() };
+            Measurements { round_trips: self.round_trips().await?, ..Measurements::default() };
         self.warm_up(&relay, &payload).await?;
         for number in 1..=self.load.rounds {
             let of = format!("round {number} of {}", self.load.rounds);
@@ -99,7 +99,7 @@ impl Bed<'_> {
             };
             let claims = done.claims;
             let marks = done.marks;
-            measured.rounds.push(Round { database, claims, marks, other_transactions, relay });
+            measured.rounds.push(BenchRound { database, claims, marks, other_transactions, relay });
         }
         Ok(measured)
     }
@@ -115,7 +115,7 @@ impl Bed<'_> {
         Relay::new(self.store.clone(), publisher, destinations, self.policy.clone(), claimed_by)
     }
 
-    async fn round_trips(&self) -> Result<Vec<Duration>, Ended> {
+    async fn round_trips(&self) -> Result<Vec<Duration>, BenchError> {
         let mut times = Vec::with_capacity(ROUND_TRIPS);
         while times.len() < ROUND_TRIPS {
             let started = Instant::now();
@@ -127,16 +127,16 @@ impl Bed<'_> {
     }
 
     /// Sends one batch through both parts, so that neither pays for new connections or cold caches.
-    async fn warm_up(&self, relay: &Relay<Null>, payload: &str) -> Result<(), Ended> {
+    async fn warm_up(&self, relay: &Relay<Null>, payload: &str) -> Result<(), BenchError> {
         self.progress.tell("warming up");
-        let few = Load { messages: self.load.batch_size.min(self.load.messages), ..self.load };
-        let hidden = Progress::hidden();
+        let few = BenchLoad { messages: self.load.batch_size.min(self.load.messages), ..self.load };
+        let hidden = BenchProgress::hidden();
         for _ in 0..2 {
             self.fill(few.messages, payload, &hidden).await?;
             let lease = self.policy.lease;
             claim_and_mark(&self.store, &few, lease, self.stop, &hidden).await?;
             self.fill(few.messages, payload, &hidden).await?;
-            relay.run(None, self.stop).await.map_err(Ended::Relay)?;
+            relay.run(None, self.stop).await.map_err(BenchError::Relay)?;
             self.bench.empty().await?;
             self.go_on()?;
         }
@@ -148,7 +148,7 @@ impl Bed<'_> {
         &self,
         payload: &str,
         of: &str,
-    ) -> Result<(Drained, Statements, Option<u64>), Ended> {
+    ) -> Result<(Throughput, StatementTimes, Option<u64>), BenchError> {
         self.fill_anew(payload, of).await?;
         self.progress.tell(&format!("{of}: database alone"));
         let before = self.bench.written().await?;
@@ -165,7 +165,7 @@ impl Bed<'_> {
             u64::try_from(all - done.transactions).unwrap_or(0)
         });
         let drained =
-            Drained { dispatched: done.dispatched, time, wal_bytes: wal_bytes(before, after) };
+            Throughput { dispatched: done.dispatched, time, wal_bytes: wal_bytes(before, after) };
         Ok((drained, done, others))
     }
 
@@ -175,26 +175,31 @@ impl Bed<'_> {
         relay: &Relay<Null>,
         payload: &str,
         of: &str,
-    ) -> Result<Drained, Ended> {
+    ) -> Result<Throughput, BenchError> {
         self.fill_anew(payload, of).await?;
         self.progress.tell(&format!("{of}: relay"));
         let before = self.bench.written().await?;
         let started = Instant::now();
-        let report = relay.run(None, self.stop).await.map_err(Ended::Relay)?;
+        let report = relay.run(None, self.stop).await.map_err(BenchError::Relay)?;
         let time = started.elapsed();
         let after = self.bench.written().await?;
         self.check(report.dispatched, "the relay")?;
-        Ok(Drained { dispatched: report.dispatched, time, wal_bytes: wal_bytes(before, after) })
+        Ok(Throughput { dispatched: report.dispatched, time, wal_bytes: wal_bytes(before, after) })
     }
 
     /// An empty table, and the round's messages in it.
-    async fn fill_anew(&self, payload: &str, of: &str) -> Result<(), Ended> {
+    async fn fill_anew(&self, payload: &str, of: &str) -> Result<(), BenchError> {
         self.progress.tell(&format!("{of}: filling"));
         self.bench.empty().await?;
         self.fill(self.load.messages, payload, &self.progress).await
     }
 
-    async fn fill(&self, n_messages: u32, payload: &str, progress: &Progress) -> Result<(), Ended> {
+    async fn fill(
+        &self,
+        n_messages: u32,
+        payload: &str,
+        progress: &BenchProgress,
+    ) -> Result<(), BenchError> {
         let all = i64::from(n_messages);
         let at_once = i64::from(self.load.fill_messages());
         let mut first = 1;
@@ -208,14 +213,14 @@ impl Bed<'_> {
         Ok(())
     }
 
-    fn go_on(&self) -> Result<(), Ended> {
-        if self.stop.is_cancelled() { Err(Ended::Stopped) } else { Ok(()) }
+    fn go_on(&self) -> Result<(), BenchError> {
+        if self.stop.is_cancelled() { Err(BenchError::Stopped) } else { Ok(()) }
     }
 
-    fn check(&self, dispatched: u64, what: &'static str) -> Result<(), Ended> {
+    fn check(&self, dispatched: u64, what: &'static str) -> Result<(), BenchError> {
         self.go_on()?;
         if dispatched != u64::from(self.load.messages) {
-            return Err(Ended::Incomplete { dispatched, what });
+            return Err(BenchError::Incomplete { dispatched, what });
         }
         Ok(())
     }

@@ -8,9 +8,9 @@ use outbox::Mark;
 use outbox_store::{Error, GroupQuota, GroupsFrom, Marks, Quota, Store, Terms, Wanted};
 use tokio_util::sync::CancellationToken;
 
-use super::load::Load;
+use super::load::BenchLoad;
 use super::null::broker_message_id;
-use super::progress::Progress;
+use super::progress::BenchProgress;
 
 pub(crate) const DESTINATION: &str = "bench";
 
@@ -22,7 +22,7 @@ const VISITED: u32 = 2_000;
 
 /// What was done, and how long each statement took.
 #[derive(Debug, Default)]
-pub(crate) struct Statements {
+pub(crate) struct StatementTimes {
     pub(crate) dispatched: u64,
     /// With groups, a claim includes the search for free ones.
     pub(crate) claims: Vec<Duration>,
@@ -34,15 +34,15 @@ pub(crate) struct Statements {
 /// Claims and marks until everything is dispatched, until a claim finds nothing, or until stopped.
 pub(crate) async fn claim_and_mark(
     store: &Store,
-    load: &Load,
+    load: &BenchLoad,
     lease: Duration,
     stop: &CancellationToken,
-    progress: &Progress,
-) -> Result<Statements, Error> {
+    progress: &BenchProgress,
+) -> Result<StatementTimes, Error> {
     let terms =
         Terms { lease, claimed_by: "outbox bench", max_bytes: u64::MAX, for_envelopes: false };
-    let mut done = Statements::default();
-    let mut groups = Groups::default();
+    let mut done = StatementTimes::default();
+    let mut groups = BenchGroups::default();
     while done.dispatched < u64::from(load.messages) && !stop.is_cancelled() {
         let started = Instant::now();
         let wanted = match load.groups {
@@ -77,12 +77,12 @@ fn ungrouped(n_messages: u32) -> Wanted {
 
 /// The groups that are known to be free, and where to look for more.
 #[derive(Default)]
-struct Groups {
+struct BenchGroups {
     free: VecDeque<String>,
     from: String,
 }
 
-impl Groups {
+impl BenchGroups {
     /// The next batch, shared among the groups that are known; nothing if none is free any more.
     async fn wanted(&mut self, store: &Store, batch_size: u32) -> Result<Wanted, Error> {
         if self.free.is_empty() {

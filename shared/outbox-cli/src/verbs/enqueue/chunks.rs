@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use super::given::Written;
-use super::reader::{BadLine, Item, Reader};
+use super::given::FileMessage;
+use super::reader::{BadLine, FileItem, FileReader};
 
 /// A transaction ends with the line that reaches this many messages, or [`CHUNK_BYTES`].
 const TRANSACTION_MESSAGES: usize = 1_000;
@@ -21,7 +21,7 @@ const CHUNK_BYTES: u64 = 4 << 20;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Chunk {
     /// Each with the number of the line where it begins, from 1.
-    pub(super) messages: Vec<(u64, Written)>,
+    pub(super) messages: Vec<(u64, FileMessage)>,
     pub(super) warnings: Vec<String>,
     /// Whether the transaction ends with this chunk.
     pub(super) ends_transaction: bool,
@@ -33,7 +33,7 @@ pub(super) struct Chunk {
 
 /// The chunks of a file. After a bad line there are no more.
 pub(super) struct Chunks<R> {
-    reader: Reader<R>,
+    reader: FileReader<R>,
     /// Complete lines that don't fill a transaction yet. Another thread may take them while this one waits for input.
     lines: Arc<Mutex<Chunk>>,
     /// The messages since the last line end.
@@ -51,7 +51,7 @@ pub(super) fn lock(lines: &Mutex<Chunk>) -> MutexGuard<'_, Chunk> {
 }
 
 impl<R: BufRead> Chunks<R> {
-    pub(super) fn new(reader: Reader<R>, lines: Arc<Mutex<Chunk>>) -> Self {
+    pub(super) fn new(reader: FileReader<R>, lines: Arc<Mutex<Chunk>>) -> Self {
         let line = Chunk::default();
         Self { reader, lines, line, is_in_long_line: false, n_counted: 0, is_over: false }
     }
@@ -59,9 +59,9 @@ impl<R: BufRead> Chunks<R> {
     fn next_chunk(&mut self) -> Result<Chunk, BadLine> {
         loop {
             let chunk = match self.reader.next()? {
-                Item::Message(line, written) => self.add(line, *written),
-                Item::LineEnd => self.end_line(),
-                Item::End => {
+                FileItem::Message(line, written) => self.add(line, *written),
+                FileItem::LineEnd => self.end_line(),
+                FileItem::End => {
                     self.is_over = true;
                     self.end_line()
                 }
@@ -73,7 +73,7 @@ impl<R: BufRead> Chunks<R> {
     }
 
     /// Returns a chunk if the current line is too long to hold.
-    fn add(&mut self, line: u64, written: Written) -> Option<Chunk> {
+    fn add(&mut self, line: u64, written: FileMessage) -> Option<Chunk> {
         let n_messages = self.line.messages.len();
         let mut lines = lock(&self.lines);
         let is_full =

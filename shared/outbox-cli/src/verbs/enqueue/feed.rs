@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::chunks::{Chunk, Chunks, lock};
-use super::reader::{BadLine, Reader};
-use super::source::{self, Source};
+use super::reader::{BadLine, FileReader};
+use super::source::{self, InputFile};
 use crate::args::EnqueueArgs;
 
 /// How long a line from a pipe waits for more lines to share its transaction.
@@ -25,10 +25,10 @@ const PIPE_WAIT: Duration = Duration::from_millis(250);
 const MAX_SPOOLED_BYTES: u64 = 1 << 30;
 
 /// A chunk, or `None` at the end of the input. A closed channel means that the reader has crashed.
-type Delivery = Result<Option<Chunk>, Failure>;
+type NextChunk = Result<Option<Chunk>, Failure>;
 
 pub(super) struct Feed {
-    chunks: mpsc::Receiver<Delivery>,
+    chunks: mpsc::Receiver<NextChunk>,
     /// The complete lines that the reader holds. `None` for a file, which never makes it wait.
     lines: Option<Arc<Mutex<Chunk>>>,
     /// Whether the last chunk was taken early, because the input is slow.
@@ -42,12 +42,12 @@ impl Feed {
         let (opened, on_open) = oneshot::channel();
         thread::spawn(move || match source::open(&args.file, &progress) {
             Err(failure) => _ = opened.send(Err(failure)),
-            Ok(Source { text, n_bytes }) => {
+            Ok(InputFile { text, n_bytes }) => {
                 show_size(&progress, n_bytes);
                 let is_pipe = n_bytes.is_none();
                 let lines = Arc::default();
                 _ = opened.send(Ok(is_pipe.then(|| Arc::clone(&lines))));
-                let reader = Reader::new(text, args.from_line, args.keep_backslashes);
+                let reader = FileReader::new(text, args.from_line, args.keep_backslashes);
                 let end = send_all(Chunks::new(reader, lines), is_pipe, &sender);
                 _ = sender.blocking_send(end.map(|()| None));
             }
@@ -57,7 +57,7 @@ impl Feed {
     }
 
     /// The first chunk of the next transaction, or `None` at the end of the input.
-    pub(super) async fn first(&mut self) -> Delivery {
+    pub(super) async fn first(&mut self) -> NextChunk {
         self.is_slow = false;
         let Some(lines) = self.lines.clone() else { return self.receive().await };
         loop {
@@ -78,7 +78,7 @@ impl Feed {
         self.receive().await?.ok_or_else(reader_stopped)
     }
 
-    async fn receive(&mut self) -> Delivery {
+    async fn receive(&mut self) -> NextChunk {
         self.chunks.recv().await.ok_or_else(reader_stopped)?
     }
 }
@@ -100,7 +100,7 @@ fn show_size(progress: &ProgressBar, n_bytes: Option<u64>) {
 fn send_all(
     mut chunks: impl Iterator<Item = Result<Chunk, BadLine>>,
     is_pipe: bool,
-    sender: &mpsc::Sender<Delivery>,
+    sender: &mpsc::Sender<NextChunk>,
 ) -> Result<(), Failure> {
     let send = |chunk| sender.blocking_send(Ok(Some(chunk))).map_err(|_| reader_stopped());
     while let Some(chunk) = chunks.next().transpose()? {

@@ -15,20 +15,20 @@ use serde_json::value::RawValue;
 use super::psql::Clues;
 
 pub(super) use budget::Budget;
-use fields::Fields;
+use fields::ProducerFields;
 
 /// The limit for an object's list `messages`, which is held in memory.
 const MAX_LISTED: usize = 100_000;
 
 /// The messages of one object.
-pub(super) struct Given {
-    pub(super) messages: Vec<Written>,
+pub(super) struct ParsedObject {
+    pub(super) messages: Vec<FileMessage>,
     pub(super) clues: Clues,
 }
 
 /// A message as it is written.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Written {
+pub(super) struct FileMessage {
     /// The message without its headers.
     pub(super) message: NewMessage,
     /// Raw, because a parser would round their numbers.
@@ -38,64 +38,64 @@ pub(super) struct Written {
 
 /// Parses one object.
 #[derive(Clone, Copy)]
-pub(super) struct Object<'a> {
+pub(super) struct ObjectSeed<'a> {
     budget: &'a Budget,
     is_listed: bool,
 }
 
-impl<'a> Object<'a> {
+impl<'a> ObjectSeed<'a> {
     pub(super) fn new(budget: &'a Budget) -> Self {
         Self { budget, is_listed: false }
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Object<'_> {
-    type Value = Given;
+impl<'de> DeserializeSeed<'de> for ObjectSeed<'_> {
+    type Value = ParsedObject;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Given, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ParsedObject, D::Error> {
         deserializer.deserialize_map(self)
     }
 }
 
-impl<'de> Visitor<'de> for Object<'_> {
-    type Value = Given;
+impl<'de> Visitor<'de> for ObjectSeed<'_> {
+    type Value = ParsedObject;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object with destination, message_type and payload")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Given, A::Error> {
-        let mut fields = Fields::of(map, self.budget);
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<ParsedObject, A::Error> {
+        let mut fields = ProducerFields::of(map, self.budget);
         if fields.advance()? != Some("messages") || self.is_listed {
             let message = NewMessage::deserialize(MapAccessDeserializer::new(&mut fields))?;
             return Ok(fields.into_given(message));
         }
         let mut map = fields.into_map();
-        let given = map.next_value_seed(List(Self { is_listed: true, ..self }))?;
+        let given = map.next_value_seed(ListSeed(Self { is_listed: true, ..self }))?;
         while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
         Ok(given)
     }
 }
 
 /// Parses the list `messages` of `outbox show`.
-struct List<'a>(Object<'a>);
+struct ListSeed<'a>(ObjectSeed<'a>);
 
-impl<'de> DeserializeSeed<'de> for List<'_> {
-    type Value = Given;
+impl<'de> DeserializeSeed<'de> for ListSeed<'_> {
+    type Value = ParsedObject;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Given, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ParsedObject, D::Error> {
         deserializer.deserialize_seq(self)
     }
 }
 
-impl<'de> Visitor<'de> for List<'_> {
-    type Value = Given;
+impl<'de> Visitor<'de> for ListSeed<'_> {
+    type Value = ParsedObject;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an array of messages")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Given, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<ParsedObject, A::Error> {
         let (mut messages, mut clues) = (Vec::new(), Clues::default());
         while let Some(given) = list.next_element_seed(self.0)? {
             messages.extend(given.messages);
@@ -106,7 +106,7 @@ impl<'de> Visitor<'de> for List<'_> {
                 )));
             }
         }
-        Ok(Given { messages, clues })
+        Ok(ParsedObject { messages, clues })
     }
 }
 

@@ -14,12 +14,12 @@ pub(super) struct Backslashes {
     /// The length of the current run.
     run: u64,
     /// The strongest evidence so far.
-    pub(super) evidence: Evidence,
+    pub(super) evidence: PsqlEvidence,
 }
 
 /// Ordered from weak to strong.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Evidence {
+pub(super) enum PsqlEvidence {
     #[default]
     None,
     /// Such as `\\n`, which is valid JSON whether it was doubled or not.
@@ -38,10 +38,12 @@ impl Backslashes {
             self.run += 1;
         } else if self.run > 0 {
             let evidence = match (self.run % 4, byte) {
-                (0, _) | (2, b'/' | b'b' | b'f' | b'n' | b'r' | b't' | b'u') => Evidence::Ambiguous,
-                (2, b'"') => Evidence::PairBeforeQuote,
-                (1, b'n' | b'r' | b't') => Evidence::SingleBeforeBlank,
-                _ => Evidence::NotDoubled,
+                (0, _) | (2, b'/' | b'b' | b'f' | b'n' | b'r' | b't' | b'u') => {
+                    PsqlEvidence::Ambiguous
+                }
+                (2, b'"') => PsqlEvidence::PairBeforeQuote,
+                (1, b'n' | b'r' | b't') => PsqlEvidence::SingleBeforeBlank,
+                _ => PsqlEvidence::NotDoubled,
             };
             *self = Self { run: 0, evidence: self.evidence.max(evidence) };
         }
@@ -53,7 +55,7 @@ impl Backslashes {
         for &byte in text {
             backslashes.see(byte);
         }
-        backslashes.evidence == Evidence::NotDoubled
+        backslashes.evidence == PsqlEvidence::NotDoubled
     }
 }
 

@@ -10,8 +10,8 @@ use outbox_ops::read_time;
 use serde::de::DeserializeSeed;
 
 use super::cursor::Cursor;
-use super::given::{Budget, Given, Object, Written};
-use super::psql::{self, Backslashes, Clues, Evidence, StatedSize};
+use super::given::{Budget, FileMessage, ObjectSeed, ParsedObject};
+use super::psql::{self, Backslashes, Clues, PsqlEvidence, StatedSize};
 
 /// Longest object. The largest payload has 16 MiB, and quotes and line ends in it are escaped.
 const MAX_OBJECT_BYTES: u64 = 64 << 20;
@@ -27,22 +27,22 @@ pub(super) struct BadLine {
 }
 
 /// What comes next in a file.
-pub(super) enum Item {
+pub(super) enum FileItem {
     /// A message, with the number of the line where it begins.
-    Message(u64, Box<Written>),
+    Message(u64, Box<FileMessage>),
     /// The end of a line outside of any object. `--from-line` can continue after it.
     LineEnd,
     End,
 }
 
-pub(super) struct Reader<R> {
+pub(super) struct FileReader<R> {
     cursor: Cursor<R>,
     from_line: u64,
     nesting: Nesting,
     /// Whether the gap after the last object has begun.
     is_in_gap: bool,
     /// The last object's line, and its messages that are yet to be returned.
-    object: (u64, vec::IntoIter<Written>),
+    object: (u64, vec::IntoIter<FileMessage>),
     /// Whether the user has turned off the check for doubled backslashes.
     keep_backslashes: bool,
     /// Whether the user or the file has ruled out that COPY doubled the backslashes.
@@ -67,7 +67,7 @@ enum Nesting {
     Unknown,
 }
 
-impl<R: BufRead> Reader<R> {
+impl<R: BufRead> FileReader<R> {
     /// Skips the lines before `from_line`, whatever they hold.
     pub(super) fn new(input: R, from_line: u64, keep_backslashes: bool) -> Self {
         Self {
@@ -97,11 +97,11 @@ impl<R: BufRead> Reader<R> {
         self.warnings[taken..].iter().map(|(line, warning)| format!("line {line}: {warning}"))
     }
 
-    pub(super) fn next(&mut self) -> Result<Item, BadLine> {
+    pub(super) fn next(&mut self) -> Result<FileItem, BadLine> {
         self.skip_lines()?;
         loop {
             if let Some(written) = self.object.1.next() {
-                return Ok(Item::Message(self.object.0, Box::new(written)));
+                return Ok(FileItem::Message(self.object.0, Box::new(written)));
             }
             if let Some(item) = self.skip_gap()? {
                 return Ok(item);
@@ -122,12 +122,12 @@ impl<R: BufRead> Reader<R> {
                 None => break,
             }
         }
-        self.is_plain_json |= backslashes.evidence == Evidence::NotDoubled;
+        self.is_plain_json |= backslashes.evidence == PsqlEvidence::NotDoubled;
         Ok(())
     }
 
     /// Reads what stands between objects, up to the end of a line. Returns `None` where an object begins.
-    fn skip_gap(&mut self) -> Result<Option<Item>, BadLine> {
+    fn skip_gap(&mut self) -> Result<Option<FileItem>, BadLine> {
         use Nesting::{ArrayStart, Comma, Object, Outside, Unknown};
         if !std::mem::replace(&mut self.is_in_gap, true) {
             self.cursor.begin(MAX_GAP_BYTES);
@@ -135,7 +135,7 @@ impl<R: BufRead> Reader<R> {
         loop {
             let Some(byte) = self.cursor.peek().map_err(|error| self.unread(&error))? else {
                 return match self.nesting {
-                    Outside | Unknown => Ok(Some(Item::End)),
+                    Outside | Unknown => Ok(Some(FileItem::End)),
                     _ => {
                         Err(self.bad("the file ends inside an array: it is cut off, or lacks a ]"))
                     }
@@ -169,7 +169,7 @@ impl<R: BufRead> Reader<R> {
             if byte == b'\n' {
                 // COPY would have escaped a line break in an array.
                 self.is_plain_json |= matches!(self.nesting, ArrayStart | Object | Comma);
-                return Ok(Some(Item::LineEnd));
+                return Ok(Some(FileItem::LineEnd));
             }
         }
     }
@@ -181,15 +181,15 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Reads one object. The parser takes byte after byte, so that it names the first that is wrong.
-    fn read_object(&mut self) -> Result<Vec<Written>, BadLine> {
+    fn read_object(&mut self) -> Result<Vec<FileMessage>, BadLine> {
         self.cursor.begin(MAX_OBJECT_BYTES);
         let (line, column) = (self.cursor.line, self.cursor.column);
         let budget = Budget::default();
-        let mut seen = Seen::default();
+        let mut seen = SeenText::default();
         let text = ObjectText { cursor: &mut self.cursor, budget: &budget, seen: &mut seen };
         let mut parser = serde_json::Deserializer::from_reader(text);
-        let given = Object::new(&budget).deserialize(&mut parser);
-        let Given { messages, clues } =
+        let given = ObjectSeed::new(&budget).deserialize(&mut parser);
+        let ParsedObject { messages, clues } =
             given.map_err(|error| self.explain(&error, &seen, line, column))?;
         if self.nesting != Nesting::Outside && self.nesting != Nesting::Unknown {
             self.nesting = Nesting::Object;
@@ -199,13 +199,19 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Says why the object that begins at this line and column is no message.
-    fn explain(&self, error: &serde_json::Error, seen: &Seen, line: u64, column: usize) -> BadLine {
+    fn explain(
+        &self,
+        error: &serde_json::Error,
+        seen: &SeenText,
+        line: u64,
+        column: usize,
+    ) -> BadLine {
         if error.is_io() {
             return BadLine { line, problem: unreadable(error) };
         }
         let evidence = seen.backslashes.evidence;
-        let is_doubled = evidence == Evidence::PairBeforeQuote
-            || (evidence < Evidence::NotDoubled && self.cursor.last == Some(b'\\'));
+        let is_doubled = evidence == PsqlEvidence::PairBeforeQuote
+            || (evidence < PsqlEvidence::NotDoubled && self.cursor.last == Some(b'\\'));
         if is_doubled && error.is_syntax() && self.cursor.line == line && !self.is_plain_json {
             return BadLine { line, problem: psql::doubled() };
         }
@@ -234,15 +240,20 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Refuses a valid object whose backslashes COPY has probably doubled, and warns if nothing rules that out.
-    fn check_backslashes(&mut self, line: u64, seen: &Seen, clues: &Clues) -> Result<(), BadLine> {
+    fn check_backslashes(
+        &mut self,
+        line: u64,
+        seen: &SeenText,
+        clues: &Clues,
+    ) -> Result<(), BadLine> {
         if clues.stated_size == StatedSize::FitsIfUnescaped && !self.keep_backslashes {
             return Err(BadLine { line, problem: psql::doubled_by_size() });
         }
         let evidence = seen.backslashes.evidence;
-        self.is_plain_json |= evidence > Evidence::Ambiguous
+        self.is_plain_json |= evidence > PsqlEvidence::Ambiguous
             || self.cursor.line > line
             || clues.stated_size == StatedSize::FitsAsWritten;
-        if self.is_plain_json || evidence == Evidence::None {
+        if self.is_plain_json || evidence == PsqlEvidence::None {
             return Ok(());
         }
         if Backslashes::rule_out_copy(self.cursor.buffered()) {
@@ -256,7 +267,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Rewrites times in UTC, because the database would read them by its own time zone and date style.
-    fn settle_times(&mut self, line: u64, written: &mut Written) -> Result<(), BadLine> {
+    fn settle_times(&mut self, line: u64, written: &mut FileMessage) -> Result<(), BadLine> {
         let in_utc =
             |time: &str| Some(humantime::format_rfc3339_micros(read_time(time)?).to_string());
         if let Some(created_at) = written.created_at.take() {
@@ -309,7 +320,7 @@ fn unreadable(error: &impl std::error::Error) -> String {
 
 /// What an object's text shows, apart from its meaning.
 #[derive(Default)]
-struct Seen {
+struct SeenText {
     /// Its first bytes.
     start: Vec<u8>,
     backslashes: Backslashes,
@@ -319,7 +330,7 @@ struct Seen {
 struct ObjectText<'a, R> {
     cursor: &'a mut Cursor<R>,
     budget: &'a Budget,
-    seen: &'a mut Seen,
+    seen: &'a mut SeenText,
 }
 
 impl<R: BufRead> Read for ObjectText<'_, R> {

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::chunks::Chunk;
 use super::feed::Feed;
-use super::given::Written;
+use super::given::FileMessage;
 use super::{Enqueued, InDoubt, stopped};
 use crate::context::Context;
 use crate::wake::warn;
@@ -110,14 +110,14 @@ impl Writer<'_> {
         let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
         // All are sent at once and answered in order. Only the first error counts, because it fails the rest.
         let inserts =
-            chunk.messages.iter().map(
-                async |(_, Written { message, headers, .. })| match headers {
+            chunk.messages.iter().map(async |(_, FileMessage { message, headers, .. })| {
+                match headers {
                     Some(headers) => {
                         producer.enqueue_with_headers(transaction, message, &**headers).await
                     }
                     None => producer.enqueue(transaction, message).await,
-                },
-            );
+                }
+            });
         let answers = future::join_all(inserts).await;
 
         let (mut repeated_lines, mut repeated, mut times) = (Vec::new(), Vec::new(), Vec::new());

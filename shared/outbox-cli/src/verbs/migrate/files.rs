@@ -17,14 +17,14 @@ const FOR_SCHEMA: &str = "_for_schema_";
 
 /// SQL that a tool runs as one migration.
 #[derive(Serialize)]
-pub(super) struct Script {
+pub(super) struct MigrationScript {
     /// As a file of `sql/migrations` is named: `V18__install`.
     pub(super) name: String,
     pub(super) sql: String,
 }
 
 /// A folder of migrations, which need not exist yet.
-pub(super) struct Folder {
+pub(super) struct MigrationFolder {
     path: PathBuf,
     layout: Layout,
     /// Ends the names of files for a schema that is not called `outbox`, so that one folder can serve several.
@@ -33,7 +33,7 @@ pub(super) struct Folder {
     names: Vec<String>,
 }
 
-impl Folder {
+impl MigrationFolder {
     pub(super) fn read(path: &Path, layout: Layout, schema: &Schema) -> Result<Self, Failure> {
         let mut names = Vec::new();
         match list(path, &mut names) {
@@ -73,9 +73,9 @@ impl Folder {
     }
 
     /// Writes one file for each script, and returns their paths.
-    pub(super) fn write(&self, scripts: &[Script]) -> Result<Vec<String>, Failure> {
+    pub(super) fn write(&self, scripts: &[MigrationScript]) -> Result<Vec<String>, Failure> {
         let (first, width) = self.next_number();
-        let write = |(number, Script { name, sql }): (u128, &Script)| {
+        let write = |(number, MigrationScript { name, sql }): (u128, &MigrationScript)| {
             let name = name.replacen('V', "outbox_v", 1).replacen("__", "_", 1) + &self.suffix;
             let path = self.path.join(match self.layout {
                 Layout::Flyway => format!("V{number:0width$}__{name}.sql"),

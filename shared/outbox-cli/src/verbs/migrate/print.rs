@@ -6,22 +6,25 @@ use outbox_ops::Failure;
 use outbox_runtime::{Program, Settings};
 use outbox_store::{SCHEMA_VERSION, Schema, install_sql, migrations, roles_sql, upgrade_sql};
 
-use super::files::{Folder, Script};
+use super::files::{MigrationFolder, MigrationScript};
 use crate::args::MigrateArgs;
 use crate::exit::Exit;
 use crate::output::Output;
 
 pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
     if args.roles {
-        let script = [Script { name: "roles".to_owned(), sql: roles_sql().to_owned() }];
+        let script = [MigrationScript { name: "roles".to_owned(), sql: roles_sql().to_owned() }];
         output.show_list(&script, &script, || roles_sql().trim_end().to_owned())?;
         return Ok(Exit::Ok);
     }
     let schema = schema()?;
-    let folder =
-        args.into.as_deref().map(|path| Folder::read(path, args.layout, &schema)).transpose()?;
+    let folder = args
+        .into
+        .as_deref()
+        .map(|path| MigrationFolder::read(path, args.layout, &schema))
+        .transpose()?;
     // The folder's files count even if --from names an older version, so that a repeated command writes nothing twice.
-    let from = args.from.max(folder.as_ref().and_then(Folder::outbox_version));
+    let from = args.from.max(folder.as_ref().and_then(MigrationFolder::outbox_version));
     if let Some(from) = from.filter(|&from| from > SCHEMA_VERSION) {
         return Err(Failure::usage(format!(
             "cannot upgrade from schema version {from}: this program knows versions up to {SCHEMA_VERSION}"
@@ -44,15 +47,15 @@ pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
 }
 
 /// The install, or one script for each migration after that version.
-fn scripts(schema: &Schema, from: Option<i32>) -> Vec<Script> {
+fn scripts(schema: &Schema, from: Option<i32>) -> Vec<MigrationScript> {
     let Some(from) = from else {
-        return vec![Script {
+        return vec![MigrationScript {
             name: format!("V{SCHEMA_VERSION}__install"),
             sql: install_sql(schema),
         }];
     };
     let pending = (1..).zip(migrations(schema)).filter(|(number, _)| *number > from);
-    let scripts = pending.map(|(number, migration)| Script {
+    let scripts = pending.map(|(number, migration)| MigrationScript {
         name: migration.name.to_owned(),
         sql: upgrade_sql(schema, number - 1, number),
     });

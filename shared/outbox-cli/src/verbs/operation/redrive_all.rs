@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::summary::{self, UNUSED_DESTINATION};
+use super::summary::{OperationSummary, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
 use crate::args::ChangeArgs;
@@ -20,14 +20,14 @@ const NO_MATCH: &str = "no message matches in any source";
 
 /// What the redrive did in one source.
 #[derive(Serialize)]
-struct Change {
+struct SourceRedrive {
     #[serde(flatten)]
     reply: Redriven,
     #[serde(skip)]
     left_out: Vec<String>,
 }
 
-impl Judged for Change {
+impl Judged for SourceRedrive {
     fn troubles(&self, source: &str) -> Vec<Trouble> {
         self.left_out.iter().map(|text| Trouble::new(Rank::Problem, source, text)).collect()
     }
@@ -70,12 +70,12 @@ pub(super) async fn run(
         let rate = rate.as_ref().map(|rate| rate.share(preview));
         let request = Request::Redrive(Box::new(Operation { rate, ..operation.clone() }));
         let reply = backend.send_as(request, &terms.who, &ProgressBar::hidden()).await?;
-        let summary = summary::Summary::new(Action::Redrive, operation, false).of_redrive(&reply);
-        Ok(Change { reply, left_out: summary.left_out() })
+        let summary = OperationSummary::new(Action::Redrive, operation, false).of_redrive(&reply);
+        Ok(SourceRedrive { reply, left_out: summary.left_out() })
     };
     let all = steering.each_previewed(&previews, redrive).await;
     let redriven = what(all.results().map(|it| it.reply.redriven).sum());
-    let has_redriven = |it: &Change| it.reply.redriven > 0;
+    let has_redriven = |it: &SourceRedrive| it.reply.redriven > 0;
     let totals = all.line_where(&format!("redrove {redriven}"), has_redriven);
     all.expecting_any(has_redriven, NO_MATCH).show(output, totals.map(|line| line + &note))
 }

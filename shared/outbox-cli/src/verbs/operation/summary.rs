@@ -11,7 +11,7 @@ use crate::verbs::status::screen::dead_by_code;
 pub(super) const UNUSED_DESTINATION: &str =
     "no message had this destination before: check its name";
 
-pub(super) struct Summary<'a> {
+pub(super) struct OperationSummary<'a> {
     action: Action,
     operation: &'a Operation,
     /// Whether no message had the new destination before.
@@ -23,7 +23,7 @@ pub(super) struct Summary<'a> {
     n_already_there: u64,
 }
 
-impl<'a> Summary<'a> {
+impl<'a> OperationSummary<'a> {
     pub(super) fn new(action: Action, operation: &'a Operation, is_to_unused: bool) -> Self {
         Self {
             action,

@@ -17,7 +17,7 @@ use crate::prompt::{ask, can_ask};
 
 /// What a resume did in one source, or would do.
 #[derive(Clone, Serialize)]
-struct Change {
+struct SourceResume {
     resumed: bool,
     /// The pause that ends. Without one, a resume only closes a circuit breaker.
     pause: Option<ActivePause>,
@@ -25,7 +25,7 @@ struct Change {
     still_paused: bool,
 }
 
-impl Judged for Change {}
+impl Judged for SourceResume {}
 
 pub(super) async fn run(
     what: &str,
@@ -37,7 +37,7 @@ pub(super) async fn run(
     if !args.dry_run && !args.yes && !can_ask() {
         return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
     }
-    let show = |all: Summary<Change>, verb: &str| {
+    let show = |all: Summary<SourceResume>, verb: &str| {
         let totals = totals(&all, verb, what);
         let all = all.expecting_any(|it| it.resumed, "no source has anything to resume");
         all.show(output, Some(totals))
@@ -53,24 +53,24 @@ pub(super) async fn run(
             return Err(Failure::problem("nothing was resumed"));
         }
     }
-    let change = async |backend: &Backend, preview: &Change| {
+    let change = async |backend: &Backend, preview: &SourceResume| {
         if !preview.resumed {
             return Ok(preview.clone());
         }
         let request = Request::Resume(resume.clone());
         let reply: Resumed = backend.send_as(request, &args.who, &ProgressBar::hidden()).await?;
-        Ok(Change { resumed: reply.resumed, ..preview.clone() })
+        Ok(SourceResume { resumed: reply.resumed, ..preview.clone() })
     };
     show(steering.each_previewed(&previews, change).await, "resumed")
 }
 
-async fn preview(backend: &Backend, resume: &Resume) -> Result<Change, Failure> {
+async fn preview(backend: &Backend, resume: &Resume) -> Result<SourceResume, Failure> {
     let Status { pauses, breakers, .. } =
         backend.send(Request::Status(StatusOptions::default())).await?;
     let name = resume.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
     let pause = pauses.iter().find(|it| it.destination == name).cloned();
     let mut others = pauses.iter().filter(|it| it.destination != name);
-    Ok(Change {
+    Ok(SourceResume {
         resumed: pause.is_some() || breakers.iter().any(|it| it.destination == name),
         pause,
         still_paused: others
@@ -78,7 +78,7 @@ async fn preview(backend: &Backend, resume: &Resume) -> Result<Change, Failure> 
     })
 }
 
-fn totals(all: &Summary<Change>, verb: &str, what: &str) -> String {
+fn totals(all: &Summary<SourceResume>, verb: &str, what: &str) -> String {
     let mut by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (source, change) in all.named_results().filter(|(_, it)| it.resumed) {
         let reason = match &change.pause {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use outbox_ops::purger::Terms;
+use outbox_ops::purger::PurgeTerms;
 use outbox_runtime::settings;
 
-pub(super) struct Used {
+pub(super) struct UsedTerms {
     /// Follows a number of messages: ` dispatched over 168 h ago`.
     pub(super) age: String,
     pub(super) archive: Option<String>,
@@ -14,10 +14,10 @@ pub(super) struct Used {
     pub(super) followed: Option<&'static str>,
 }
 
-impl Used {
+impl UsedTerms {
     pub(super) fn of<'a>(
         given: &settings::Purge,
-        terms: impl IntoIterator<Item = &'a Terms>,
+        terms: impl IntoIterator<Item = &'a PurgeTerms>,
         source: Option<&str>,
     ) -> Self {
         let (hours, folders): (BTreeSet<_>, BTreeSet<_>) = (terms.into_iter())

@@ -38,7 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// What was done, and what is left.
 #[derive(Serialize)]
-struct Drained {
+struct DrainReport {
     #[serde(flatten)]
     sum: FullReport,
     /// Messages that failed and still wait for another attempt.
@@ -130,7 +130,7 @@ pub(crate) async fn drain(
     sum.counts.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let retrying = left.iter().filter(|of| of.reason == Reason::Retrying);
     let retrying = retrying.map(|of| of.messages).sum();
-    let drained = Drained { sum, retrying, left, rows_hidden };
+    let drained = DrainReport { sum, retrying, left, rows_hidden };
     output.show(&drained, || text(&drained))?;
     Ok(if drained.sum.counts.drained { Exit::Ok } else { Exit::Problem })
 }
@@ -208,7 +208,7 @@ fn with_totals(failure: Failure, sum: &FullReport) -> Failure {
     failure.and(&format!("before that: {dispatched} dispatched, {dead} dead"))
 }
 
-fn text(Drained { sum, left, rows_hidden, .. }: &Drained) -> String {
+fn text(DrainReport { sum, left, rows_hidden, .. }: &DrainReport) -> String {
     let seconds = Duration::from_millis(sum.counts.duration_ms).as_secs_f64();
     let mut lines =
         vec![format!("dispatched {} in {seconds:.1} s", messages(sum.counts.dispatched))];

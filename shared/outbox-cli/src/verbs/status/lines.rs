@@ -5,7 +5,7 @@ use outbox_store::{ALL_DESTINATIONS, Backlog, DestinationStatus};
 use serde::Serialize;
 
 #[derive(Serialize)]
-pub(super) struct Line<'a> {
+pub(super) struct StatusLine<'a> {
     #[serde(flatten)]
     row: DestinationRow,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -15,9 +15,10 @@ pub(super) struct Line<'a> {
 }
 
 /// A line for each destination that has messages or problems. Other problems, and notes on cut lists, go on a line for `*`.
-pub(super) fn of(status: &Status) -> Vec<Line<'_>> {
+pub(super) fn of(status: &Status) -> Vec<StatusLine<'_>> {
     let rows = status.destinations.iter().cloned();
-    let mut lines = rows.map(|row| Line { row, problems: Vec::new(), notes: Vec::new() }).collect();
+    let mut lines =
+        rows.map(|row| StatusLine { row, problems: Vec::new(), notes: Vec::new() }).collect();
     for problem in &status.problems {
         let name = problem.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
         line_for(name, &mut lines, status).problems.push(problem);
@@ -29,10 +30,18 @@ pub(super) fn of(status: &Status) -> Vec<Line<'_>> {
 }
 
 /// Finds the destination's line, or adds one whose counts are 0.
-fn line_for<'a, 'b>(name: &str, lines: &'b mut Vec<Line<'a>>, status: &Status) -> &'b mut Line<'a> {
+fn line_for<'a, 'b>(
+    name: &str,
+    lines: &'b mut Vec<StatusLine<'a>>,
+    status: &Status,
+) -> &'b mut StatusLine<'a> {
     let found = lines.iter().position(|line| line.row.counts.backlog.destination == name);
     let position = found.unwrap_or_else(|| {
-        lines.push(Line { row: empty_row(name, status), problems: Vec::new(), notes: Vec::new() });
+        lines.push(StatusLine {
+            row: empty_row(name, status),
+            problems: Vec::new(),
+            notes: Vec::new(),
+        });
         lines.len() - 1
     });
     &mut lines[position]

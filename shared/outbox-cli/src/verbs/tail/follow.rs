@@ -18,7 +18,7 @@ const MOST: usize = 1_000;
 
 /// What has happened to a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Event {
+pub(super) struct TailEvent {
     /// `enqueued`, `failed`, `dispatched`, `dead` or `redriven`.
     #[serde(rename = "event")]
     pub(super) what: &'static str,
@@ -83,7 +83,7 @@ impl Following {
     }
 
     /// Records a poll's result, which is in order of id, and returns the events.
-    pub(super) fn take(&mut self, seen: Vec<Seen>) -> Vec<Event> {
+    pub(super) fn take(&mut self, seen: Vec<Seen>) -> Vec<TailEvent> {
         let mut events = Vec::new();
         for seen in seen {
             if seen.id > self.after {
@@ -137,10 +137,10 @@ fn happened(seen: &Seen) -> Vec<&'static str> {
     }
 }
 
-fn told(event: &'static str, seen: &Seen) -> Event {
+fn told(event: &'static str, seen: &Seen) -> TailEvent {
     let is_failure = matches!(event, "failed" | "dead");
     let since_1970 = Duration::from_millis(seen.now_ms.max(0).unsigned_abs());
-    Event {
+    TailEvent {
         what: event,
         id: seen.id,
         message_id: seen.message_id,
@@ -176,7 +176,7 @@ mod tests {
         }
     }
 
-    fn names(events: &[Event]) -> Vec<(i64, &'static str)> {
+    fn names(events: &[TailEvent]) -> Vec<(i64, &'static str)> {
         events.iter().map(|event| (event.id, event.what)).collect()
     }
 

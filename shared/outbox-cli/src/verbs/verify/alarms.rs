@@ -42,7 +42,7 @@ const IN_SOME_STACKS: [&str; 6] = [
 
 /// The parts of a stack that bring alarms of their own.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Parts {
+pub(super) struct StackParts {
     pub(super) has_sources: bool,
     pub(super) has_wakes: bool,
 }
@@ -53,7 +53,7 @@ const DELAY_SECONDS: f64 = 600.0;
 /// `working_seconds` is how long ago the relay first ran.
 pub(super) async fn check(
     stack: &Stack,
-    parts: Parts,
+    parts: StackParts,
     working_seconds: Option<f64>,
 ) -> Vec<Finding> {
     let client = Client::new(&stack.aws);
@@ -63,7 +63,7 @@ pub(super) async fn check(
     };
     let mut findings = judge(&stack.name, parts, &alarms, working_seconds.unwrap_or_default());
     findings.extend(Box::pin(actions::check_muting(&client, &alarms)).await);
-    let history = actions::History::read(&client, &alarms).await;
+    let history = actions::AlarmHistory::read(&client, &alarms).await;
     let topics: BTreeSet<_> = alarms.iter().flat_map(MetricAlarm::alarm_actions).collect();
     for arn in topics {
         let its_alarms: Vec<_> =
@@ -90,7 +90,7 @@ async fn find(client: &Client, stack: &Stack) -> Result<Vec<MetricAlarm>, String
     Ok(described.metric_alarms.unwrap_or_default())
 }
 
-fn required(parts: Parts, alarms: &[MetricAlarm]) -> impl Iterator<Item = &'static str> {
+fn required(parts: StackParts, alarms: &[MetricAlarm]) -> impl Iterator<Item = &'static str> {
     // In a stack of an earlier release, the other alarms also ring for pauses and invalid sources.
     let is_current = alarms.iter().any(|it| it.metric_name() == Some("outbox.unpaused.age"));
     let of_parts = IN_SOME_STACKS.into_iter().filter(move |end| match *end {
@@ -105,7 +105,12 @@ fn required(parts: Parts, alarms: &[MetricAlarm]) -> impl Iterator<Item = &'stat
     IN_EVERY_STACK.into_iter().chain(of_parts)
 }
 
-fn judge(stack: &str, parts: Parts, alarms: &[MetricAlarm], working_seconds: f64) -> Vec<Finding> {
+fn judge(
+    stack: &str,
+    parts: StackParts,
+    alarms: &[MetricAlarm],
+    working_seconds: f64,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     for name in required(parts, alarms).map(|end| format!("{stack}-{end}")) {
         if alarms.iter().all(|alarm| alarm.alarm_name() != Some(&name)) {
@@ -198,7 +203,7 @@ mod tests {
     #[test]
     fn an_alarm_without_data_is_a_problem_only_once_the_relay_has_run_for_a_while() {
         let severities = |state, working_seconds| -> Vec<_> {
-            judge("shop", Parts::default(), &alarms(&state), working_seconds)
+            judge("shop", StackParts::default(), &alarms(&state), working_seconds)
                 .iter()
                 .map(|it| it.severity)
                 .collect()
@@ -219,7 +224,7 @@ mod tests {
         ] {
             let mut alarms = alarms(&StateValue::Ok);
             alarms[0].metric_name = Some(metric.to_owned());
-            let findings = judge("shop", Parts { has_sources, has_wakes }, &alarms, 5.0);
+            let findings = judge("shop", StackParts { has_sources, has_wakes }, &alarms, 5.0);
             let expected = absent.split(' ').map(|end| missing(&format!("shop-{end}")));
             assert!(findings.into_iter().map(|it| it.advice).eq(expected), "{absent}");
         }
@@ -231,7 +236,7 @@ mod tests {
         alarms.pop();
         alarms[0].alarm_actions = None;
         alarms[1].actions_enabled = Some(false);
-        let findings = judge("shop", Parts::default(), &alarms, 5.0);
+        let findings = judge("shop", StackParts::default(), &alarms, 5.0);
         for cause in ["relay-duration does not", "nobody: backlog-age.", "disabled: breaker-open."]
         {
             let named = findings.iter().find(|it| it.advice.contains(cause));
@@ -243,6 +248,9 @@ mod tests {
     fn a_new_alarm_on_an_old_outbox_is_not_overdue() {
         let mut alarms = alarms(&StateValue::InsufficientData);
         alarms[0].alarm_configuration_updated_timestamp = Some(SystemTime::now().into());
-        assert_eq!(judge("shop", Parts::default(), &alarms, 90_000.0)[0].severity, Severity::Note);
+        assert_eq!(
+            judge("shop", StackParts::default(), &alarms, 90_000.0)[0].severity,
+            Severity::Note
+        );
     }
 }

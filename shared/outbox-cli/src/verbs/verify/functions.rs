@@ -13,13 +13,13 @@ use super::stack::Stack;
 use crate::backend::Backend;
 
 /// A function's diagnosis, or why there is none.
-type Examined = Result<Diagnosis, String>;
+type FunctionDiagnosis = Result<Diagnosis, String>;
 
 /// A relay that lingers and may run only once at a time is free for a few seconds of each minute.
 const WAIT_FOR_CONCURRENCY: Duration = Duration::from_secs(65);
 
 #[derive(Default)]
-pub(super) struct Checked {
+pub(super) struct CheckedFunctions {
     /// Problems and notes, and a summary for each function without a problem.
     pub(super) findings: Vec<Finding>,
     pub(super) passed: Vec<Finding>,
@@ -32,7 +32,7 @@ pub(super) struct Checked {
 }
 
 /// With many outboxes, the functions check only the list of sources.
-pub(super) async fn check(stack: &Stack) -> Checked {
+pub(super) async fn check(stack: &Stack) -> CheckedFunctions {
     let (admin, relay, purge) = tokio::join!(
         examine_admin(&stack.admin),
         examine(stack, "relay", None),
@@ -40,15 +40,18 @@ pub(super) async fn check(stack: &Stack) -> Checked {
     );
     let has_sources = admin.as_ref().is_err_and(Failure::needs_source);
     let admin = (!has_sources).then(|| admin.map_err(|failure| failure.message));
-    Checked { has_sources, ..Checked::of(admin, relay, purge) }
+    CheckedFunctions { has_sources, ..CheckedFunctions::of(admin, relay, purge) }
 }
 
 /// One function after the other, so that a source takes two connections at most.
-pub(super) async fn check_source(stack: &Stack, admin: &Backend) -> Result<Checked, Failure> {
+pub(super) async fn check_source(
+    stack: &Stack,
+    admin: &Backend,
+) -> Result<CheckedFunctions, Failure> {
     let of_admin = examine_admin(admin).await?;
     let relay = examine(stack, "relay", admin.source()).await;
     let purge = examine(stack, "purge", admin.source()).await;
-    Ok(Checked::of(Some(Ok(of_admin)), relay, purge))
+    Ok(CheckedFunctions::of(Some(Ok(of_admin)), relay, purge))
 }
 
 async fn examine_admin(admin: &Backend) -> Result<Diagnosis, Failure> {
@@ -104,8 +107,12 @@ pub(super) async fn invoke(
     Ok(reply)
 }
 
-impl Checked {
-    fn of(admin: Option<Examined>, relay: Examined, purge: Examined) -> Self {
+impl CheckedFunctions {
+    fn of(
+        admin: Option<FunctionDiagnosis>,
+        relay: FunctionDiagnosis,
+        purge: FunctionDiagnosis,
+    ) -> Self {
         // The probe needs only the database, and shows what another problem means for a message.
         let is_harmless = |it: &Finding| {
             it.severity != Severity::Problem

@@ -6,7 +6,7 @@ use aws_sdk_scheduler::operation::get_schedule::GetScheduleError;
 use aws_sdk_scheduler::types::ScheduleState;
 use outbox_publish::stack::aws_failure;
 
-pub(super) struct Schedule {
+pub(super) struct StackSchedule {
     pub(super) is_enabled: bool,
     pub(super) expression: String,
     /// Scheduler may start a run so much later.
@@ -18,7 +18,7 @@ pub(super) async fn find(
     scheduler: &aws_sdk_scheduler::Client,
     stack: &str,
     function: &str,
-) -> Result<Option<Schedule>, String> {
+) -> Result<Option<StackSchedule>, String> {
     let get = scheduler.get_schedule().group_name(format!("{stack}-outbox"));
     let found = match Box::pin(get.name(format!("{stack}-{function}")).send()).await {
         Ok(found) => found,
@@ -33,7 +33,7 @@ pub(super) async fn find(
     };
     let changed = found.last_modification_date.and_then(|at| SystemTime::try_from(at).ok());
     let window = found.flexible_time_window().and_then(|it| it.maximum_window_in_minutes);
-    Ok(Some(Schedule {
+    Ok(Some(StackSchedule {
         is_enabled: found.state != Some(ScheduleState::Disabled),
         expression: found.schedule_expression.unwrap_or_default(),
         window_seconds: f64::from(window.unwrap_or_default()) * 60.0,
@@ -44,7 +44,7 @@ pub(super) async fn find(
     }))
 }
 
-impl Schedule {
+impl StackSchedule {
     pub(super) fn fires_every_minute(&self) -> bool {
         self.is_enabled && self.interval_seconds().is_some_and(|seconds| seconds <= 60.0)
     }

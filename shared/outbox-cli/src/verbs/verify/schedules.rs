@@ -5,7 +5,7 @@ use std::time::Duration;
 use outbox_ops::{Failure, Finding, Request, age_in_words};
 use outbox_store::TimerRuns;
 
-use super::schedule::Schedule;
+use super::schedule::StackSchedule;
 use super::stack::{Stack, missing};
 use crate::backend::Backend;
 
@@ -77,7 +77,7 @@ pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>) -> [Finding; 2] {
 fn judge_runs(
     subject: String,
     name: &str,
-    schedule: &Schedule,
+    schedule: &StackSchedule,
     last_seconds: Option<f64>,
     working_seconds: f64,
 ) -> Finding {
@@ -128,7 +128,7 @@ mod tests {
             ("cron(0 3 ? * SUN *)", Some(500_000.0), 900_000.0, Note),
             ("cron(0 3 ? * SUN *)", None, 900_000.0, Note),
         ] {
-            let schedule = Schedule {
+            let schedule = StackSchedule {
                 is_enabled: true,
                 expression: expression.to_owned(),
                 window_seconds: 0.0,

@@ -27,7 +27,7 @@ pub(super) async fn verify_all(
 ) -> Result<Summary<Verified>, Failure> {
     let verify = async |admin: &Backend| {
         let source = admin.source().unwrap_or_default();
-        let functions::Checked { mut findings, has_outbox, lacks_sqs, .. } =
+        let functions::CheckedFunctions { mut findings, has_outbox, lacks_sqs, .. } =
             Box::pin(functions::check_source(stack, admin)).await?;
         let mut probe_latency_ms = None;
         if has_outbox && !lacks_sqs {

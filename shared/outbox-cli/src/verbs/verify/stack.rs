@@ -8,7 +8,7 @@ use outbox_publish::stack::{StackQueues, aws_failure};
 use outbox_runtime::SdkConfig;
 
 use super::awaited::Awaited;
-use super::schedule::{self, Schedule};
+use super::schedule::{self, StackSchedule};
 use crate::backend::Backend;
 use outbox_runtime::aws_access::sign_in;
 
@@ -16,7 +16,7 @@ use outbox_runtime::aws_access::sign_in;
 const CALL_TIME: Duration = Duration::from_secs(100);
 
 /// A resource, nothing if it doesn't exist, or why AWS didn't say.
-pub(super) type Found<T> = Result<Option<T>, String>;
+pub(super) type Described<T> = Result<Option<T>, String>;
 
 pub(super) struct Stack {
     pub(super) name: String,
@@ -26,11 +26,11 @@ pub(super) struct Stack {
     pub(super) lambda: aws_sdk_lambda::Client,
     pub(super) queues: StackQueues,
     pub(super) awaited: Awaited,
-    pub(super) probe_queue: Found<String>,
-    pub(super) relay_schedule: Found<Schedule>,
-    pub(super) purge_schedule: Found<Schedule>,
-    failure_queue: Found<String>,
-    wake_queue: Found<String>,
+    pub(super) probe_queue: Described<String>,
+    pub(super) relay_schedule: Described<StackSchedule>,
+    pub(super) purge_schedule: Described<StackSchedule>,
+    failure_queue: Described<String>,
+    wake_queue: Described<String>,
 }
 
 impl Stack {

@@ -3,7 +3,7 @@
 use outbox_advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf};
 
-use crate::advice::{Cure, resume, resume_group, show};
+use crate::advice::{DeadCure, resume, resume_group, show};
 use crate::meaning::{can_be_redriven, is_lasting, is_like, meaning};
 use crate::moment::time;
 use crate::status::Status;
@@ -22,10 +22,12 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
                 if code.is_none_or(can_be_redriven) { "redrive or discard" } else { "discard" };
             let mut waits = vec![format!("an operator to {verbs} it")];
             let redrive = Command::new("redrive").arg(id).reason();
-            let mut next = match Cure::of(code) {
-                Cure::Redrive => vec![redrive.to_string()],
-                Cure::FixFirst => vec![format!("{redrive}   # after the fix, or it dies again")],
-                Cure::Reroute => vec![
+            let mut next = match DeadCure::of(code) {
+                DeadCure::Redrive => vec![redrive.to_string()],
+                DeadCure::FixFirst => {
+                    vec![format!("{redrive}   # after the fix, or it dies again")]
+                }
+                DeadCure::Reroute => vec![
                     format!("{redrive}   # after fixing OUTBOX_DESTINATIONS"),
                     Command::new("redrive")
                         .arg(id)
@@ -33,7 +35,7 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
                         .reason()
                         .to_string(),
                 ],
-                Cure::Replace | Cure::Discard => Vec::new(),
+                DeadCure::Replace | DeadCure::Discard => Vec::new(),
             };
             next.push(Command::new("discard").arg(id).flag("yes").reason().to_string());
             if let (true, Some(group)) = (message.holds_group, &message.message_group) {

@@ -7,7 +7,7 @@ use outbox_store::{DeadCount, DestinationStatus, NotSentReason};
 
 use super::Facts;
 use super::waiting::{at_least, first_of, oldest};
-use crate::advice::{Cure, EXPIRED, resume_group, show};
+use crate::advice::{DeadCure, EXPIRED, resume_group, show};
 use crate::meaning::{is_too_large, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -64,16 +64,16 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
     let name = &of.backlog.destination;
     let those =
         |verb, code: &str| Command::new(verb).option("destination", name).option("code", code);
-    match (Cure::of(code), code, id) {
-        (Cure::Redrive, Some(code), _) => {
+    match (DeadCure::of(code), code, id) {
+        (DeadCure::Redrive, Some(code), _) => {
             format!("once the target works again: {}", those("redrive", code).reason())
         }
-        (Cure::Reroute, Some(code), _) => format!(
+        (DeadCure::Reroute, Some(code), _) => format!(
             "add it to OUTBOX_DESTINATIONS and redrive, or send them elsewhere: {}",
             those("redrive", code).option("to", "OTHER").reason()
         ),
-        (Cure::Discard, Some(code), _) => those("discard", code).reason().to_string(),
-        (Cure::Replace, Some(code), _) => format!(
+        (DeadCure::Discard, Some(code), _) => those("discard", code).reason().to_string(),
+        (DeadCure::Replace, Some(code), _) => format!(
             "a redrive would fail again. Fix the producer, enqueue valid messages, then: {}",
             those("discard", code).reason()
         ),

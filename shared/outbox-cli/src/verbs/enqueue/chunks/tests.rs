@@ -7,11 +7,11 @@ use super::*;
 const GOOD: &str = r#"{"destination":"orders","message_type":"t","payload":"p"}"#;
 
 fn of<R: BufRead>(input: R) -> Chunks<R> {
-    Chunks::new(Reader::new(input, 1, false), Arc::default())
+    Chunks::new(FileReader::new(input, 1, false), Arc::default())
 }
 
 fn from_line(text: &str, line: u64) -> Chunks<&[u8]> {
-    Chunks::new(Reader::new(text.as_bytes(), line, false), Arc::default())
+    Chunks::new(FileReader::new(text.as_bytes(), line, false), Arc::default())
 }
 
 fn chunks(text: &str) -> Vec<Result<Chunk, BadLine>> {
@@ -217,7 +217,7 @@ fn an_oversized_key_payload_or_list_is_refused_without_being_quoted() {
 fn a_line_is_ready_before_the_next_one_is_complete() {
     let text = format!("{GOOD}\n{GOOD} {{\"dest");
     let lines = Arc::new(Mutex::new(Chunk::default()));
-    Chunks::new(Reader::new(text.as_bytes(), 1, false), lines.clone()).next();
+    Chunks::new(FileReader::new(text.as_bytes(), 1, false), lines.clone()).next();
     let lines = lock(&lines);
     assert_eq!((lines.messages.len(), lines.lines_read), (1, 1));
 }
@@ -231,7 +231,7 @@ fn backslashes_that_may_be_doubled_are_refused_if_postgres_wrote_the_line() {
         r#"{"destination":"d","message_type":"t","payload":"a\\tb","created_at":"2026-01-01T00:00:00+00:00"}"#,
     ] {
         assert!(bad_line(line).1.contains("--keep-backslashes"), "{line}");
-        let mut kept = Chunks::new(Reader::new(line.as_bytes(), 1, true), Arc::default());
+        let mut kept = Chunks::new(FileReader::new(line.as_bytes(), 1, true), Arc::default());
         assert!(kept.next().unwrap().is_ok());
         // COPY never writes a single backslash before a quote.
         let plain = GOOD.replace(":\"p\"", r#":"\"p\"""#);
@@ -267,7 +267,8 @@ fn a_stated_size_shows_whether_backslashes_were_doubled() {
             assert_eq!(chunks(&line).pop().unwrap().unwrap().warnings, [""; 0]);
             let doubled = line.replace('\\', r"\\");
             assert!(bad_line(&doubled).1.contains("doubled"), "{doubled}");
-            let mut kept = Chunks::new(Reader::new(doubled.as_bytes(), 1, true), Arc::default());
+            let mut kept =
+                Chunks::new(FileReader::new(doubled.as_bytes(), 1, true), Arc::default());
             assert!(kept.next().unwrap().is_ok());
         }
     }

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use super::budget::{Budget, Limit};
-use super::{Given, Written};
+use super::{FileMessage, ParsedObject};
 use crate::verbs::enqueue::psql::{Clues, StatedSize};
 
 /// An error quotes an unknown key, so keys must be short.
@@ -47,7 +47,7 @@ const OF_THE_ROW: &[&str] = &[
 ];
 
 /// Passes on the fields that a producer sets. All rules about them are those of [`NewMessage`].
-pub(super) struct Fields<'a, A> {
+pub(super) struct ProducerFields<'a, A> {
     map: A,
     budget: &'a Budget,
     /// The name of the next field.
@@ -65,7 +65,7 @@ pub(super) struct Fields<'a, A> {
     clues: Clues,
 }
 
-impl<'de, 'a, A: MapAccess<'de>> Fields<'a, A> {
+impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
     pub(super) fn of(map: A, budget: &'a Budget) -> Self {
         Self {
             map,
@@ -87,12 +87,12 @@ impl<'de, 'a, A: MapAccess<'de>> Fields<'a, A> {
         self.map
     }
 
-    pub(super) fn into_given(self, mut message: NewMessage) -> Given {
+    pub(super) fn into_given(self, mut message: NewMessage) -> ParsedObject {
         let Self { headers, created_at, mut clues, .. } = self;
         message.message_id = self.sent_as.or(message.message_id);
         clues.stated_size = StatedSize::of(&message.payload, self.payload_bytes);
         clues.has_time_with_offset = created_at.as_ref().is_some_and(|time| !time.ends_with('Z'));
-        Given { messages: vec![Written { message, headers, created_at }], clues }
+        ParsedObject { messages: vec![FileMessage { message, headers, created_at }], clues }
     }
 
     /// Goes on to the next field of a [`NewMessage`], unless one is at hand. Returns its name.
@@ -210,7 +210,7 @@ impl<'de, 'a, A: MapAccess<'de>> Fields<'a, A> {
     }
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for Fields<'_, A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for ProducerFields<'_, A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(

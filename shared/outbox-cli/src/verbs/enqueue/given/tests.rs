@@ -2,9 +2,9 @@ use uuid::Uuid;
 
 use super::*;
 
-fn written(text: &str) -> Result<Vec<Written>, String> {
+fn written(text: &str) -> Result<Vec<FileMessage>, String> {
     let mut parser = serde_json::Deserializer::from_str(text);
-    let given = Object::new(&Budget::default()).deserialize(&mut parser);
+    let given = ObjectSeed::new(&Budget::default()).deserialize(&mut parser);
     given.map(|given| given.messages).map_err(|error| error.to_string())
 }
 
@@ -75,7 +75,7 @@ fn what_an_archive_and_show_have_of_a_message_is_enqueued_without_its_history() 
     let row = r#"{"id":7,"message_id":"6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d","destination":"d","message_group":null,
         "message_type":"t","status":"dead","attempts":3,"header_names":["a"],"headers":{"a":"b"},"payload":"p",
         "created_at":"2026-11-30T18:00:00.123456Z","waits_for":[],"next":["outbox redrive 7"]}"#;
-    let [Written { message, headers, created_at }] = &written(row).unwrap()[..] else {
+    let [FileMessage { message, headers, created_at }] = &written(row).unwrap()[..] else {
         panic!("one message")
     };
     assert_eq!((&*message.payload, headers.as_ref().unwrap().get()), ("p", r#"{"a":"b"}"#));

@@ -52,9 +52,9 @@ async fn has_active_rule(client: &Client, alarm: Option<String>) -> Result<bool,
 }
 
 /// The latest actions of each alarm. An alarm also notifies when it first turns OK, so a new stack soon has some.
-pub(super) struct History(Result<Vec<AlarmHistoryItem>, String>);
+pub(super) struct AlarmHistory(Result<Vec<AlarmHistoryItem>, String>);
 
-impl History {
+impl AlarmHistory {
     pub(super) async fn read(client: &Client, alarms: &[MetricAlarm]) -> Self {
         let mut items = Vec::new();
         for name in alarms.iter().filter_map(MetricAlarm::alarm_name) {
@@ -123,7 +123,7 @@ mod tests {
                 .history_data(data)
                 .build()
         });
-        let history = History(Ok(items.into()));
+        let history = AlarmHistory(Ok(items.into()));
         assert_eq!(history.obstacle("repaired"), None);
         assert!(history.obstacle("broken").unwrap().is_certain());
 

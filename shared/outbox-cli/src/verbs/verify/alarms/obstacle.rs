@@ -1,6 +1,6 @@
 //! What may stop a notification on its way from an alarm to a subscriber.
 
-use super::policy::{Call, Decision};
+use super::policy::{Decision, ServiceCall};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Obstacle {
@@ -12,8 +12,8 @@ pub(super) enum Obstacle {
 
 impl Obstacle {
     /// `None` for a resource without a policy, which admits no service.
-    pub(super) fn in_policy(policy: Option<&str>, call: &Call<'_>) -> Option<Self> {
-        let Call { service, action, resource, .. } = call;
+    pub(super) fn in_policy(policy: Option<&str>, call: &ServiceCall<'_>) -> Option<Self> {
+        let ServiceCall { service, action, resource, .. } = call;
         Some(match policy.map_or(Decision::NotAllowed, |policy| call.decide(policy)) {
             Decision::Allowed => return None,
             Decision::NotAllowed => Self::Certain(format!(

@@ -12,10 +12,10 @@ use wildcard::WildcardBuilder;
 use super::account_in;
 
 /// Yes, no, or the part of the policy that can't be evaluated.
-type Answer = Result<bool, String>;
+type PolicyAnswer = Result<bool, String>;
 
 /// A call that a service makes on behalf of one of its resources.
-pub(super) struct Call<'a> {
+pub(super) struct ServiceCall<'a> {
     pub(super) service: &'a str,
     pub(super) source_arn: &'a str,
     pub(super) action: &'a str,
@@ -31,7 +31,7 @@ pub(super) enum Decision {
     Unknown(String),
 }
 
-impl Call<'_> {
+impl ServiceCall<'_> {
     pub(super) fn decide(&self, policy: &str) -> Decision {
         let policy: Value = serde_json::from_str(policy).unwrap_or_default();
         let Some(statements) = policy.get("Statement").map(items) else {
@@ -48,8 +48,8 @@ impl Call<'_> {
         }
     }
 
-    fn matches(&self, statement: &Value) -> Answer {
-        let element = |name: &str, test: &dyn Fn(&Value) -> Answer| match (
+    fn matches(&self, statement: &Value) -> PolicyAnswer {
+        let element = |name: &str, test: &dyn Fn(&Value) -> PolicyAnswer| match (
             statement.get(name),
             statement.get(format!("Not{name}")),
         ) {
@@ -70,7 +70,7 @@ impl Call<'_> {
     }
 
     /// An account as the principal stands for its users and roles, and not for services.
-    fn is_among(&self, principals: &Value) -> Answer {
+    fn is_among(&self, principals: &Value) -> PolicyAnswer {
         any([
             Ok(principals == "*"),
             any_text(&principals["AWS"], |it| Ok(it == "*")),
@@ -78,7 +78,7 @@ impl Call<'_> {
         ])
     }
 
-    fn satisfies(&self, operator: &str, key: &str, wanted: &Value) -> Answer {
+    fn satisfies(&self, operator: &str, key: &str, wanted: &Value) -> PolicyAnswer {
         let value = self.value_of(key)?;
         if operator == "Null" {
             return any_text(wanted, |it| Ok(it.eq_ignore_ascii_case("true") == value.is_none()));
@@ -129,7 +129,7 @@ fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
-fn any_text(listed: &Value, matches: impl Fn(&str) -> Answer) -> Answer {
+fn any_text(listed: &Value, matches: impl Fn(&str) -> PolicyAnswer) -> PolicyAnswer {
     any(items(listed).iter().map(|item| match item {
         Value::String(text) if text.contains("${") => Err(format!("the variable in {text}")),
         Value::String(text) => matches(text),
@@ -137,13 +137,13 @@ fn any_text(listed: &Value, matches: impl Fn(&str) -> Answer) -> Answer {
     }))
 }
 
-fn is_like(pattern: &str, text: &str) -> Answer {
+fn is_like(pattern: &str, text: &str) -> PolicyAnswer {
     let wildcard = WildcardBuilder::new(pattern.as_bytes()).without_escape().build();
     Ok(wildcard.map_err(|_| format!("the pattern {pattern}"))?.is_match(text.as_bytes()))
 }
 
 /// IAM compares each of an ARN's six parts by itself.
-fn is_like_arn(pattern: &str, arn: &str) -> Answer {
+fn is_like_arn(pattern: &str, arn: &str) -> PolicyAnswer {
     if pattern != "*" && pattern.split(':').count() < 6 {
         return Err(format!("the incomplete ARN {pattern}"));
     }
@@ -151,16 +151,16 @@ fn is_like_arn(pattern: &str, arn: &str) -> Answer {
 }
 
 /// One yes settles it, even if other answers are unknown.
-fn any(answers: impl IntoIterator<Item = Answer>) -> Answer {
+fn any(answers: impl IntoIterator<Item = PolicyAnswer>) -> PolicyAnswer {
     settled_by(true, answers)
 }
 
 /// One no settles it.
-fn all(answers: impl IntoIterator<Item = Answer>) -> Answer {
+fn all(answers: impl IntoIterator<Item = PolicyAnswer>) -> PolicyAnswer {
     settled_by(false, answers)
 }
 
-fn settled_by(decisive: bool, answers: impl IntoIterator<Item = Answer>) -> Answer {
+fn settled_by(decisive: bool, answers: impl IntoIterator<Item = PolicyAnswer>) -> PolicyAnswer {
     let mut so_far = Ok(!decisive);
     for answer in answers {
         if answer == Ok(decisive) {

@@ -10,9 +10,9 @@ use outbox_receivers::{Receiver, Receivers, Verdict};
 use serde_json::json;
 
 use super::obstacle::Obstacle;
-use super::policy::Call;
+use super::policy::ServiceCall;
 use super::{Stack, account_in, service_in};
-use crate::verbs::verify::stack::Found;
+use crate::verbs::verify::stack::Described;
 
 const SNS: &str = "sns.amazonaws.com";
 const TIME_TO_LIST: Duration = Duration::from_secs(30);
@@ -104,7 +104,7 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
     };
     match access {
         Ok(Some(Access { policy, key })) => {
-            let call = Call { service: SNS, source_arn: topic, action, resource };
+            let call = ServiceCall { service: SNS, source_arn: topic, action, resource };
             let in_key = key.map(|key| Obstacle::in_key(&key, resource, SNS));
             worse(in_key, Obstacle::in_policy(policy.as_deref(), &call))
         }
@@ -117,7 +117,7 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
 
 /// SQS may call a queue missing if it is only forbidden: in a look-up by name, and in another account. So the URL is made from
 /// that of the stack's own queue.
-async fn queue_access(stack: &Stack, arn: &str) -> Found<Access> {
+async fn queue_access(stack: &Stack, arn: &str) -> Described<Access> {
     let own_url = stack.probe_queue.clone()?.unwrap_or_default();
     let (account_url, _) = own_url.rsplit_once('/').unwrap_or_default();
     if account_url.rsplit('/').next() != account_in(arn) {
@@ -128,7 +128,7 @@ async fn queue_access(stack: &Stack, arn: &str) -> Found<Access> {
 }
 
 /// Lambda gives the same error for a missing function and a missing policy.
-async fn function_access(stack: &Stack, arn: &str) -> Found<Access> {
+async fn function_access(stack: &Stack, arn: &str) -> Described<Access> {
     match Box::pin(stack.lambda.get_policy().function_name(arn).send()).await {
         Ok(found) => Ok(Some(Access { policy: found.policy, key: None })),
         Err(error) => match error.as_service_error() {

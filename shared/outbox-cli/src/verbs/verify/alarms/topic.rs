@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use aws_sdk_cloudwatch::types::MetricAlarm;
 use outbox_ops::Finding;
 
-use super::actions::History;
+use super::actions::AlarmHistory;
 use super::obstacle::Obstacle;
-use super::policy::Call;
+use super::policy::ServiceCall;
 use super::subscribers::Subscribers;
 use super::{Stack, account_in, service_in};
 
@@ -19,7 +19,7 @@ pub(super) async fn check(
     stack: &Stack,
     topic: &str,
     alarms: &[&MetricAlarm],
-    history: &History,
+    history: &AlarmHistory,
 ) -> Vec<Finding> {
     let mut obstacles =
         find_obstacles(stack, topic, alarms, history).await.unwrap_or_else(|it| vec![it]);
@@ -46,7 +46,7 @@ async fn find_obstacles(
     stack: &Stack,
     topic: &str,
     alarms: &[&MetricAlarm],
-    history: &History,
+    history: &AlarmHistory,
 ) -> Result<Vec<Obstacle>, Obstacle> {
     let unusable = |why: &str| {
         Obstacle::Certain(format!("{topic} {why}. Deploy with a standard topic in AlarmTopicArn"))
@@ -74,7 +74,8 @@ async fn find_obstacles(
     let policy = access.policy.unwrap_or_default();
     let mut obstacles = for_each_alarm(alarms, |alarm| {
         let source_arn = alarm.alarm_arn().unwrap_or_default();
-        let call = Call { service: CLOUDWATCH, source_arn, action: "sns:Publish", resource: topic };
+        let call =
+            ServiceCall { service: CLOUDWATCH, source_arn, action: "sns:Publish", resource: topic };
         Obstacle::in_policy(Some(&policy), &call)
     });
     obstacles.extend(access.key.map(|key| match Obstacle::in_key(&key, topic, CLOUDWATCH) {

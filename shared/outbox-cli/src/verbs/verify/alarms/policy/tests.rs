@@ -1,8 +1,8 @@
 use serde_json::{Value, json};
 
-use super::{Call, Decision};
+use super::{Decision, ServiceCall};
 
-const CALL: Call<'static> = Call {
+const CALL: ServiceCall<'static> = ServiceCall {
     service: "cloudwatch.amazonaws.com",
     source_arn: "arn:aws:cloudwatch:eu-west-1:111122223333:alarm:shop-dead-messages",
     action: "sns:Publish",
