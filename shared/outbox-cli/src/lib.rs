@@ -26,6 +26,7 @@ mod wake;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
+use futures_util::FutureExt;
 use outbox_ops::Failure;
 
 use crate::args::{Args, Verb};
@@ -49,11 +50,10 @@ pub async fn run(version: &'static str) -> ExitCode {
     let matches = definition().version(version).get_matches();
     let Args { output, via, source, verb } =
         Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let exit =
-        Box::pin(carry_out(verb, via, source, Output(output))).await.unwrap_or_else(|failure| {
-            exit::report(&failure);
-            failure.kind().into()
-        });
+    let exit = carry_out(verb, via, source, Output(output)).await.unwrap_or_else(|failure| {
+        exit::report(&failure);
+        failure.kind().into()
+    });
     exit.into()
 }
 
@@ -72,30 +72,32 @@ async fn carry_out(
     {
         signals::exit_at_signal()?;
     }
-    match verb {
-        Verb::Migrate(args) => migrate::run(&args, via, output).await,
-        Verb::Enqueue(args) => Box::pin(enqueue::run(args, output)).await,
-        Verb::Relay(args) => Box::pin(relay::run(&args, output)).await,
-        Verb::Purge(args) => purge::run(&args, output).await,
-        Verb::Doctor(args) => doctor::run(args, via, output).await,
-        Verb::Verify(args) => verify::run(&args, output).await,
-        Verb::Status(args) => status::run(args, via, output).await,
-        Verb::Health(args) => health::run(&args, output),
-        Verb::List(args) => list::run(args, via, output).await,
-        Verb::Show(args) => show::run(&args, via, output).await,
-        Verb::Tail(args) => tail::run(&args, via, output).await,
-        Verb::Redrive(args) => operation::redrive(args, via, output).await,
-        Verb::Discard(args) => operation::discard(args, via, output).await,
-        Verb::Replay(args) => replay::run(*args, via, output).await,
-        Verb::Erase(args) => erase::run(*args, via, output).await,
-        Verb::Pause(args) => pause::pause(args, via, output).await,
-        Verb::Resume(args) => pause::resume(args, via, output).await,
-        Verb::CommitOrder(args) => commit_order::run(args, via, output).await,
-        Verb::Ui(args) => console::run(args, via).await,
-        Verb::Bench(args) => bench::run(&args, output).await,
-        Verb::Settings { for_deploy: false } => settings::run(output),
-        Verb::Settings { for_deploy: true } => settings::check(output),
-        Verb::Completions(args) => manual::completions(&args),
-        Verb::Man(args) => manual::pages(&args),
-    }
+    // One future with all verbs in it would be slow to compile: see `backend.rs`.
+    let work = match verb {
+        Verb::Migrate(ref args) => migrate::run(args, via, output).boxed_local(),
+        Verb::Enqueue(args) => enqueue::run(args, output).boxed_local(),
+        Verb::Relay(ref args) => relay::run(args, output).boxed_local(),
+        Verb::Purge(ref args) => purge::run(args, output).boxed_local(),
+        Verb::Doctor(args) => doctor::run(args, via, output).boxed_local(),
+        Verb::Verify(ref args) => verify::run(args, output).boxed_local(),
+        Verb::Status(args) => status::run(args, via, output).boxed_local(),
+        Verb::Health(args) => return health::run(&args, output),
+        Verb::List(args) => list::run(args, via, output).boxed_local(),
+        Verb::Show(ref args) => show::run(args, via, output).boxed_local(),
+        Verb::Tail(ref args) => tail::run(args, via, output).boxed_local(),
+        Verb::Redrive(args) => operation::redrive(args, via, output).boxed_local(),
+        Verb::Discard(args) => operation::discard(args, via, output).boxed_local(),
+        Verb::Replay(args) => replay::run(*args, via, output).boxed_local(),
+        Verb::Erase(args) => erase::run(*args, via, output).boxed_local(),
+        Verb::Pause(args) => pause::pause(args, via, output).boxed_local(),
+        Verb::Resume(args) => pause::resume(args, via, output).boxed_local(),
+        Verb::CommitOrder(args) => commit_order::run(args, via, output).boxed_local(),
+        Verb::Ui(args) => console::run(args, via).boxed_local(),
+        Verb::Bench(ref args) => bench::run(args, output).boxed_local(),
+        Verb::Settings { for_deploy: false } => return settings::run(output),
+        Verb::Settings { for_deploy: true } => return settings::check(output),
+        Verb::Completions(args) => return manual::completions(&args),
+        Verb::Man(args) => return manual::pages(&args),
+    };
+    work.await
 }
