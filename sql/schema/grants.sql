@@ -1,4 +1,4 @@
--- What each role may do. shared/outbox-store/src/schema/rights.rs lists the same rights for doctor and migrate.
+-- What each role may do. `make schema` saves these rights for doctor and migrate.
 --
 -- Each role is granted every function that it needs, because default privileges may close functions to PUBLIC.
 

@@ -1,4 +1,6 @@
 //! Every statement: its file prepares against the migrated schema, and its table entry is true.
+//!
+//! `make schema` writes the table, and takes the types of the parameters from each file's header.
 
 use std::fs;
 use std::path::Path;
@@ -13,11 +15,43 @@ async fn every_statement_has_the_parameters_and_columns_that_the_table_says() {
         let sql = query.render(&Schema::default());
         let statement =
             db.client.prepare(&sql).await.unwrap_or_else(|e| panic!("{}: {e:?}", query.name));
-        assert_eq!(statement.params(), query.params, "{}", query.name);
+        assert_eq!(statement.params(), query.params, "{}: run `make schema`", query.name);
         let columns: Vec<_> =
             statement.columns().iter().map(tokio_postgres::Column::name).collect();
-        assert_eq!(columns, query.columns, "{}", query.name);
+        assert_eq!(columns, query.columns, "{}: run `make schema`", query.name);
     }
+}
+
+#[test]
+fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
+    let message = "id message_id destination message_type message_group payload content_type headers \
+                   correlation_id traceparent attempts lost_claims was_alone has_failed created_at tracestate";
+    for (name, rest) in [
+        ("claim", " is_fresh is_cut age_seconds"),
+        ("claim_unordered", " is_fresh is_cut age_seconds"),
+        ("claim_groups", " is_cut age_seconds"),
+        ("as_claimed", ""),
+    ] {
+        let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+        assert_eq!(query.columns.join(" "), format!("{message}{rest}"), "{name}");
+    }
+}
+
+#[test]
+fn every_call_of_bounds_is_marked_with_its_destinations() {
+    let mut n_calls = 0;
+    for query in queries::ALL {
+        let lines: Vec<_> = query.sql.lines().map(str::trim).collect();
+        for (at, line) in lines.iter().enumerate() {
+            let Some((before, call)) = line.split_once("outbox.bounds(") else { continue };
+            let destinations = call.split([',', ')']).next().unwrap();
+            let marks = [&format!("-- begin bounds {destinations}"), "-- end bounds"];
+            assert_eq!([lines[at - 1], lines[at + 1]], marks, "{}", query.name);
+            assert!(before == "FROM " && call.ends_with(')'), "{}: {line}", query.name);
+            n_calls += 1;
+        }
+    }
+    assert!(n_calls > 5, "found only {n_calls} calls");
 }
 
 #[test]
@@ -44,7 +78,8 @@ fn every_statement_file_is_in_the_table() {
                 folders.push(path);
             } else if fs::read_to_string(&path).unwrap().starts_with("-- outbox.") {
                 let name = path.file_stem().unwrap();
-                assert!(queries::ALL.iter().any(|query| query.name == name), "{}", path.display());
+                let is_listed = queries::ALL.iter().any(|query| query.name == name);
+                assert!(is_listed, "{}: run `make schema`", path.display());
                 n_statements += 1;
             }
         }

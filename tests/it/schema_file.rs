@@ -66,6 +66,17 @@ async fn the_expected_catalog_is_current() {
 }
 
 #[tokio::test]
+async fn migrate_closes_exactly_the_functions_that_a_new_install_closes() {
+    let db = Database::fresh().await;
+    let closed = "SELECT ARRAY(SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace
+                               AND NOT has_function_privilege('public', oid, 'EXECUTE') ORDER BY 1)";
+    let installed = db.value::<Vec<String>>(closed).await;
+    db.run("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA outbox TO PUBLIC").await;
+    outbox_store::migrate(&mut db.connect().await, &Schema::default()).await.unwrap();
+    assert_eq!(db.value::<Vec<String>>(closed).await, installed, "run `make schema`");
+}
+
+#[tokio::test]
 async fn every_definer_function_fixes_its_search_path_and_is_closed_to_public() {
     let unsafe_ones = "SELECT ARRAY(
         SELECT proname::text FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef

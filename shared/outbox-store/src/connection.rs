@@ -14,18 +14,15 @@ use std::time::Duration;
 
 use futures_util::future::{self, OptionFuture};
 use tokio_postgres::Row;
-use tokio_postgres::types::{ToSql, Type};
 
 use crate::error::Error;
 use crate::queries::BEGIN_GUARDED;
+use crate::statement::{FromRows, Param, Statement, sql};
 use crate::store::Store;
+use crate::time_limits::within;
 
 use lent::{IfAbandoned, Lent};
 use route::Route;
-
-/// A parameter and its type. With types, a statement needs no name and no preparing, so it works
-/// through a transaction pooler.
-pub(crate) type Param<'a> = (&'a (dyn ToSql + Sync), Type);
 
 /// Longer than any healthy call takes, and shorter than the default lease. The engine allows less near a deadline.
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
@@ -35,10 +32,11 @@ pub(crate) fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Each method takes the text of a `.sql` file, and renders it for the store's schema.
+/// Each method takes the statements of [`sql!`], and renders them for the store's schema.
 impl Store {
     /// Takes a connection and runs one statement outside a transaction of ours.
-    pub(crate) async fn query(&self, file: &str, params: &[Param<'_>]) -> Result<Vec<Row>, Error> {
+    #[doc(hidden)]
+    pub async fn query<T: FromRows>(&self, (file, params): Statement<'_>) -> Result<T, Error> {
         let sql = self.schema.statement(file);
         let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
         let answer = within_time(async {
@@ -46,25 +44,31 @@ impl Store {
             Ok(connection.query_typed(&sql, params).await?)
         })
         .await;
-        connection.give_back(answer)
+        connection.give_back(answer).map(T::from_rows)
     }
 
-    /// Takes a connection and runs statements in one guarded transaction.
+    /// Takes a connection and runs one statement in a transaction that [`BEGIN_GUARDED`] opens.
+    #[doc(hidden)]
+    pub async fn guarded<T: FromRows>(&self, statement: Statement<'_>) -> Result<T, Error> {
+        Ok(T::from_rows(self.guarded_all(&[statement]).await?.swap_remove(0)))
+    }
+
+    /// Runs several statements in one guarded transaction.
     ///
     /// Everything is sent at once and answered in order, so that the transaction costs one round trip. The server
     /// turns the COMMIT into a rollback if a statement failed.
-    pub(crate) async fn guarded<const N: usize>(
+    pub(crate) async fn guarded_each<const N: usize>(
         &self,
-        statements: [(&str, &[Param<'_>]); N],
+        statements: [Statement<'_>; N],
     ) -> Result<[Vec<Row>; N], Error> {
         let rows = self.guarded_all(&statements).await?;
         Ok(rows.try_into().unwrap_or_else(|_| unreachable!("as many answers as statements")))
     }
 
-    /// As [`Store::guarded`], for a number of statements that is known at run time only.
+    /// As [`Store::guarded_each`], for a number of statements that is known at run time only.
     pub(crate) async fn guarded_all(
         &self,
-        statements: &[(&str, &[Param<'_>])],
+        statements: &[Statement<'_>],
     ) -> Result<Vec<Vec<Row>>, Error> {
         let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
         let answer = within_time(self.plan_and_run(&mut connection, statements)).await;
@@ -75,11 +79,11 @@ impl Store {
     /// Returns the rows of the last one.
     pub(crate) async fn guarded_briefly(
         &self,
-        statements: &[(&str, &[Param<'_>])],
+        statements: &[Statement<'_>],
     ) -> Result<Vec<Row>, Error> {
         // One `set_config` query could set both, but RDS Proxy may pin the connection for it.
-        let lock_timeout = (include_str!("relay/short_lock_timeout.sql"), &[][..]);
-        let statement_timeout = (include_str!("relay/short_statement_timeout.sql"), &[][..]);
+        let lock_timeout = sql!("relay/short_lock_timeout.sql");
+        let statement_timeout = sql!("relay/short_statement_timeout.sql");
         let all = [&[lock_timeout, statement_timeout], statements].concat();
         Ok(self.guarded_all(&all).await?.pop().unwrap_or_default())
     }
@@ -87,7 +91,7 @@ impl Store {
     async fn plan_and_run(
         &self,
         connection: &mut Lent<'_>,
-        statements: &[(&str, &[Param<'_>])],
+        statements: &[Statement<'_>],
     ) -> Result<Vec<Vec<Row>>, Error> {
         reset_settings(connection).await?;
         let texts = self.render(connection, statements);
@@ -102,7 +106,7 @@ impl Store {
         rows
     }
 
-    fn render(&self, connection: &Lent<'_>, statements: &[(&str, &[Param<'_>])]) -> Vec<String> {
+    fn render(&self, connection: &Lent<'_>, statements: &[Statement<'_>]) -> Vec<String> {
         // Where each statement is planned again, `outbox.bounds` is cheaper, because the pooler's sessions keep that function's plans.
         let is_worth_inlining = connection.session.route != Some(Route::OtherPooler);
         let may_inline = is_worth_inlining && self.has_no_bookmark.load(Ordering::Relaxed);
@@ -137,5 +141,5 @@ async fn run_then(
 }
 
 async fn within_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    tokio::time::timeout(ANSWER_WITHIN, work).await.unwrap_or(Err(Error::Timeout(ANSWER_WITHIN)))
+    within(ANSWER_WITHIN, work).await
 }

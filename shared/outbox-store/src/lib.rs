@@ -1,7 +1,7 @@
 //! The outbox in Postgres: enqueue, claim, mark, purge, redrive, discard, backlog, inbox and migrations.
 //!
-//! Each statement is a `.sql` file beside the method that runs it. The methods bind parameters,
-//! read rows and limit the time. This crate never sends a message.
+//! Each statement is a `.sql` file beside the method that runs it, and `statement.rs` shows such a
+//! call. This crate never sends a message.
 //!
 //! | Folder | Serves |
 //! | --- | --- |
@@ -37,6 +37,8 @@ pub mod queries;
 mod relay;
 mod released;
 mod schema;
+#[doc(hidden)]
+pub mod statement;
 mod store;
 mod time_limits;
 

@@ -7,11 +7,11 @@ use outbox::NewMessage;
 use outbox_producer::sql;
 use serde::Serialize;
 use tokio_postgres::GenericClient;
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
 use crate::schema::name::Schema;
+use crate::statement::sql;
 
 static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::default()));
 
@@ -51,11 +51,9 @@ pub async fn receive<C: GenericClient>(
 /// The application's calls for a schema of any name.
 #[derive(Clone, Debug)]
 pub struct Producer {
+    schema: Schema,
     enqueue: String,
-    enqueued_before: String,
-    other_types: String,
     lock_groups: String,
-    backdate: String,
     receive: String,
 }
 
@@ -63,11 +61,9 @@ impl Producer {
     /// The calls for that schema.
     pub fn new(schema: &Schema) -> Self {
         Self {
+            schema: schema.clone(),
             enqueue: schema.statement(outbox_producer::sql::ENQUEUE),
-            enqueued_before: schema.statement(include_str!("enqueued_before.sql")),
-            other_types: schema.statement(include_str!("other_types.sql")),
             lock_groups: schema.statement(outbox_producer::sql::LOCK_GROUPS),
-            backdate: schema.statement(include_str!("backdate.sql")),
             receive: schema.statement(outbox_producer::sql::RECEIVE),
         }
     }
@@ -107,10 +103,10 @@ impl Producer {
         if message_ids.is_empty() {
             return Ok(Vec::new());
         }
-        let params =
-            [(&message_ids as _, Type::UUID_ARRAY), (&destinations as _, Type::TEXT_ARRAY)];
-        let rows = client.query_typed(&self.enqueued_before, &params).await?;
-        Ok(rows.iter().map(|row| row.get("id")).collect())
+        Ok(self
+            .schema
+            .query(client, sql!("enqueued_before.sql", message_ids, destinations))
+            .await?)
     }
 
     /// For each message, whether its message id names a message of another type.
@@ -129,13 +125,8 @@ impl Producer {
         let message_ids: Vec<_> = messages.iter().map(|it| it.message_id).collect();
         let destinations: Vec<_> = messages.iter().map(|it| &it.destination).collect();
         let types: Vec<_> = messages.iter().map(|it| &it.message_type).collect();
-        let params = [
-            (&message_ids as _, Type::UUID_ARRAY),
-            (&destinations as _, Type::TEXT_ARRAY),
-            (&types as _, Type::TEXT_ARRAY),
-        ];
-        let rows = client.query_typed(&self.other_types, &params).await?;
-        Ok(rows.iter().map(|row| row.get("has_other_type")).collect())
+        let other_types = sql!("other_types.sql", message_ids, destinations, types);
+        Ok(self.schema.query(client, other_types).await?)
     }
 
     /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial` says that the transaction has other
@@ -165,8 +156,7 @@ impl Producer {
     ) -> Result<(), Error> {
         let (ids, times): (Vec<i64>, Vec<&str>) = times.into_iter().unzip();
         if !ids.is_empty() {
-            let params = [(&ids as _, Type::INT8_ARRAY), (&times as _, Type::TEXT_ARRAY)];
-            client.query_typed(&self.backdate, &params).await?;
+            self.schema.query::<()>(client, sql!("backdate.sql", ids, times)).await?;
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ mod unfinished;
 pub(crate) mod unordered;
 pub(crate) mod wake;
 
+use crate::statement::{Statement, sql};
+
 /// Goes with each poll, in the same round trip. Without it, an idle relay would stay on a database that has become read-only.
-const NEEDS_WRITER: (&str, &[crate::connection::Param<'_>]) =
-    (include_str!("relay/needs_writer.sql"), &[]);
+const NEEDS_WRITER: Statement<'_> = sql!("relay/needs_writer.sql");

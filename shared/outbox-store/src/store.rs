@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::identity::sighting::{ListedSource, Sighting};
 use crate::relay::doorbell::Doorbell;
 use crate::schema::name::Schema;
+use crate::statement::sql;
 
 /// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
 ///
@@ -112,8 +113,7 @@ impl Store {
     /// [`Error::ReadOnly`] if it doesn't. The idle connections are then closed: after a failover
     /// they lead to the old server, and a new connection may reach the new one.
     pub async fn check_takes_writes(&self) -> Result<(), Error> {
-        let rows = self.query(include_str!("takes_writes.sql"), &[]).await?;
-        if rows[0].get("takes_writes") {
+        if self.query(sql!("takes_writes.sql")).await? {
             return Ok(());
         }
         self.pool.retain(|_, _| false);
@@ -123,7 +123,6 @@ impl Store {
     /// Whether this login can make an operator's changes here.
     #[doc(hidden)]
     pub async fn may_operate(&self) -> Result<bool, Error> {
-        let rows = self.query(include_str!("may_operate.sql"), &[]).await?;
-        Ok(rows[0].get("may_operate"))
+        self.query(sql!("may_operate.sql")).await
     }
 }

@@ -46,9 +46,16 @@ impl TimeLimits {
         self,
         statement: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let time = self.time_left();
-        tokio::time::timeout(time, statement).await.unwrap_or(Err(Error::Timeout(time)))
+        within(self.time_left(), statement).await
     }
+}
+
+/// Abandons the work after that time.
+pub(crate) async fn within<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    tokio::time::timeout(time, work).await.unwrap_or(Err(Error::Timeout(time)))
 }
 
 #[cfg(test)]

@@ -23,14 +23,15 @@ pub(crate) async fn is_direct(client: &Client) -> Result<bool, Error> {
     let rows = client.query_typed(include_str!("../operator/doctor/backend.sql"), &[]).await?;
     let expected = [CANCEL_REQUEST, rows[0].get("pid")].map(i32::to_be_bytes).concat();
     let mut request = Vec::new();
-    let written = client.cancel_token().cancel_query_raw(Memory(&mut request), NoHandshake).await;
+    let written =
+        client.cancel_token().cancel_query_raw(MemoryStream(&mut request), NoHandshake).await;
     Ok(written.is_ok() && request.windows(expected.len()).any(|bytes| bytes == expected))
 }
 
 /// A stream that collects what is written, and agrees to TLS.
-struct Memory<'a>(&'a mut Vec<u8>);
+struct MemoryStream<'a>(&'a mut Vec<u8>);
 
-impl AsyncRead for Memory<'_> {
+impl AsyncRead for MemoryStream<'_> {
     fn poll_read(
         self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -41,7 +42,7 @@ impl AsyncRead for Memory<'_> {
     }
 }
 
-impl AsyncWrite for Memory<'_> {
+impl AsyncWrite for MemoryStream<'_> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -60,7 +61,7 @@ impl AsyncWrite for Memory<'_> {
     }
 }
 
-impl TlsStream for Memory<'_> {
+impl TlsStream for MemoryStream<'_> {
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
     }
@@ -69,12 +70,12 @@ impl TlsStream for Memory<'_> {
 /// Takes the place of TLS, which the driver demands if the real connection does.
 struct NoHandshake;
 
-impl<'a> TlsConnect<Memory<'a>> for NoHandshake {
-    type Stream = Memory<'a>;
+impl<'a> TlsConnect<MemoryStream<'a>> for NoHandshake {
+    type Stream = MemoryStream<'a>;
     type Error = io::Error;
-    type Future = Ready<io::Result<Memory<'a>>>;
+    type Future = Ready<io::Result<MemoryStream<'a>>>;
 
-    fn connect(self, stream: Memory<'a>) -> Self::Future {
+    fn connect(self, stream: MemoryStream<'a>) -> Self::Future {
         ready(Ok(stream))
     }
 }

@@ -5,17 +5,15 @@
 //!
 //! Whole bounds cover every message, so they are right even if a bookmark appears.
 
+use crate::statement::marks::Spot;
+
 const WHOLE_BOUNDS: &str = include_str!("../relay/whole_bounds.sql");
 const ALL_NAMES: &str =
     concat!("ARRAY(\n", include_str!("../relay/unfinished_destinations.sql"), ")");
 
-/// The file with a subquery in place of its call, or `None` if it has no call. The call's first argument is a parameter or `NULL`.
+/// The file with a subquery in its spot `bounds`, if it has one. The mark names the destinations: a parameter, or `NULL` for all.
 pub(super) fn inlined(file: &str) -> Option<String> {
-    let (before, call) = file.split_once("FROM outbox.bounds(")?;
-    let (arguments, after) = call.split_once(')')?;
-    let names = match arguments.split(',').next()? {
-        "NULL" => ALL_NAMES,
-        parameter => parameter,
-    };
-    Some(format!("{before}FROM (\n{}){after}", WHOLE_BOUNDS.replace("$1::text[]", names)))
+    let spot = Spot::find(file, "bounds")?;
+    let names = if spot.argument == "NULL" { ALL_NAMES } else { spot.argument };
+    Some(spot.fill(&format!("FROM (\n{})", WHOLE_BOUNDS.replace("$1::text[]", names))))
 }

@@ -2,13 +2,14 @@
 
 use std::cmp::Ordering;
 
+use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::Type;
 
-use super::history::Change;
+use super::history::IdentityChange;
 use super::sighting::{Admitted, Location, Refused, Sighting};
 use crate::error::Error;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
+use crate::statement::sql;
 use crate::store::Store;
 
 impl Store {
@@ -36,7 +37,7 @@ impl Store {
     /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old to have one.
     #[doc(hidden)]
     pub async fn sighting(&self) -> Result<Option<Sighting>, Error> {
-        match self.query(include_str!("sighting.sql"), &[]).await {
+        match self.query::<Vec<Row>>(sql!("sighting.sql")).await {
             Ok(rows) => Ok(Some(Sighting::of(&rows, self.schema()))),
             Err(error) if is_missing(&error) => Ok(None),
             Err(error) if error.code() == SqlState::INVALID_CATALOG_NAME.code() => Ok(None),
@@ -45,8 +46,8 @@ impl Store {
     }
 
     /// Also returns what has happened to the outbox since its identity was recorded.
-    pub(super) async fn check(&self) -> Result<(Sighting, Option<Change>), Error> {
-        let rows = match self.query(include_str!("check_version.sql"), &[]).await {
+    pub(super) async fn check(&self) -> Result<(Sighting, Option<IdentityChange>), Error> {
+        let rows: Vec<Row> = match self.query(sql!("check_version.sql")).await {
             Err(error) if is_missing(&error) => {
                 self.accept_version(self.version_alone().await?).await?;
                 return Err(error);
@@ -61,15 +62,14 @@ impl Store {
 
     /// The server raises the error, because the released [`Error`] can't get another variant.
     pub(super) async fn refuse(&self, Refused { problem, is_transient }: Refused) -> Error {
-        let params = [(&problem as _, Type::TEXT), (&is_transient as _, Type::BOOL)];
-        let raised = self.query(include_str!("refuse_source.sql"), &params).await;
+        let raised = self.query::<()>(sql!("refuse_source.sql", problem, is_transient)).await;
         raised.err().unwrap_or_else(|| self.no_outbox())
     }
 
     async fn version_alone(&self) -> Result<i32, Error> {
-        match self.query(include_str!("../schema_version.sql"), &[]).await {
+        match self.query(sql!("../schema_version.sql")).await {
             Err(error) if is_missing(&error) => Err(self.no_outbox()),
-            rows => Ok(rows?[0].get("version")),
+            version => version,
         }
     }
 
@@ -86,24 +86,24 @@ impl Store {
 
     /// Whether a later outbox says that it works with this program.
     async fn is_served(&self) -> Result<bool, Error> {
-        let rows = self.query(include_str!("../serves_since.sql"), &[]).await?;
-        Ok(rows[0].get::<_, i32>("version") <= SCHEMA_VERSION)
+        Ok(self.query::<i32>(sql!("../serves_since.sql")).await? <= SCHEMA_VERSION)
     }
 
     fn no_outbox(&self) -> Error {
         Error::NoOutbox { schema: self.schema().to_owned() }
     }
 
-    async fn find_change(&self, seen: &Sighting) -> Result<Option<Change>, Error> {
+    async fn find_change(&self, seen: &Sighting) -> Result<Option<IdentityChange>, Error> {
         let admitted = self.admit_new_source(seen).await?;
         let Some(home) = &seen.home else {
             let had_own_folders = admitted == Some(Admitted::Unrivalled);
-            return Ok(Some(Change::FirstUse { had_own_folders }));
+            return Ok(Some(IdentityChange::FirstUse { had_own_folders }));
         };
         // Only a source can confirm that its outbox has moved. Otherwise a copy could later pass for the original.
-        let update = (self.source.is_some() || seen.source.is_none()).then_some(Change::Update);
+        let update =
+            (self.source.is_some() || seen.source.is_none()).then_some(IdentityChange::Update);
         if admitted == Some(Admitted::AsCopy) {
-            return Ok(Some(Change::Copy));
+            return Ok(Some(IdentityChange::Copy));
         } else if home.is_same(&seen.here) {
             return Ok(update.filter(|_| admitted.is_some() || seen.here.has_restarted(home)));
         }
@@ -111,7 +111,7 @@ impl Store {
         let keeps_source = self.source.is_some() && !is_renamed;
         let is_copy = (is_renamed && !home.is_same_table(&seen.here))
             || self.has_original_nearby(seen, home, keeps_source).await?;
-        Ok(if is_copy { Some(Change::Copy) } else { update })
+        Ok(if is_copy { Some(IdentityChange::Copy) } else { update })
     }
 
     /// `None` if the store has no source, or the one that the outbox has recorded.
@@ -141,14 +141,9 @@ impl Store {
         home: &Location,
         keeps_source: bool,
     ) -> Result<bool, Error> {
-        let params = [
-            (&home.database_oid as _, Type::OID),
-            (&home.schema as _, Type::TEXT),
-            (&home.table_oid as _, Type::OID),
-        ];
-        let rows = self.query(include_str!("former_home.sql"), &params).await?;
+        let former_home = sql!("former_home.sql", home.database_oid, home.schema, home.table_oid);
+        let (has_database, schemas): (bool, Vec<String>) = self.query(former_home).await?;
         let has_new_name = !keeps_source && home.schema != seen.here.schema;
-        let schemas: Vec<String> = rows[0].get("schemas");
         for name in &schemas {
             let Ok(schema) = Schema::new(name) else { continue };
             let twin = match self.neighbour(schema).sighting().await {
@@ -162,7 +157,7 @@ impl Store {
                 return Ok(true);
             }
         }
-        Ok(!keeps_source && home.is_template_of(&seen.here) && rows[0].get("has_database"))
+        Ok(!keeps_source && home.is_template_of(&seen.here) && has_database)
     }
 }
 

@@ -40,7 +40,7 @@ pub struct Identity {
 
 /// What has happened to an outbox since its identity was recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub(super) enum IdentityChange {
     /// It has no id yet. If earlier releases gave its source folders in S3, any other place may be an original's.
     FirstUse { had_own_folders: bool },
     /// It is the same outbox, with another name or in another place.
@@ -66,15 +66,17 @@ impl Identity {
     /// Applies the change, and returns the places that no longer count as its own.
     pub(super) fn apply(
         &mut self,
-        change: Change,
+        change: IdentityChange,
         source: Option<&str>,
         now_ms: i64,
     ) -> Vec<String> {
         let disowned = match change {
-            Change::Update | Change::FirstUse { had_own_folders: false } => Vec::new(),
+            IdentityChange::Update | IdentityChange::FirstUse { had_own_folders: false } => {
+                Vec::new()
+            }
             _ => self.doubt_places(source.filter(|_| source != self.source.as_deref())),
         };
-        if change == Change::Copy {
+        if change == IdentityChange::Copy {
             self.unsure_ids.push(std::mem::take(&mut self.id));
             self.names.clear();
             self.source = None;
@@ -120,13 +122,13 @@ mod tests {
     #[test]
     fn an_outbox_owns_a_folder_only_while_it_has_that_name() {
         let mut identity = Identity::default();
-        identity.apply(Change::FirstUse { had_own_folders: true }, Some("acme"), 1);
-        identity.apply(Change::Update, Some("globex"), 2);
+        identity.apply(IdentityChange::FirstUse { had_own_folders: true }, Some("acme"), 1);
+        identity.apply(IdentityChange::Update, Some("globex"), 2);
         assert_eq!(
             ["s3://b/acme", "s3://b/globex"].map(|it| identity.until_ms(it)),
             [Some(2), None]
         );
-        identity.apply(Change::Update, Some("acme"), 3);
+        identity.apply(IdentityChange::Update, Some("acme"), 3);
         assert_eq!(identity.until_ms("s3://b/acme"), None);
         let places = ["s3://b/acme", "s3://b/acme/globex", "s3://b/globex/day", "s3://globex"];
         assert_eq!(places.map(|it| identity.since_ms(it)), [None, Some(2), Some(2), None]);
@@ -137,7 +139,7 @@ mod tests {
         let archives = vec!["s3://b/acme".to_owned(), "s3://b/sandbox".to_owned()];
         let mut identity = Identity { archives, ..Identity::default() };
         let disowned =
-            identity.apply(Change::FirstUse { had_own_folders: true }, Some("sandbox"), 1);
+            identity.apply(IdentityChange::FirstUse { had_own_folders: true }, Some("sandbox"), 1);
         assert_eq!(identity.archives, ["s3://b/sandbox"]);
         assert_eq!([disowned, identity.unsure_archives], [["s3://b/acme"]; 2]);
     }

@@ -3,13 +3,14 @@
 use std::sync::PoisonError;
 use std::time::{Duration, SystemTime};
 
-use tokio_postgres::types::{Json, Type};
+use tokio_postgres::types::Json;
 use uuid::Uuid;
 
-use super::history::{Change, Identity};
-use super::sighting::{Refused, Sighting};
+use super::history::{Identity, IdentityChange};
+use super::sighting::{Location, Refused, Sighting};
 use crate::error::Error;
 use crate::operator::erase::PlacesInS3;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// How long a relay relies on a check. It is longer than a turn.
@@ -61,8 +62,8 @@ impl Store {
 
     /// Like [`Store::adopt`], but it confirms a swap. A logical subscriber is only checked, because it gets its identity from its publisher.
     pub async fn adopt_after_migration(&self, is_dry_run: bool) -> Result<(), Error> {
-        let rows = self.query(include_str!("is_subscriber.sql"), &[]).await?;
-        if is_dry_run || rows[0].get("is_subscriber") {
+        let is_subscriber: bool = self.query(sql!("is_subscriber.sql")).await?;
+        if is_dry_run || is_subscriber {
             return self.check_version().await;
         }
         Self { confirms_swap: true, ..self.clone() }.adopt().await
@@ -85,14 +86,12 @@ impl Store {
 
     /// Records the settings of the deployed purge. Call [`Store::adopt`] first.
     pub async fn record_purge(&self, settings: &serde_json::Value) -> Result<(), Error> {
-        let params = [(settings as _, Type::JSONB)];
-        self.guarded([(include_str!("record_purge.sql"), &params)]).await.map(drop)
+        self.guarded(sql!("record_purge.sql", settings)).await
     }
 
     async fn record_place(&self, kind: &str, address: &str) -> Result<Uuid, Error> {
         let id = self.adopted_id().await?;
-        let params = [(&kind as _, Type::TEXT), (&address as _, Type::TEXT)];
-        self.guarded([(include_str!("record_place.sql"), &params)]).await?;
+        self.guarded::<()>(sql!("record_place.sql", kind, address)).await?;
         id.ok_or(Error::ReadOnly)
     }
 
@@ -115,7 +114,7 @@ impl Store {
     }
 
     /// It does nothing if somebody else has changed the identity since it was `seen`.
-    async fn try_to_record(&self, seen: &Sighting, change: Change) -> Result<(), Error> {
+    async fn try_to_record(&self, seen: &Sighting, change: IdentityChange) -> Result<(), Error> {
         let Some((new, disowned)) = self.history_after(seen, Some(change)).await? else {
             return Ok(());
         };
@@ -123,23 +122,25 @@ impl Store {
         let [old_source, source] =
             [&seen.source, &new.source].map(|it| it.as_deref().map(str::as_bytes));
         let unsure = [new.unsure_archives, new.unsure_bodies].concat();
-        let params = [
-            (&seen.id as _, Type::UUID),
-            (&old_source as _, Type::BYTEA),
-            (&id as _, Type::UUID),
-            (&source as _, Type::BYTEA),
-            (&seen.here.server as _, Type::TEXT),
-            (&seen.here.database_oid as _, Type::OID),
-            (&seen.here.schema.as_bytes() as _, Type::BYTEA),
-            (&seen.here.table_oid as _, Type::OID),
-            (&new.created_ms as _, Type::INT8),
-            (&Json(&new.names) as _, Type::JSONB),
-            (&new.unsure_ids as _, Type::UUID_ARRAY),
-            (&disowned as _, Type::TEXT_ARRAY),
-            (&unsure as _, Type::TEXT_ARRAY),
-        ];
-        let [rows] = self.guarded([(include_str!("record_identity.sql"), &params)]).await?;
-        let is_recorded = rows[0].get::<_, Option<bool>>("recorded").ok_or(Error::ReadOnly)?;
+        let Location { server, database_oid, schema, table_oid, .. } = &seen.here;
+        let (schema, names) = (schema.as_bytes(), Json(&new.names));
+        let record = sql!(
+            "record_identity.sql",
+            seen.id,
+            old_source,
+            id,
+            source,
+            server,
+            database_oid,
+            schema,
+            table_oid,
+            new.created_ms,
+            names,
+            new.unsure_ids,
+            disowned,
+            unsure
+        );
+        let is_recorded = self.guarded::<Option<bool>>(record).await?.ok_or(Error::ReadOnly)?;
         let former_source = seen.source.as_deref();
         if is_recorded && new.is_new_copy {
             tracing::info!(former_source, "the outbox is a copy, and got an id of its own");
@@ -153,12 +154,12 @@ impl Store {
     async fn history_after(
         &self,
         seen: &Sighting,
-        change: Option<Change>,
+        change: Option<IdentityChange>,
     ) -> Result<Option<(Identity, Vec<String>)>, Error> {
-        let file = include_str!("identity_history.sql");
-        let [rows] = match self.source {
-            Some(_) => [self.guarded_briefly(&[(file, &[])]).await?],
-            None => self.guarded([(file, &[][..])]).await?,
+        let history = sql!("identity_history.sql");
+        let rows = match self.source {
+            Some(_) => self.guarded_briefly(&[history]).await?,
+            None => self.guarded(history).await?,
         };
         let row = &rows[0];
         let mut identity = Identity {

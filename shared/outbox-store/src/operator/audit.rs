@@ -1,11 +1,14 @@
 //! The audit, a page at a time: who did what, and why. For the entries about one message, see `show.rs`.
 
+use macro_rules_attribute::derive;
 use serde_json::Value;
-use tokio_postgres::types::Type;
+use tokio_postgres::Row;
 
 use crate::error::Error;
+use crate::statement::{FromRow, FromRows, sql};
 use crate::store::Store;
 
+/// The operations on a page. A person reads them, so a screenful is enough.
 const PAGE_ENTRIES: i64 = 50;
 
 /// The most rows to read for a page. An operation writes a row for each destination and each 5,000
@@ -13,7 +16,7 @@ const PAGE_ENTRIES: i64 = 50;
 const PAGE_ROWS: i64 = 10_000;
 
 /// One operation in the audit, described by its newest row.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the columns of outbox.audit, where each has its comment")]
 pub struct AuditedOperation {
@@ -36,22 +39,9 @@ impl Store {
         after: Option<i64>,
     ) -> Result<(Vec<AuditedOperation>, Option<i64>), Error> {
         let after = after.unwrap_or(i64::MAX);
-        let params = [
-            (&after as _, Type::INT8),
-            (&PAGE_ENTRIES as _, Type::INT8),
-            (&PAGE_ROWS as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("audit.sql"), &params)]).await?;
-        let operations = rows.iter().map(|row| AuditedOperation {
-            id: row.get("id"),
-            acted_ms: row.get("acted_ms"),
-            actor: row.get("actor"),
-            db_user: row.get("db_user"),
-            action: row.get("action"),
-            selection: row.get("selection"),
-            n_messages: row.get("n_messages"),
-            reason: row.get("reason"),
-        });
-        Ok((operations.collect(), rows.first().and_then(|row| row.get("next"))))
+        let rows: Vec<Row> =
+            self.guarded(sql!("audit.sql", after, PAGE_ENTRIES, PAGE_ROWS)).await?;
+        let next = rows.first().and_then(|row| row.get("next"));
+        Ok((Vec::from_rows(rows), next))
     }
 }

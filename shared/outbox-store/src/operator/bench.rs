@@ -7,13 +7,14 @@
 
 use std::ops::RangeInclusive;
 
+use macro_rules_attribute::derive;
 use tokio_postgres::Client;
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
 use crate::schema::migrate::migrate;
 use crate::schema::name::Schema;
+use crate::statement::{FromRow, sql};
 
 /// The upper half of the advisory lock's key. The lower half is the schema's oid.
 const LOCK: i64 = 0x006f_7862;
@@ -28,15 +29,13 @@ const SESSION: &str =
 pub struct Bench {
     client: Client,
     schema: Schema,
-    fill: String,
-    round_trip: String,
-    written: String,
 }
 
 /// The facts about the server and the login that affect a bench.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 pub struct BenchServer {
     /// The version that the server reports.
+    #[derive_args(column = "server_version")]
     pub version: String,
     /// The setting's value in this session.
     pub synchronous_commit: String,
@@ -57,18 +56,19 @@ pub struct BenchServer {
 }
 
 /// A schema that a killed bench has left behind.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 pub struct LeftOver {
     /// Its name.
     pub name: String,
     /// Its size on disk.
+    #[derive_args(map = i64::unsigned_abs)]
     pub bytes: u64,
     /// The statement that drops it.
     pub drop_statement: String,
 }
 
 /// How much the whole server has written since it was created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
 pub struct Written {
     /// Bytes of WAL.
     pub wal_bytes: i64,
@@ -84,10 +84,7 @@ impl Bench {
         let schema = Schema::new(format!("outbox_bench_{}", &random[..12]));
         let schema = schema.expect("it is short and has nothing but letters and digits");
         client.batch_execute(SESSION).await?;
-        let fill = schema.statement(include_str!("bench/bench_fill.sql"));
-        let round_trip = schema.statement(include_str!("bench/bench_round_trip.sql"));
-        let written = schema.statement(include_str!("bench/bench_written.sql"));
-        Ok(Self { client, schema, fill, round_trip, written })
+        Ok(Self { client, schema })
     }
 
     /// The schema, for opening a [`Store`](crate::Store) on it.
@@ -102,31 +99,12 @@ impl Bench {
 
     /// Reads the server's settings and the login's rights.
     pub async fn server(&self) -> Result<BenchServer, Error> {
-        let sql = self.schema.statement(include_str!("bench/bench_server.sql"));
-        let row = self.client.query_typed_one(&sql, &[]).await?;
-        Ok(BenchServer {
-            version: row.get("server_version"),
-            synchronous_commit: row.get("synchronous_commit"),
-            fsync: row.get("fsync"),
-            full_page_writes: row.get("full_page_writes"),
-            takes_writes: row.get("takes_writes"),
-            may_create: row.get("may_create"),
-            grant_create: row.get("grant_create"),
-            missing_roles: row.get("missing_roles"),
-            may_create_roles: row.get("may_create_roles"),
-        })
+        Ok(self.schema.query(&self.client, sql!("bench/bench_server.sql")).await?)
     }
 
     /// Lists the schemas that killed benches have left in this database, whoever owns them.
     pub async fn left_over(&self) -> Result<Vec<LeftOver>, Error> {
-        let sql = self.schema.statement(include_str!("bench/bench_left_over.sql"));
-        let rows = self.client.query_typed(&sql, &[(&LOCK, Type::INT8)]).await?;
-        let left_over = rows.iter().map(|row| LeftOver {
-            name: row.get("name"),
-            bytes: row.get::<_, i64>("bytes").unsigned_abs(),
-            drop_statement: row.get("drop_statement"),
-        });
-        Ok(left_over.collect())
+        Ok(self.schema.query(&self.client, sql!("bench/bench_left_over.sql", LOCK)).await?)
     }
 
     /// Creates the schema and installs the outbox in it.
@@ -136,11 +114,11 @@ impl Bench {
     pub async fn create(&mut self) -> Result<(), Error> {
         // Take the lock in the same transaction, so that no other bench mistakes the schema for a
         // leftover.
-        let sql = self.schema.statement(include_str!("bench/bench_hold.sql"));
         let transaction = self.client.transaction().await?;
         transaction.batch_execute(&format!("CREATE SCHEMA {}", self.schema.quoted())).await?;
-        let key = [(&LOCK as _, Type::INT8), (&self.schema.name() as _, Type::TEXT)];
-        transaction.query_typed(&sql, &key).await?;
+        let name = self.schema.name();
+        let hold = sql!("bench/bench_hold.sql", LOCK, name);
+        self.schema.query::<()>(&transaction, hold).await?;
         transaction.commit().await?;
         migrate(&mut self.client, &self.schema).await?;
         Ok(())
@@ -157,14 +135,9 @@ impl Bench {
         n_groups: u32,
         payload: &str,
     ) -> Result<(), Error> {
-        let params = [
-            (numbers.start() as _, Type::INT8),
-            (numbers.end() as _, Type::INT8),
-            (&i64::from(n_groups) as _, Type::INT8),
-            (&payload as _, Type::TEXT),
-        ];
-        self.client.query_typed(&self.fill, &params).await?;
-        Ok(())
+        let ((first, last), n_groups) = (numbers.into_inner(), i64::from(n_groups));
+        let fill = sql!("bench/bench_fill.sql", first, last, n_groups, payload);
+        Ok(self.schema.query(&self.client, fill).await?)
     }
 
     /// Deletes all messages.
@@ -175,8 +148,7 @@ impl Bench {
 
     /// Makes one round trip to the server.
     pub async fn round_trip(&self) -> Result<(), Error> {
-        self.client.query_typed(&self.round_trip, &[]).await?;
-        Ok(())
+        Ok(self.schema.query(&self.client, sql!("bench/bench_round_trip.sql")).await?)
     }
 
     /// How much the server has written so far. Returns `None` if it refuses the query, as some
@@ -185,11 +157,8 @@ impl Bench {
     /// # Errors
     /// [`Error::Database`], if the connection is lost.
     pub async fn written(&self) -> Result<Option<Written>, Error> {
-        match self.client.query_typed_one(&self.written, &[]).await {
-            Ok(row) => Ok(Some(Written {
-                wal_bytes: row.get("wal_bytes"),
-                next_transaction: row.get("next_transaction"),
-            })),
+        match self.schema.query(&self.client, sql!("bench/bench_written.sql")).await {
+            Ok(written) => Ok(Some(written)),
             Err(error) if error.as_db_error().is_some() && !error.is_closed() => Ok(None),
             Err(error) => Err(error.into()),
         }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
+/// Most transactions end within a few of these, and each poll reads only the list of sessions.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Store {
@@ -23,22 +24,14 @@ impl Store {
         actor: &str,
         reason: &str,
     ) -> Result<bool, Error> {
-        let params = [
-            (&destination as _, Type::TEXT),
-            (&is_on as _, Type::BOOL),
-            (&actor as _, Type::TEXT),
-            (&reason as _, Type::TEXT),
-        ];
-        let [rows] =
-            self.guarded([(include_str!("commit_order/set_commit_order.sql"), &params)]).await?;
-        Ok(rows[0].get("changed"))
+        self.guarded(sql!("commit_order/set_commit_order.sql", destination, is_on, actor, reason))
+            .await
     }
 
     /// The destinations that have commit order, sorted by name.
     #[doc(hidden)]
     pub async fn with_commit_order(&self) -> Result<Vec<String>, Error> {
-        let rows = self.query(include_str!("commit_order/with_commit_order.sql"), &[]).await?;
-        Ok(rows.iter().map(|row| row.get("name")).collect())
+        self.query(sql!("commit_order/with_commit_order.sql")).await
     }
 
     /// Waits until the transactions that are open now have ended, or until `patience` runs out. Returns the process ids of those
@@ -56,7 +49,6 @@ impl Store {
     }
 
     async fn open_transactions(&self) -> Result<Vec<(String, i32)>, Error> {
-        let rows = self.query(include_str!("commit_order/open_transactions.sql"), &[]).await?;
-        Ok(rows.iter().map(|row| (row.get("transaction"), row.get("pid"))).collect())
+        self.query(sql!("commit_order/open_transactions.sql")).await
     }
 }

@@ -2,13 +2,15 @@
 
 pub(crate) mod upload;
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio_postgres::types::Type;
+use tokio_postgres::Row;
 use uuid::Uuid;
 
 use crate::error::Error;
 use crate::operator::walk::Sought;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// One run of an erasure, as its audit rows describe it.
@@ -22,7 +24,7 @@ pub struct Erasure<'a> {
 }
 
 /// Places in S3, each as `s3://BUCKET/PREFIX`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[serde(default)]
 pub struct PlacesInS3 {
     /// Archives.
@@ -42,7 +44,7 @@ impl PlacesInS3 {
 }
 
 /// A message that is still in the table.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[expect(missing_docs, reason = "the columns of erasure_rows.sql")]
 pub struct ErasureRow {
     pub id: i64,
@@ -53,7 +55,7 @@ pub struct ErasureRow {
 }
 
 /// An erasure that stopped half-way, left something, or is still running.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, FromRow!)]
 #[expect(missing_docs, reason = "the columns of unfinished_erasures.sql")]
 pub struct UnfinishedErasure {
     pub id: i64,
@@ -76,59 +78,43 @@ impl Store {
     ) -> Result<Vec<i64>, Error> {
         let Erasure { sought, operation, actor, reason } = erasure;
         let unfinished = unfinished.map(|places| json!(places));
-        let params = [
-            (&ids as _, Type::INT8_ARRAY),
-            (&actor as _, Type::TEXT),
-            (&reason as _, Type::TEXT),
-            (&operation as _, Type::UUID),
-            (&sought.destination as _, Type::TEXT),
-            (&sought.message_group as _, Type::TEXT),
-            (&sought.correlation_id as _, Type::TEXT),
-            (&unfinished as _, Type::JSONB),
-        ];
-        let [rows] = self.guarded([(include_str!("erase/erase.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| row.get("id")).collect())
+        self.guarded(sql!(
+            "erase/erase.sql",
+            ids,
+            actor,
+            reason,
+            operation,
+            sought.destination,
+            sought.message_group,
+            sought.correlation_id,
+            unfinished
+        ))
+        .await
     }
 
     /// Removes the group, correlation id and trace context of the erased messages among these.
     pub async fn erase_keys(&self, ids: &[i64]) -> Result<(), Error> {
-        let params = [(&ids as _, Type::INT8_ARRAY)];
-        self.guarded([(include_str!("erase/erase_keys.sql"), &params)]).await.map(drop)
+        self.guarded(sql!("erase/erase_keys.sql", ids)).await
     }
 
     /// Removes an erased group or correlation id from the other tables.
     pub async fn erase_mentions(&self, key: &str) -> Result<(), Error> {
-        let params = [(&key as _, Type::TEXT)];
-        self.guarded([(include_str!("erase/erase_mentions.sql"), &params)]).await.map(drop)
+        self.guarded(sql!("erase/erase_mentions.sql", key)).await
     }
 
     /// Replaces the planner's samples. Returns each table that keeps its old ones, with the cause.
     pub async fn erase_samples(&self, key: &str) -> Result<Vec<String>, Error> {
-        let params = [(&key as _, Type::TEXT)];
-        let [rows] = self.guarded([(include_str!("erase/erase_samples.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| row.get("problem")).collect())
+        self.guarded(sql!("erase/erase_samples.sql", key)).await
     }
 
     /// The unfinished replays that select this group or correlation id, and the columns whose old samples can't be replaced.
     pub async fn erasure_obstacles(&self, key: &str) -> Result<(Vec<i64>, Vec<String>), Error> {
-        let schema = self.schema.name();
-        let params = [(&key as _, Type::TEXT), (&schema as _, Type::TEXT)];
-        let [rows] = self.guarded([(include_str!("erase/erasure_obstacles.sql"), &params)]).await?;
-        Ok((rows[0].get("replay_ids"), rows[0].get("sampled_columns")))
+        self.guarded(sql!("erase/erasure_obstacles.sql", key, self.schema())).await
     }
 
     /// The messages among these that still exist.
     pub async fn erasure_rows(&self, ids: &[i64]) -> Result<Vec<ErasureRow>, Error> {
-        let params = [(&ids as _, Type::INT8_ARRAY)];
-        let [rows] = self.guarded([(include_str!("erase/erasure_rows.sql"), &params)]).await?;
-        let rows = rows.iter().map(|row| ErasureRow {
-            id: row.get("id"),
-            message_id: row.get("message_id"),
-            destination: row.get("destination"),
-            is_erased: row.get("is_erased"),
-            holds_group: row.get("holds_group"),
-        });
-        Ok(rows.collect())
+        self.guarded(sql!("erase/erasure_rows.sql", ids)).await
     }
 
     /// The next batch that an earlier erasure of this group or correlation id emptied. Returns its
@@ -140,31 +126,23 @@ impl Store {
         after_audit_id: i64,
     ) -> Result<Option<(i64, Vec<(Uuid, i64)>)>, Error> {
         let key = sought.message_group.or(sought.correlation_id);
-        let params = [
-            (&key as _, Type::TEXT),
-            (&operation as _, Type::UUID),
-            (&after_audit_id as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("erase/erased_earlier.sql"), &params)]).await?;
-        let messages = rows.iter().map(|row| (row.get("message_id"), row.get("id"))).collect();
-        Ok(rows.first().map(|row| (row.get("audit_id"), messages)))
+        let rows: Vec<Row> =
+            self.guarded(sql!("erase/erased_earlier.sql", key, operation, after_audit_id)).await?;
+        Ok(rows.first().map(|row| (row.get("audit_id"), both_ids(&rows))))
     }
 
     /// The message ids that these messages had before a redrive gave them new ones, each with its
     /// row id.
     pub async fn former_ids(&self, ids: &[i64]) -> Result<Vec<(Uuid, i64)>, Error> {
-        let params = [(&ids as _, Type::INT8_ARRAY)];
-        let [rows] = self.guarded([(include_str!("erase/former_ids.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| (row.get("message_id"), row.get("id"))).collect())
+        Ok(both_ids(&self.guarded::<Vec<Row>>(sql!("erase/former_ids.sql", ids)).await?))
     }
 
     /// Where unfinished erasures of this group or correlation id have left copies: all those places, and the confirmed ones.
     pub async fn unfinished_places(&self, key: &str) -> Result<(PlacesInS3, PlacesInS3), Error> {
-        let params = [(&key as _, Type::TEXT)];
-        let [rows] = self.guarded([(include_str!("erase/unfinished_places.sql"), &params)]).await?;
+        let rows: Vec<Row> = self.guarded(sql!("erase/unfinished_places.sql", key)).await?;
         let (mut all, mut confirmed) = (PlacesInS3::default(), PlacesInS3::default());
         for row in &rows {
-            let places = PlacesInS3 { archives: row.get("archives"), bodies: row.get("bodies") };
+            let places = PlacesInS3::from_row(row);
             if row.get("is_confirmed") {
                 confirmed.extend(places.clone());
             }
@@ -175,21 +153,15 @@ impl Store {
 
     /// Records that an erasure has left nothing behind.
     pub async fn finish_erasure(&self, operation: Uuid) -> Result<(), Error> {
-        let params = [(&operation as _, Type::UUID)];
-        self.guarded([(include_str!("erase/finish_erasure.sql"), &params)]).await.map(drop)
+        self.guarded(sql!("erase/finish_erasure.sql", operation)).await
     }
 
     /// The latest ten erasures that have not finished.
     pub async fn unfinished_erasures(&self) -> Result<Vec<UnfinishedErasure>, Error> {
-        let [rows] = self.guarded([(include_str!("erase/unfinished_erasures.sql"), &[])]).await?;
-        let erasures = rows.iter().map(|row| UnfinishedErasure {
-            id: row.get("id"),
-            is_group: row.get("is_group"),
-            destination: row.get("destination"),
-            actor: row.get("actor"),
-            reason: row.get("reason"),
-            idle_seconds: row.get("idle_seconds"),
-        });
-        Ok(erasures.collect())
+        self.guarded(sql!("erase/unfinished_erasures.sql")).await
     }
+}
+
+fn both_ids(rows: &[Row]) -> Vec<(Uuid, i64)> {
+    rows.iter().map(|row| (row.get("message_id"), row.get("id"))).collect()
 }

@@ -1,11 +1,8 @@
 //! Pauses and resumes one destination or all of them, from the next claim on. Also resumes a group
 //! that a dead message holds.
 
-use tokio_postgres::Row;
-use tokio_postgres::types::Type;
-
-use crate::connection::Param;
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// The name that stands for all destinations.
@@ -20,9 +17,7 @@ impl Store {
     /// After [`Error::Timeout`] or a lost connection, it may be paused. After any other error, it
     /// isn't.
     pub async fn pause(&self, destination: &str, actor: &str, reason: &str) -> Result<bool, Error> {
-        let params = texts([&destination, &actor, &reason]);
-        let [rows] = self.guarded([(include_str!("pause.sql"), &params)]).await?;
-        Ok(has_changed(&rows))
+        self.guarded(sql!("pause.sql", destination, actor, reason)).await
     }
 
     /// Ends a destination's pause and closes its circuit breaker. Returns `false` if it had neither
@@ -38,9 +33,7 @@ impl Store {
         actor: &str,
         reason: &str,
     ) -> Result<bool, Error> {
-        let params = texts([&destination, &actor, &reason]);
-        let [rows] = self.guarded([(include_str!("resume.sql"), &params)]).await?;
-        Ok(has_changed(&rows))
+        self.guarded(sql!("resume.sql", destination, actor, reason)).await
     }
 
     /// Resumes a group that dead messages hold (`on_dead: hold`). They stay dead, and can be
@@ -57,16 +50,6 @@ impl Store {
         actor: &str,
         reason: &str,
     ) -> Result<bool, Error> {
-        let params = texts([&destination, &message_group, &actor, &reason]);
-        let [rows] = self.guarded([(include_str!("resume_group.sql"), &params)]).await?;
-        Ok(has_changed(&rows))
+        self.guarded(sql!("resume_group.sql", destination, message_group, actor, reason)).await
     }
-}
-
-fn texts<'a, const N: usize>(texts: [&'a &str; N]) -> [Param<'a>; N] {
-    texts.map(|text| (text as _, Type::TEXT))
-}
-
-fn has_changed(rows: &[Row]) -> bool {
-    rows[0].get("changed")
 }

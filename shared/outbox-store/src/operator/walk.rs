@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use macro_rules_attribute::derive;
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// Ids that one statement searches, which takes some milliseconds.
@@ -26,7 +27,7 @@ pub struct Sought<'a> {
 }
 
 /// A message that a walk found.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, FromRow!)]
 #[expect(missing_docs, reason = "the columns of walk.sql")]
 pub struct Found {
     pub id: i64,
@@ -63,21 +64,23 @@ impl Store {
         let mut walked = Walked { found: Vec::new(), to_id: after_id, is_last: false };
         loop {
             let n_wanted = i64::try_from(most - walked.found.len()).unwrap_or(i64::MAX);
-            let params = [
-                (&walked.to_id as _, Type::INT8),
-                (&last_id as _, Type::INT8),
-                (&IDS_AT_ONCE as _, Type::INT8),
-                (&n_wanted as _, Type::INT8),
-                (&sought.destination as _, Type::TEXT),
-                (&sought.message_type as _, Type::TEXT),
-                (&sought.message_group as _, Type::TEXT),
-                (&sought.correlation_id as _, Type::TEXT),
-                (&sought.since_ms as _, Type::INT8),
-                (&sought.until_ms as _, Type::INT8),
-                (&sought.sent_by_ms as _, Type::INT8),
-            ];
-            let [rows] = self.guarded([(include_str!("walk.sql"), &params)]).await?;
-            walked.found.extend(rows.iter().filter_map(found));
+            let walk = sql!(
+                "walk.sql",
+                walked.to_id,
+                last_id,
+                IDS_AT_ONCE,
+                n_wanted,
+                sought.destination,
+                sought.message_type,
+                sought.message_group,
+                sought.correlation_id,
+                sought.since_ms,
+                sought.until_ms,
+                sought.sent_by_ms
+            );
+            let rows: Vec<Row> = self.guarded(walk).await?;
+            let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
+            walked.found.extend(rows.iter().filter(is_match).map(Found::from_row));
             if let Some(last) = walked.found.get(most - 1) {
                 return Ok(Walked { to_id: last.id, ..walked });
             }
@@ -88,16 +91,4 @@ impl Store {
             }
         }
     }
-}
-
-fn found(row: &Row) -> Option<Found> {
-    Some(Found {
-        id: row.get::<_, Option<i64>>("id")?,
-        message_id: row.get("message_id"),
-        destination: row.get("destination"),
-        message_group: row.get("message_group"),
-        n_bytes: row.get("n_bytes"),
-        is_pending: row.get("is_pending"),
-        is_erased: row.get("is_erased"),
-    })
 }

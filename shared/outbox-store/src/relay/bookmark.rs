@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::statement::{Statement, sql};
 use crate::store::Store;
 
-pub(super) const STATE: &str = include_str!("bookmark_state.sql");
+pub(super) const STATE: Statement<'_> = sql!("bookmark_state.sql");
 
 /// From this many wasted reads on, it is worth running `outbox.scans_are_slow`.
 const MAYBE_SLOW: i64 = 4_000;
@@ -17,7 +17,7 @@ const MAYBE_SLOW: i64 = 4_000;
 /// Below this many, a pass over the indexes is quick. The gap to [`MAYBE_SLOW`] keeps the bookmark from coming straight back.
 const QUICK: i64 = 1_000;
 
-/// Rows of one part of a check.
+/// Rows of one part of a check, which must end within the time limit that the whole check has missed.
 const PART: i64 = 100_000;
 
 /// What a scan has found out about the bookmark.
@@ -70,19 +70,13 @@ impl Store {
     /// See [`Error`]. The bookmark stays valid after any of them.
     pub async fn move_bookmark(&self, is_stale: bool) -> Result<bool, Error> {
         self.has_no_bookmark.store(false, Ordering::Relaxed);
-        let params = [(&is_stale as _, Type::BOOL)];
-        let [prepared] = self.guarded([(include_str!("prepare_bookmark.sql"), &params)]).await?;
-        if !prepared[0].get::<_, bool>("is_needed") {
-            return Ok(false);
-        }
-        let [moved] = self.guarded([(include_str!("move_bookmark.sql"), &[])]).await?;
-        Ok(moved[0].get("is_behind"))
+        let is_needed: bool = self.guarded(sql!("prepare_bookmark.sql", is_stale)).await?;
+        Ok(is_needed && self.guarded(sql!("move_bookmark.sql")).await?)
     }
 
     /// Deletes the bookmark, and returns whether there was one. The next move starts a new one if scans are still slow.
     pub async fn drop_bookmark(&self) -> Result<bool, Error> {
-        let [rows] = self.guarded([(include_str!("drop_bookmark.sql"), &[])]).await?;
-        Ok(rows[0].get("existed"))
+        self.guarded(sql!("drop_bookmark.sql")).await
     }
 
     /// Searches the table for messages that the bookmark hides. It reads nothing if there is no bookmark. Otherwise its time grows with
@@ -91,7 +85,7 @@ impl Store {
     /// # Errors
     /// See [`Error`]. After a timeout, [`Store::check_part_of_table`] still works.
     pub async fn check_table(&self) -> Result<TableCheck, Error> {
-        if Bookmark::of(&self.query(STATE, &[]).await?) != Bookmark::InUse {
+        if Bookmark::of(&self.query::<Vec<Row>>(STATE).await?) != Bookmark::InUse {
             return Ok(TableCheck::default());
         }
         self.check_from(None).await
@@ -108,10 +102,9 @@ impl Store {
     }
 
     async fn check_from(&self, first_id: Option<i64>) -> Result<TableCheck, Error> {
-        let params = [(&first_id as _, Type::INT8), (&PART as _, Type::INT8)];
         let [before, missed, after] = self
             .assuming_no_bookmark(false) // It must check the real bounds.
-            .guarded([(STATE, &[]), (include_str!("missed.sql"), &params), (STATE, &[])])
+            .guarded_each([STATE, sql!("missed.sql", first_id, PART), STATE])
             .await?;
         let wasted = wasted_reads(&after, before.first());
         Ok(TableCheck {

@@ -2,9 +2,9 @@
 //! in a row. An accepted probe closes it.
 
 use outbox::{ClaimToken, FAILURES_TO_OPEN};
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// Requests of a destination that have failed as a whole.
@@ -39,15 +39,8 @@ impl Store {
         let codes: Vec<&str> = failed.iter().map(|failed| failed.code.as_str()).collect();
         let probes: Vec<_> =
             failed.iter().map(|failed| failed.probe.map(ClaimToken::as_uuid)).collect();
-        let params = [
-            (&names as _, Type::TEXT_ARRAY),
-            (&n_requests as _, Type::INT4_ARRAY),
-            (&codes as _, Type::TEXT_ARRAY),
-            (&probes as _, Type::UUID_ARRAY),
-            (&i64::from(FAILURES_TO_OPEN) as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("requests_failed.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| row.get("name")).collect())
+        let to_open = i64::from(FAILURES_TO_OPEN);
+        self.guarded(sql!("requests_failed.sql", names, n_requests, codes, probes, to_open)).await
     }
 
     /// Releases the probes of destinations for which this claim got no message, so that any relay
@@ -62,9 +55,7 @@ impl Store {
     ) -> Result<(), Error> {
         let mut names: Vec<&str> = destinations.iter().map(String::as_str).collect();
         names.sort_unstable();
-        let params = [(&token.as_uuid() as _, Type::UUID), (&names as _, Type::TEXT_ARRAY)];
-        self.guarded([(include_str!("probe_unused.sql"), &params)]).await?;
-        Ok(())
+        self.guarded(sql!("probe_unused.sql", token.as_uuid(), names)).await
     }
 
     /// Closes the breakers of destinations that have accepted a message, and resets their failed
@@ -76,8 +67,6 @@ impl Store {
     pub async fn recovered(&self, destinations: &[String]) -> Result<Vec<String>, Error> {
         let mut names: Vec<&str> = destinations.iter().map(String::as_str).collect();
         names.sort_unstable();
-        let params = [(&names as _, Type::TEXT_ARRAY)];
-        let [rows] = self.guarded([(include_str!("recovered.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| row.get("name")).collect())
+        self.guarded(sql!("recovered.sql", names)).await
     }
 }

@@ -10,9 +10,10 @@ use tokio_postgres::types::{FromSql, Type};
 use uuid::Uuid;
 
 use super::unordered::CLAIM_UNORDERED;
+use crate::connection;
 use crate::connection::lent::IfAbandoned;
-use crate::connection::{self, Param};
 use crate::error::Error;
+use crate::statement::{Param, Statement, param, params, sql};
 use crate::store::Store;
 
 /// How many messages of a destination to lease at most.
@@ -149,37 +150,26 @@ impl Store {
         let token = ClaimToken::new(Uuid::new_v4());
         let uuid = token.as_uuid();
         let lease_ms = connection::milliseconds(terms.lease);
-        let Columns { of_groups, groups, n_of_groups, probes } = Columns::from(wanted);
+        let WantedArrays { of_groups, groups, n_of_groups, probes } = WantedArrays::from(wanted);
         let (unordered, ungrouped): (Quotas<'_>, Quotas<'_>) =
             wanted.ungrouped.iter().partition(|it| self.unordered.contains(&it.destination));
         let probe_ms = connection::milliseconds(PROBE);
-        let common: [Param<'_>; 5] = [
-            (&uuid, Type::UUID),
-            (&terms.claimed_by, Type::TEXT),
-            (&lease_ms, Type::INT8),
-            (lost_claims.start(), Type::INT4),
-            (lost_claims.end(), Type::INT4),
-        ];
-        let probe: [Param<'_>; 3] =
-            [(&uuid, Type::UUID), (&probes, Type::TEXT_ARRAY), (&probe_ms, Type::INT8)];
+        let probe = sql!("probe.sql", uuid, probes, probe_ms);
+        let (fewest_lost, most_lost) = lost_claims.into_inner();
+        let common = params![uuid, terms.claimed_by, lease_ms, fewest_lost, most_lost];
         // The statements share the bytes.
         let n_sharing = u64::from(!ungrouped.is_empty())
             + u64::from(!groups.is_empty())
             + u64::from(!unordered.is_empty());
         let max_bytes = i64::try_from(terms.max_bytes / n_sharing.max(1)).unwrap_or(i64::MAX);
-        let last: [Param<'_>; 2] = [(&max_bytes, Type::INT8), (&terms.for_envelopes, Type::BOOL)];
-        let of_groups: [Param<'_>; 3] = [
-            (&of_groups, Type::TEXT_ARRAY),
-            (&groups, Type::TEXT_ARRAY),
-            (&n_of_groups, Type::INT4_ARRAY),
-        ];
-        let of_groups = [&common[..], &of_groups, &last].concat();
-        let of_ungrouped = [&common[..], &ungrouped.params(), &last].concat();
-        let of_unordered = [&common[..], &unordered.params(), &last].concat();
+        let last = params![max_bytes, terms.for_envelopes];
+        let of_groups = [common, params![of_groups, groups, n_of_groups], last].concat();
+        let of_ungrouped = [common, &ungrouped.params(), last].concat();
+        let of_unordered = [common, &unordered.params(), last].concat();
         // A statement runs only if something is requested of it.
-        let mut statements: Vec<(&str, &[Param<'_>])> = Vec::with_capacity(4);
+        let mut statements: Vec<Statement<'_>> = Vec::with_capacity(4);
         if !probes.is_empty() {
-            statements.push((include_str!("probe.sql"), &probe));
+            statements.push(probe);
         }
         if !ungrouped.is_empty() {
             statements.push((include_str!("claim.sql"), &of_ungrouped));
@@ -224,11 +214,7 @@ impl Quotas<'_> {
     }
 
     fn params(&self) -> [Param<'_>; 3] {
-        [
-            (&self.destinations, Type::TEXT_ARRAY),
-            (&self.n_messages, Type::INT4_ARRAY),
-            (&self.after, Type::INT8_ARRAY),
-        ]
+        [param(&self.destinations), param(&self.n_messages), param(&self.after)]
     }
 }
 
@@ -243,14 +229,14 @@ impl<'a> Extend<&'a Quota> for Quotas<'a> {
 }
 
 /// The wanted groups and probes, as the arrays that the statements take.
-struct Columns<'a> {
+struct WantedArrays<'a> {
     of_groups: Vec<&'a str>,
     groups: Vec<&'a str>,
     n_of_groups: Vec<i32>,
     probes: Vec<&'a str>,
 }
 
-impl<'a> From<&'a Wanted> for Columns<'a> {
+impl<'a> From<&'a Wanted> for WantedArrays<'a> {
     fn from(wanted: &'a Wanted) -> Self {
         let number = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         let Wanted { groups, probes, .. } = wanted;
@@ -297,7 +283,7 @@ pub(crate) fn message(row: &Row) -> Message {
         lost_claims: cell(row, 11),
         was_alone: cell(row, 12),
         has_failed: cell(row, 13),
-        created_at: cell::<Option<Moment>>(row, 14).map(|Moment(moment)| moment),
+        created_at: cell::<Option<RawTimestamp>>(row, 14).map(|RawTimestamp(moment)| moment),
         tracestate: cell(row, 15),
     }
 }
@@ -315,12 +301,12 @@ fn cell<'a, T: FromSql<'a>>(row: &'a Row, place: usize) -> T {
 }
 
 /// A `timestamptz`, read as the server's number without converting it to a date.
-struct Moment(Timestamp);
+struct RawTimestamp(Timestamp);
 
 /// The time from 1970 to 2000, which is Postgres's epoch.
 const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
 
-impl<'a> FromSql<'a> for Moment {
+impl<'a> FromSql<'a> for RawTimestamp {
     fn from_sql(_: &Type, raw: &'a [u8]) -> Result<Self, Box<dyn std::error::Error + Sync + Send>> {
         let micros = i64::from_be_bytes(raw.try_into()?);
         // `infinity` is the highest number. Saturating keeps it later than all dates.

@@ -28,7 +28,10 @@
 -- claim_unordered.sql has other lines for the marked variant.
 WITH open AS MATERIALIZED (
     SELECT asked.destination, asked.quota, asked.after, b.scheduled_from, b.since_from
-    FROM outbox.bounds($6::text[], 2000) AS b
+    -- begin bounds $6::text[]
+    FROM outbox.bounds($6::text[], 2000)
+    -- end bounds
+    AS b
     JOIN unnest($6, $7::integer[], $8::bigint[]) AS asked (destination, quota, after) ON asked.destination = b.destination
     WHERE NOT EXISTS (
         SELECT FROM outbox.destination AS state

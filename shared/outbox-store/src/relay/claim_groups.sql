@@ -17,7 +17,10 @@
 WITH open AS MATERIALIZED (
     SELECT asked.destination, asked.message_group, asked.quota, asked.number,
            least((b.groups ->> asked.message_group)::bigint, b.unlisted_from) AS from_id
-    FROM outbox.bounds($6::text[], 0) AS b -- The first unread id is bound enough.
+    -- begin bounds $6::text[]
+    FROM outbox.bounds($6::text[], 0)
+    -- end bounds
+    AS b -- The first unread id is bound enough.
     JOIN unnest($6, $7::text[], $8::integer[]) WITH ORDINALITY AS asked (destination, message_group, quota, number)
         ON asked.destination = b.destination
     WHERE NOT EXISTS (

@@ -6,7 +6,9 @@
 --
 -- This file has only the lines that replace the variant marked in claim.sql. They never read a message that is scheduled for later, but
 -- they pass those that are leased or wait for a retry. The result is a statement of its own, so that other destinations don't pay for it.
+-- begin variant
   AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
   AND (m.available_at IS NULL OR m.available_at <= now())
   AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN open.since_from AND now()
 ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+-- end variant

@@ -6,9 +6,14 @@
 -- Returns n_messages. Those count that wait behind a head that can be claimed, and none of a group whose head can't; nor
 -- what is leased, scheduled for later, or of a destination that is paused or whose breaker is open.
 -- Uses message_fresh_idx, message_scheduled_idx and message_group_idx.
+--
+-- claimable_unordered.sql has other lines for the marked variant.
 WITH open AS MATERIALIZED (
     SELECT b.*
-    FROM outbox.bounds($1::text[]) AS b
+    -- begin bounds $1::text[]
+    FROM outbox.bounds($1::text[])
+    -- end bounds
+    AS b
     WHERE NOT EXISTS (
         SELECT FROM outbox.destination AS state
         WHERE (state.name = b.destination AND (state.paused_at IS NOT NULL OR state.breaker_opened_at IS NOT NULL))
@@ -29,6 +34,7 @@ FROM (
         UNION ALL
         (SELECT m.locked_until
          FROM outbox.message AS m
+         -- begin variant
          WHERE m.destination = open.destination AND m.available_at BETWEEN open.scheduled_from AND now()
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id)
@@ -52,5 +58,6 @@ FROM (
     WHERE NOT head.is_dead AND head.free_at <= now()
       AND (grouped.available_at IS NULL OR grouped.available_at <= now())
       AND (grouped.locked_until IS NULL OR grouped.locked_until <= now())
+    -- end variant
     LIMIT $2::bigint
 ) AS counted

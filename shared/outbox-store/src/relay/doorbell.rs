@@ -106,7 +106,9 @@ impl Store {
         let Some(doorbell) = &self.doorbell else { return Ok(None) };
         // The pool checks first, because a further connection may be one too many.
         if doorbell.has_met_pooler.load(Ordering::Relaxed)
-            || doorbell.table_unless_obstacle(&self.query(OBSTACLE, &[]).await?).is_none()
+            || doorbell
+                .table_unless_obstacle(&self.query::<Vec<Row>>((OBSTACLE, &[])).await?)
+                .is_none()
         {
             return Ok(None);
         }

@@ -2,18 +2,20 @@
 
 use std::sync::atomic::Ordering;
 
+use macro_rules_attribute::derive;
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use super::NEEDS_WRITER;
 use super::bookmark::{Bookmark, STATE};
+use super::unordered::CLAIMABLE_UNORDERED;
 use crate::error::Error;
+use crate::statement::{FromRow, FromRows, Statement, params, sql};
 use crate::store::Store;
 
-const DUE: &str = include_str!("due.sql");
+const DUE: Statement<'_> = sql!("due.sql");
 
 /// A destination with due messages.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, FromRow!)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts, as the statement tells them")]
 pub struct DueDestination {
     /// Its logical name; the relay's settings may not know it.
@@ -37,6 +39,7 @@ pub struct DueDestination {
     /// How many requests in a row have failed as a whole, across all relays.
     pub failed_requests: i32,
     /// The state of its circuit breaker.
+    #[derive_args(with = breaker)]
     pub breaker: Breaker,
 }
 
@@ -69,15 +72,11 @@ impl Store {
         most_of_group: i64,
     ) -> Result<u64, Error> {
         let (ordered, unordered) = self.split_by_order(destinations);
-        let params = [
-            (&ordered as _, Type::TEXT_ARRAY),
-            (&most as _, Type::INT8),
-            (&most_of_group as _, Type::INT8),
-        ];
-        let mut statements = vec![(include_str!("claimable.sql"), &params[..])];
-        let of_unordered = [(&unordered as _, Type::TEXT_ARRAY), (&most as _, Type::INT8)];
+        let of_ordered = sql!("claimable.sql", ordered, most, most_of_group);
+        let of_unordered = params![unordered, most];
+        let mut statements = vec![of_ordered];
         if !unordered.is_empty() {
-            statements.push((include_str!("claimable_unordered.sql"), &of_unordered));
+            statements.push((&CLAIMABLE_UNORDERED, of_unordered));
         }
         let answers = self.guarded_all(&statements).await?;
         let counted: i64 =
@@ -88,8 +87,8 @@ impl Store {
     /// Lists the destinations with due messages, sorted by name. Leased, retrying and held messages
     /// count too. It costs a few index lookups for each destination, however long the backlog is.
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
-        let [rows] = self.kept([(DUE, &[])]).await?;
-        Ok(rows.iter().map(due_destination).collect())
+        let [rows] = self.kept([DUE]).await?;
+        Ok(Vec::from_rows(rows))
     }
 
     /// Like [`Store::due`], for a relay. It also returns the state of the bookmark.
@@ -101,28 +100,17 @@ impl Store {
         // The flag stays cleared if this scan times out, because it may need a bookmark that another relay has started.
         let scanner =
             self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
-        let [_, rows, state] = scanner.kept([NEEDS_WRITER, (DUE, &[]), (STATE, &[])]).await?;
+        let [_, rows, state] = scanner.kept([NEEDS_WRITER, DUE, STATE]).await?;
         let bookmark = Bookmark::of(&state);
         self.has_no_bookmark.store(bookmark == Bookmark::Unneeded, Ordering::Relaxed);
-        Ok((rows.iter().map(due_destination).collect(), bookmark))
+        Ok((Vec::from_rows(rows), bookmark))
     }
 }
 
-fn due_destination(row: &Row) -> DueDestination {
-    DueDestination {
-        destination: row.get("destination"),
-        oldest_due_seconds: row.get("oldest_due_seconds"),
-        first_fresh_id: row.get("first_fresh_id"),
-        has_ungrouped: row.get("has_ungrouped"),
-        has_groups: row.get("has_groups"),
-        has_suspects: row.get("has_suspects"),
-        held_groups: row.get("held_groups"),
-        paused: row.get("paused"),
-        failed_requests: row.get("failed_requests"),
-        breaker: match (row.get("breaker_open"), row.get("probe_due")) {
-            (false, _) => Breaker::Closed,
-            (true, false) => Breaker::Open,
-            (true, true) => Breaker::ProbeDue,
-        },
+fn breaker(row: &Row) -> Breaker {
+    match (row.get("breaker_open"), row.get("probe_due")) {
+        (false, _) => Breaker::Closed,
+        (true, false) => Breaker::Open,
+        (true, true) => Breaker::ProbeDue,
     }
 }

@@ -13,7 +13,10 @@ WITH oldest AS MATERIALIZED (
            fresh.id AS first_fresh_id, fresh.since AS fresh_since,
            CASE WHEN other.since <= now() THEN other.since END AS other_since,
            other.has_group AS other_has_group
-    FROM outbox.bounds(NULL) AS b
+    -- begin bounds NULL
+    FROM outbox.bounds(NULL)
+    -- end bounds
+    AS b
     LEFT JOIN LATERAL (
         SELECT m.id, m.created_at
         FROM outbox.message AS m

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use outbox::ClaimToken;
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// The messages whose age to check.
@@ -33,14 +33,6 @@ impl Store {
             Candidates::Oldest(limit) => (i32::from(limit), None, &[][..]),
             Candidates::Claimed(token, ids) => (0, Some(token.as_uuid()), ids),
         };
-        let params = [
-            (&names as _, Type::TEXT_ARRAY),
-            (&max_ages as _, Type::INT8_ARRAY),
-            (&limit as _, Type::INT4),
-            (&token as _, Type::UUID),
-            (&ids as _, Type::INT8_ARRAY),
-        ];
-        let [rows] = self.guarded([(include_str!("expire.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
+        self.guarded(sql!("expire.sql", names, max_ages, limit, token, ids)).await
     }
 }

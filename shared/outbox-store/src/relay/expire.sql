@@ -14,7 +14,10 @@
 -- The search can be late for a message that has failed, or that is older than those before it. Its next claim then expires it.
 WITH found AS MATERIALIZED (
     SELECT oldest.id
-    FROM outbox.bounds($1::text[], 2000) AS b
+    -- begin bounds $1::text[]
+    FROM outbox.bounds($1::text[], 2000)
+    -- end bounds
+    AS b
     JOIN unnest($1, $2::bigint[]) AS asked (destination, max_age) ON asked.destination = b.destination
     CROSS JOIN LATERAL (
         (SELECT m.id, m.created_at

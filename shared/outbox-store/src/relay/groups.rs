@@ -1,8 +1,9 @@
 //! Finds the message groups that can be claimed.
 
-use tokio_postgres::types::Type;
+use macro_rules_attribute::derive;
 
 use crate::error::Error;
+use crate::statement::{FromRow, FromRows, sql};
 use crate::store::Store;
 
 /// Where to look for groups.
@@ -15,7 +16,7 @@ pub struct GroupsFrom {
 }
 
 /// A group that was visited.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 pub struct Visited {
     /// The destination's logical name.
     pub destination: String,
@@ -34,17 +35,7 @@ impl Store {
         let destinations: Vec<&str> = from.iter().map(|from| from.destination.as_str()).collect();
         let groups: Vec<&str> = from.iter().map(|from| from.group.as_str()).collect();
         let n_groups = i32::try_from(n_groups).unwrap_or(i32::MAX);
-        let params = [
-            (&destinations as _, Type::TEXT_ARRAY),
-            (&groups as _, Type::TEXT_ARRAY),
-            (&n_groups as _, Type::INT4),
-        ];
-        let [rows] = self.kept([(include_str!("groups.sql"), &params)]).await?;
-        let visited = rows.iter().map(|row| Visited {
-            destination: row.get("destination"),
-            message_group: row.get("message_group"),
-            lost_claims: row.get("lost_claims"),
-        });
-        Ok(visited.collect())
+        let [rows] = self.kept([sql!("groups.sql", destinations, groups, n_groups)]).await?;
+        Ok(Vec::from_rows(rows))
     }
 }

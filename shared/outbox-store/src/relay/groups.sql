@@ -8,7 +8,10 @@
 -- Uses message_group_idx, one step for each group, however many messages wait in it.
 SELECT b.destination, head.message_group,
        CASE WHEN NOT head.is_dead AND head.free_at <= now() THEN head.lost_claims END AS lost_claims
-FROM outbox.bounds($1::text[]) AS b
+-- begin bounds $1::text[]
+FROM outbox.bounds($1::text[])
+-- end bounds
+AS b
 CROSS JOIN LATERAL (
     SELECT *
     FROM outbox.group_heads(b.destination, b.groups, b.unlisted_from, ($2::text[])[array_position($1, b.destination)], $3::integer)

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use outbox::{ClaimToken, Mark};
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use crate::connection::lent::IfAbandoned;
-use crate::connection::{Param, milliseconds};
+use crate::connection::milliseconds;
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// Caps a retry's delay, so that the resulting time stays within Postgres's range.
@@ -102,46 +102,37 @@ impl Store {
     /// # Cancellation
     /// If the future is dropped, either all marks are written or none.
     pub async fn mark(&self, token: ClaimToken, marks: &Marks) -> Result<Tally, Error> {
-        let columns = Columns::from(marks);
+        let columns = MarkArrays::from(marks);
         let token = token.as_uuid();
-        let Columns { dispatched, retried, dead, released } = &columns;
-        let params: [&[Param<'_>]; 4] = [
-            &[
-                (&token, Type::UUID),
-                (&dispatched.ids, Type::INT8_ARRAY),
-                (&dispatched.broker_message_ids, Type::TEXT_ARRAY),
-            ],
-            &[
-                (&token, Type::UUID),
-                (&retried.ids, Type::INT8_ARRAY),
-                (&retried.delays_ms, Type::INT8_ARRAY),
-                (&retried.give_attempt_back, Type::BOOL_ARRAY),
-                (&retried.codes, Type::TEXT_ARRAY),
-                (&retried.errors, Type::TEXT_ARRAY),
-            ],
-            &[
-                (&token, Type::UUID),
-                (&dead.ids, Type::INT8_ARRAY),
-                (&dead.reasons, Type::TEXT_ARRAY),
-                (&dead.codes, Type::TEXT_ARRAY),
-                (&dead.errors, Type::TEXT_ARRAY),
-                (&dead.hold_group, Type::BOOL_ARRAY),
-            ],
-            &[(&token, Type::UUID), (&released.ids, Type::INT8_ARRAY)],
-        ];
-        let counts = [dispatched.ids.len(), retried.ids.len(), dead.ids.len(), released.ids.len()];
+        let MarkArrays { dispatched, retried, dead, released } = &columns;
         // Write retries and deaths before releases, so that a released message can't overtake an
         // earlier one of its group.
-        let texts = [
-            include_str!("mark_dispatched.sql"),
-            include_str!("mark_retry.sql"),
-            include_str!("mark_dead.sql"),
-            include_str!("release.sql"),
+        let all = [
+            sql!("mark_dispatched.sql", token, dispatched.ids, dispatched.broker_message_ids),
+            sql!(
+                "mark_retry.sql",
+                token,
+                retried.ids,
+                retried.delays_ms,
+                retried.give_attempt_back,
+                retried.codes,
+                retried.errors
+            ),
+            sql!(
+                "mark_dead.sql",
+                token,
+                dead.ids,
+                dead.reasons,
+                dead.codes,
+                dead.errors,
+                dead.hold_group
+            ),
+            sql!("release.sql", token, released.ids),
         ];
+        let counts = [dispatched.ids.len(), retried.ids.len(), dead.ids.len(), released.ids.len()];
         // Skip the statements without rows. Usually only the first has any.
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
-        let statements: Vec<(&str, &[Param<'_>])> =
-            places.iter().map(|&place| (texts[place], params[place])).collect();
+        let statements: Vec<_> = places.iter().map(|&place| all[place]).collect();
         let marked = self.kept_all(&statements, IfAbandoned::LetFinish).await?;
         let mut written = [0; 4];
         for (&place, rows) in places.iter().zip(&marked) {
@@ -163,9 +154,8 @@ impl Store {
     /// the whole mark fail ([`Error::is_lock_timeout`]).
     pub async fn unlocked(&self, marks: &Marks) -> Result<HashSet<i64>, Error> {
         let ids: Vec<i64> = marks.marks.iter().map(|(id, _)| *id).collect();
-        let params = [(&ids as _, Type::INT8_ARRAY)];
-        let [rows] = self.guarded([(include_str!("unlocked.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| row.get("id")).collect())
+        let unlocked: Vec<i64> = self.guarded(sql!("unlocked.sql", ids)).await?;
+        Ok(unlocked.into_iter().collect())
     }
 
     /// Records that a claimed message is about to be sent alone, if this claim still holds it. If
@@ -174,9 +164,7 @@ impl Store {
     /// # Errors
     /// After an error, the note may or may not be written.
     pub async fn isolate(&self, token: ClaimToken, id: i64) -> Result<(), Error> {
-        let params = [(&token.as_uuid() as _, Type::UUID), (&id as _, Type::INT8)];
-        self.guarded([(include_str!("isolate.sql"), &params)]).await?;
-        Ok(())
+        self.guarded(sql!("isolate.sql", token.as_uuid(), id)).await
     }
 }
 
@@ -187,7 +175,7 @@ fn n_distinct(rows: &[Row]) -> u64 {
 /// The marks as the arrays that the statements take. Each is sorted by id, so that all marks lock
 /// rows in the same order and can't deadlock.
 #[derive(Default)]
-struct Columns<'a> {
+struct MarkArrays<'a> {
     dispatched: Dispatched<'a>,
     retried: Retried<'a>,
     dead: Dead<'a>,
@@ -223,7 +211,7 @@ struct Released {
     ids: Vec<i64>,
 }
 
-impl<'a> From<&'a Marks> for Columns<'a> {
+impl<'a> From<&'a Marks> for MarkArrays<'a> {
     fn from(marks: &'a Marks) -> Self {
         let mut in_order: Vec<&(i64, Mark)> = marks.marks.iter().collect();
         in_order.sort_unstable_by_key(|(id, _)| *id);
@@ -235,7 +223,7 @@ impl<'a> From<&'a Marks> for Columns<'a> {
     }
 }
 
-impl<'a> Columns<'a> {
+impl<'a> MarkArrays<'a> {
     fn push(&mut self, id: i64, mark: &'a Mark) {
         match mark {
             Mark::Dispatched { broker_message_id } => {

@@ -28,7 +28,11 @@ WITH in_table AS (
      LIMIT $2::bigint)
 ),
 bounds AS MATERIALIZED (
-    SELECT jsonb_object_agg(b.destination, b) AS by_name FROM outbox.bounds(NULL) AS b
+    SELECT jsonb_object_agg(b.destination, b) AS by_name
+    -- begin bounds NULL
+    FROM outbox.bounds(NULL)
+    -- end bounds
+    AS b
 ),
 compared AS (
     SELECT id,

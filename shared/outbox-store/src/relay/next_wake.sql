@@ -6,16 +6,24 @@
 -- Returns delay_seconds and key (the due time, in milliseconds since 1970) of the wake to send. Returns no row if nothing waits, or
 -- if a wake on its way comes in time. Forgets the wakes that have arrived.
 -- Uses message_fresh_idx, message_scheduled_idx, message_age_idx and message_group_idx, a limited number of steps for each destination.
-WITH forgotten AS (
+--
+-- next_wake_unordered.sql has other lines for the spots `forgotten` and `waiting`.
+WITH
+-- begin forgotten
+forgotten AS (
     DELETE FROM outbox.wake WHERE due_at <= now() OR extract(epoch FROM due_at) * 1000 = $2::bigint
 ),
+-- end forgotten
 coming AS MATERIALIZED (
     SELECT min(due_at) AS first_at, count(*) AS n_wakes
     FROM outbox.wake WHERE due_at > now() AND extract(epoch FROM due_at) * 1000 <> $2::bigint
 ),
 open AS MATERIALIZED (
     SELECT b.*, (SELECT state.probe_at FROM outbox.destination AS state WHERE state.name = b.destination)
-    FROM outbox.bounds($1::text[]) AS b
+    -- begin bounds $1::text[]
+    FROM outbox.bounds($1::text[])
+    -- end bounds
+    AS b
     WHERE NOT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name IN (b.destination, '*') AND state.paused_at IS NOT NULL)
 ),
 needed AS MATERIALIZED (
@@ -24,6 +32,7 @@ needed AS MATERIALIZED (
                     ELSE now() + $3::bigint * interval '1 second' END) AS at
     FROM open
     CROSS JOIN LATERAL (
+        -- begin waiting
         WITH oldest AS (
             SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) AS since
             FROM outbox.message AS m
@@ -59,6 +68,7 @@ needed AS MATERIALIZED (
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id
          LIMIT 5000)
+        -- end waiting
     ) AS waiting
 )
 SELECT delay_seconds, floor(extract(epoch FROM now()) * 1000)::bigint + delay_seconds * 1000 AS key

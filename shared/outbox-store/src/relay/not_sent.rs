@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use serde::de::IntoDeserializer;
 use serde::de::value::{self, StrDeserializer};
 use serde::{Deserialize, Serialize};
-use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use crate::connection::milliseconds;
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// The most messages to examine. Each needs a lookup of its group's first message, so this many
@@ -17,17 +17,19 @@ use crate::store::Store;
 const MOST_MESSAGES: i64 = 10_000;
 
 /// One destination's messages that are unfinished for the same reason.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, FromRow!)]
 #[non_exhaustive]
 pub struct NotSent {
     /// The destination's logical name.
     pub destination: String,
     /// Why they are unsent.
+    #[derive_args(map = reason)]
     pub reason: NotSentReason,
     /// The error code of the messages, of the dead message before them, or of the destination.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_code: Option<String>,
     /// How many there are.
+    #[derive_args(column = "n_messages")]
     pub messages: i64,
     /// Whether the destination may have more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -36,9 +38,11 @@ pub struct NotSent {
     pub id: i64,
     /// Seconds until the first of them can be sent. `None` if an operator must act.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[derive_args(map = not_negative)]
     pub next_seconds: Option<f64>,
     /// Seconds until all of them can be sent.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[derive_args(map = not_negative)]
     pub last_seconds: Option<f64>,
 }
 
@@ -82,27 +86,8 @@ impl Store {
         destinations: &[String],
         started_ago: Duration,
     ) -> Result<Vec<NotSent>, Error> {
-        let params = [
-            (&destinations as _, Type::TEXT_ARRAY),
-            (&MOST_MESSAGES as _, Type::INT8),
-            (&milliseconds(started_ago) as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("not_sent.sql"), &params)]).await?;
-        Ok(rows.iter().map(not_sent).collect())
-    }
-}
-
-fn not_sent(row: &Row) -> NotSent {
-    let seconds = |column| row.get::<_, Option<f64>>(column).map(|seconds| seconds.max(0.0));
-    NotSent {
-        destination: row.get("destination"),
-        reason: reason(row.get("reason")),
-        error_code: row.get("error_code"),
-        messages: row.get("n_messages"),
-        is_bounded: row.get("is_bounded"),
-        id: row.get("id"),
-        next_seconds: seconds("next_seconds"),
-        last_seconds: seconds("last_seconds"),
+        self.guarded(sql!("not_sent.sql", destinations, MOST_MESSAGES, milliseconds(started_ago)))
+            .await
     }
 }
 
@@ -110,4 +95,8 @@ fn not_sent(row: &Row) -> NotSent {
 pub(crate) fn reason(name: &str) -> NotSentReason {
     let name: StrDeserializer<'_, value::Error> = name.into_deserializer();
     NotSentReason::deserialize(name).unwrap_or(NotSentReason::Due)
+}
+
+fn not_negative(seconds: Option<f64>) -> Option<f64> {
+    seconds.map(|seconds| seconds.max(0.0))
 }

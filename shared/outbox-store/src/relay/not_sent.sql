@@ -21,7 +21,10 @@ WITH state AS MATERIALIZED (
            own.last_error_code,
            own.probe_at,
            own.ordered_groups IS NOT FALSE AS is_ordered
-    FROM outbox.bounds(NULL) AS named
+    -- begin bounds NULL
+    FROM outbox.bounds(NULL)
+    -- end bounds
+    AS named
     LEFT JOIN outbox.destination AS own ON own.name = named.destination
     LEFT JOIN outbox.destination AS every ON every.name = '*'
 ),

@@ -5,14 +5,18 @@ use std::fmt::Debug;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio_postgres::types::{Json, Type};
+use tokio_postgres::Row;
+use tokio_postgres::types::Json;
 
 use super::figures::{Figures, StoredFigures};
 use crate::connection;
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
+use crate::time_limits::within;
 
 /// Recording a run isn't worth a longer wait, because the log has the same facts.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(2);
@@ -43,7 +47,7 @@ pub struct EndedRun<'a, R> {
 }
 
 /// The latest run of a function, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct LastRun {
     /// Who ran it.
@@ -73,7 +77,7 @@ pub struct LastRuns {
 
 /// A report, and what a relay's row adds to it.
 #[derive(Debug, Serialize)]
-struct StoredReport<'a, R> {
+struct ExtendedReport<'a, R> {
     #[serde(flatten)]
     report: &'a R,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -139,39 +143,25 @@ impl Store {
         R: Debug + Serialize + Sync,
     {
         let interval = self.run_interval.filter(|_| run.function == Function::Relay);
-        let report = Json(StoredReport {
+        let report = Json(ExtendedReport {
             report: run.report,
             interval_seconds: interval.map(|interval| interval.as_secs()),
             woken: self.is_woken.load(Ordering::Relaxed),
             figures: StoredFigures::beside(run.report, figures),
         });
         let duration_ms = connection::milliseconds(run.duration);
-        let params = [
-            (&run.function.name() as _, Type::TEXT),
-            (&run.run_by as _, Type::TEXT),
-            (&duration_ms as _, Type::INT8),
-            (&run.error_code as _, Type::TEXT),
-            (&report as _, Type::JSONB),
-        ];
-        let recorded = self.guarded([(include_str!("record_run.sql"), &params)]);
-        let in_time = tokio::time::timeout(WRITTEN_WITHIN, recorded).await;
-        let [rows] = in_time.unwrap_or(Err(Error::Timeout(WRITTEN_WITHIN)))?;
-        Ok(rows[0].get("recorded"))
+        let function = run.function.name();
+        let record =
+            sql!("record_run.sql", function, run.run_by, duration_ms, run.error_code, report);
+        within(WRITTEN_WITHIN, self.guarded(record)).await
     }
 
     /// Looks up the latest run of the relay and of the purge.
     pub async fn last_runs(&self) -> Result<LastRuns, Error> {
-        let rows = self.query(include_str!("last_runs.sql"), &[]).await?;
+        let rows: Vec<Row> = self.query(sql!("last_runs.sql")).await?;
         let mut runs = LastRuns::default();
         for row in rows {
-            let run = LastRun {
-                run_by: row.get("run_by"),
-                ended_at: row.get("ended_at"),
-                ended_seconds_ago: row.get("ended_seconds_ago"),
-                duration_seconds: row.get("duration_seconds"),
-                error_code: row.get("error_code"),
-                report: row.get("report"),
-            };
+            let run = LastRun::from_row(&row);
             match row.get("function") {
                 "relay" => runs.relay = Some(run),
                 _ => runs.purge = Some(run),

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use outbox::{Destinations, Target};
-use tokio_postgres::types::Type;
 
 use super::unordered::unordered_names;
 use crate::error::Error;
+use crate::statement::{param, sql};
 use crate::store::Store;
 
 impl Store {
@@ -21,23 +21,17 @@ impl Store {
             destinations.iter().map(|it| Some(it.claim_check.as_ref()?.location.to_string()));
         let places: Vec<_> = places.collect();
         let unordered: Vec<_> = unordered_names(destinations).collect();
-        let params = [
-            (&names as _, Type::TEXT_ARRAY),
-            (&targets as _, Type::TEXT_ARRAY),
-            (&places as _, Type::TEXT_ARRAY),
-            (&unordered as _, Type::TEXT_ARRAY),
-        ];
         // The places come first and in order, so that this can't deadlock with another relay or with `record_identity`.
         let distinct_places: BTreeSet<_> = places.iter().flatten().collect();
-        let of_places: Vec<_> = (distinct_places.into_iter())
-            .map(|place| [(&"bodies" as _, Type::TEXT), (place as _, Type::TEXT)])
-            .collect();
+        let of_places: Vec<_> =
+            distinct_places.into_iter().map(|place| [param(&"bodies"), param(place)]).collect();
         let record_place = include_str!("../identity/record_place.sql");
+        let record_targets = sql!("record_targets.sql", names, targets, places, unordered);
+        let end_holds = sql!("end_holds.sql", unordered);
         let mut statements: Vec<_> = of_places.iter().map(|it| (record_place, &it[..])).collect();
-        statements.push((include_str!("record_targets.sql"), &params[..]));
-        let of_unordered = [(&unordered as _, Type::TEXT_ARRAY)];
+        statements.push(record_targets);
         if !unordered.is_empty() {
-            statements.push((include_str!("end_holds.sql"), &of_unordered));
+            statements.push(end_holds);
         }
         let answers = match self.guarded_all(&statements).await {
             Err(error) if error.is_read_only() => return Ok(false),

@@ -4,22 +4,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use super::NEEDS_WRITER;
 use super::bookmark::Bookmark;
-use crate::connection::{Param, milliseconds};
+use crate::connection::milliseconds;
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
-const UNFINISHED: &str = include_str!("unfinished.sql");
-const ONLY_IF_QUICK: &[Param<'_>] = &[(&false, Type::BOOL)];
+/// The values of `$1` in `unfinished.sql`.
+const EVEN_IF_SLOW: bool = true;
+const ONLY_IF_QUICK: bool = false;
 
 impl Store {
     /// Returns whether the table has any message that is neither dispatched nor dead. It is slow during a long transaction.
     pub async fn has_unfinished(&self) -> Result<bool, Error> {
-        let [rows] = self.guarded([(UNFINISHED, &[(&true, Type::BOOL)])]).await?;
-        Ok(rows[0].get("any_unfinished"))
+        self.guarded(sql!("unfinished.sql", EVEN_IF_SLOW)).await
     }
 
     /// Returns whether a relay has nothing to do: the table has no unfinished message, and no bookmark is in use or wanted.
@@ -28,7 +28,7 @@ impl Store {
     /// It fails on a read-only database.
     #[doc(hidden)]
     pub async fn is_idle(&self) -> Result<bool, Error> {
-        let [_, rows] = self.kept([NEEDS_WRITER, (UNFINISHED, ONLY_IF_QUICK)]).await?;
+        let [_, rows] = self.kept([NEEDS_WRITER, sql!("unfinished.sql", ONLY_IF_QUICK)]).await?;
         Ok(is_idle(&rows))
     }
 
@@ -36,7 +36,7 @@ impl Store {
     #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
-        match self.guarded_briefly(&[NEEDS_WRITER, (UNFINISHED, ONLY_IF_QUICK)]).await {
+        match self.guarded_briefly(&[NEEDS_WRITER, sql!("unfinished.sql", ONLY_IF_QUICK)]).await {
             Ok(rows) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
@@ -54,9 +54,7 @@ impl Store {
         if !self.has_no_bookmark.load(Ordering::Relaxed) {
             return Ok(false);
         }
-        let params = [(&milliseconds(lease) as _, Type::INT8)];
-        let [rows] = self.guarded([(include_str!("slow_claim.sql"), &params)]).await?;
-        Ok(rows[0].get("has_slow_claim"))
+        self.guarded(sql!("slow_claim.sql", milliseconds(lease))).await
     }
 }
 

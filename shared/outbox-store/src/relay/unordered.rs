@@ -10,19 +10,18 @@ use std::sync::{Arc, LazyLock};
 
 use outbox::Destinations;
 
+use crate::statement::marks::with_variant;
 use crate::store::Store;
 
-/// The whole statement of `claim_unordered.sql`.
+/// The whole statements of the files named `*_unordered.sql`, which have only the lines that differ.
 pub(crate) static CLAIM_UNORDERED: LazyLock<String> =
     LazyLock::new(|| with_variant(include_str!("claim.sql"), include_str!("claim_unordered.sql")));
-
-/// The file with the variant's lines between its marks. The first line names a statement, so it comes from the variant too.
-fn with_variant(file: &str, variant: &str) -> String {
-    let (before, rest) = file.split_once("-- begin variant").expect("the file has both marks");
-    let (_, after) = rest.split_once("-- end variant").expect("the file has both marks");
-    let name = variant.lines().next().unwrap_or_default();
-    format!("{name}\n{before}{variant}{after}")
-}
+pub(crate) static CLAIMABLE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
+    with_variant(include_str!("claimable.sql"), include_str!("claimable_unordered.sql"))
+});
+pub(crate) static NEXT_WAKE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
+    with_variant(include_str!("next_wake.sql"), include_str!("next_wake_unordered.sql"))
+});
 
 impl Store {
     /// The same store for a relay with these settings. Without this call, it claims every group in order.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use tokio_postgres::types::Type;
-
+use super::unordered::NEXT_WAKE_UNORDERED;
 use crate::connection::lent::IfAbandoned;
 use crate::error::Error;
+use crate::statement::{params, sql};
 use crate::store::Store;
 
 /// A delayed wake that the relay should send to itself.
@@ -33,17 +33,12 @@ impl Store {
         }
         let arrived = arrived.unwrap_or(0);
         let wait_seconds = (1_i64 << n_futile.min(13)) / 8;
-        let params = [
-            (&destinations as _, Type::TEXT_ARRAY),
-            (&arrived as _, Type::INT8),
-            (&wait_seconds as _, Type::INT8),
-        ];
-        let mut statements = vec![(include_str!("next_wake.sql"), &params[..])];
         let (_, unordered) = self.split_by_order(destinations);
-        let mut of_unordered = params.clone();
-        of_unordered[0] = (&unordered as _, Type::TEXT_ARRAY);
+        let of_all = sql!("next_wake.sql", destinations, arrived, wait_seconds);
+        let of_unordered = params![unordered, arrived, wait_seconds];
+        let mut statements = vec![of_all];
         if !unordered.is_empty() {
-            statements.push((include_str!("next_wake_unordered.sql"), &of_unordered));
+            statements.push((&NEXT_WAKE_UNORDERED, of_unordered));
         }
         let answers = self.kept_all(&statements, IfAbandoned::Cancel).await?;
         let earliest = answers.iter().flatten().min_by_key(|row| row.get::<_, i64>("key"));
@@ -55,7 +50,6 @@ impl Store {
 
     /// Records a wake. Call it after sending: a crash in between then costs an extra wake, not a missing one.
     pub async fn wake_sent(&self, wake: NextWake) -> Result<(), Error> {
-        self.guarded([(include_str!("wake_sent.sql"), &[(&wake.key, Type::INT8)])]).await?;
-        Ok(())
+        self.guarded(sql!("wake_sent.sql", wake.key)).await
     }
 }

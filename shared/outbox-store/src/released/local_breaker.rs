@@ -23,7 +23,7 @@ pub struct LocalBreaker {
     is_open: bool,
     failed_in_row: u32,
     accepted_at: Option<Instant>,
-    unwritten: Changes,
+    unwritten: UnwrittenChanges,
     /// Whether the shared breaker counts failures, which the next accepted message must reset.
     has_shared_failures: bool,
     is_writing: bool,
@@ -31,7 +31,7 @@ pub struct LocalBreaker {
 }
 
 #[derive(Debug, Default)]
-struct Changes {
+struct UnwrittenChanges {
     has_recovered: bool,
     n_failed: u32,
     code: String,
@@ -73,7 +73,7 @@ impl LocalBreaker {
         self.changed_at = Some(now);
         let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
             let has_recovered = self.unwritten.has_recovered || self.has_shared_failures;
-            self.unwritten = Changes { has_recovered, ..Changes::default() };
+            self.unwritten = UnwrittenChanges { has_recovered, ..UnwrittenChanges::default() };
             self.is_open = false;
             self.failed_in_row = 0;
             self.accepted_at = Some(now);
@@ -119,7 +119,7 @@ impl LocalBreaker {
         recovered: &mut Vec<String>,
         failed: &mut Vec<FailedRequests>,
     ) {
-        let Changes { has_recovered, n_failed: n_requests, code, failed_probe: probe } =
+        let UnwrittenChanges { has_recovered, n_failed: n_requests, code, failed_probe: probe } =
             std::mem::take(&mut self.unwritten);
         self.is_writing = true;
         self.has_shared_failures = n_requests > 0;

@@ -3,24 +3,23 @@
 //! Objects that users have added are left alone. `catalog/cure.rs` decides what to do about each difference.
 
 mod comments;
-mod cure;
+pub(super) mod cure;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
-use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
+use crate::statement::sql;
 use crate::store::Store;
 
 const EXPECTED: &str = include_str!("catalog/expected.ndjson");
 
 /// The outbox's tables. Others in its schema belong to the application.
 pub(crate) static TABLES: LazyLock<Vec<String>> = LazyLock::new(|| {
-    let tables = EXPECTED.lines().map(read).filter(|object| object.kind == Kind::Table);
+    let tables = EXPECTED.lines().map(read).filter(|object| object.kind == ObjectKind::Table);
     tables.map(|table| table.name).collect()
 });
 
@@ -56,7 +55,7 @@ pub enum Cure {
 /// The kinds of `catalog.sql`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Kind {
+enum ObjectKind {
     Schema,
     Table,
     Domain,
@@ -75,14 +74,14 @@ enum Kind {
 
 /// A row of `catalog.sql`.
 #[derive(Debug, Deserialize)]
-struct Object {
-    kind: Kind,
+struct CatalogObject {
+    kind: ObjectKind,
     name: String,
     table_name: Option<String>,
     definition: String,
     source: Option<String>,
     comment: Option<String>,
-    state: Option<State>,
+    state: Option<Malfunction>,
     wrong_owner: Option<String>,
     right_owner: Option<String>,
 }
@@ -90,7 +89,7 @@ struct Object {
 /// Why an existing object doesn't work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum State {
+enum Malfunction {
     /// An index whose build did not finish.
     Invalid,
     /// A trigger that does not fire in normal sessions.
@@ -103,20 +102,18 @@ impl Store {
     /// How the database differs from a new install. `None` for an outbox of another version, which this program can't judge.
     #[doc(hidden)]
     pub async fn differences(&self) -> Result<Option<Vec<Difference>>, Error> {
-        let version = self.query(include_str!("../schema_version.sql"), &[]).await?;
-        if version[0].get::<_, i32>("version") != SCHEMA_VERSION {
+        if self.query::<i32>(sql!("../schema_version.sql")).await? != SCHEMA_VERSION {
             return Ok(None);
         }
-        let name = self.schema.name();
-        let rows = self.query(include_str!("catalog.sql"), &[(&name, Type::TEXT)]).await?;
+        let rows: Vec<String> = self.query(sql!("catalog.sql", self.schema())).await?;
         Ok(Some(differences(&rows, &self.schema)))
     }
 }
 
 /// The differences that the rows of `catalog.sql` show, in the order in which to repair them.
-pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
-    let key = |object: &Object| (object.kind, comparable(&object.name, schema));
-    let found = rows.iter().map(|row| read(row.get("object")));
+pub(crate) fn differences(rows: &[String], schema: &Schema) -> Vec<Difference> {
+    let key = |object: &CatalogObject| (object.kind, comparable(&object.name, schema));
+    let found = rows.iter().map(|row| read(row));
     let mut found: BTreeMap<_, _> = found.map(|object| (key(&object), object)).collect();
 
     let mut differences = Vec::new();
@@ -126,7 +123,7 @@ pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
             if expected.table_name.as_ref().is_none_or(|table| !missing_tables.contains(table)) {
                 differences.extend(cure::missing(&expected, schema));
             }
-            missing_tables.extend((expected.kind == Kind::Table).then_some(expected.name));
+            missing_tables.extend((expected.kind == ObjectKind::Table).then_some(expected.name));
             continue;
         };
         if expected.is_like(&found, schema) {
@@ -138,20 +135,23 @@ pub(crate) fn differences(rows: &[Row], schema: &Schema) -> Vec<Difference> {
     }
 
     let ours: Vec<_> = EXPECTED.lines().map(read).map(|object| object.name).collect();
-    let is_ours = |default: &&Object| default.kind == Kind::Default && ours.contains(&default.name);
+    let is_ours = |default: &&CatalogObject| {
+        default.kind == ObjectKind::Default && ours.contains(&default.name)
+    };
     differences.extend(found.values().filter(is_ours).map(|it| cure::extra_default(it, schema)));
     let is_on_ours =
-        |grant: &&Object| grant.table_name.as_ref().is_some_and(|it| ours.contains(it));
-    let grants = found.values().filter(|object| object.kind == Kind::Grant).filter(is_on_ours);
+        |grant: &&CatalogObject| grant.table_name.as_ref().is_some_and(|it| ours.contains(it));
+    let grants =
+        found.values().filter(|object| object.kind == ObjectKind::Grant).filter(is_on_ours);
     differences.extend(cure::extra_grants(&grants.collect::<Vec<_>>()));
     differences
 }
 
-fn read(json: &str) -> Object {
+fn read(json: &str) -> CatalogObject {
     serde_json::from_str(json).expect("catalog.sql wrote it")
 }
 
-impl Object {
+impl CatalogObject {
     /// The expected object in that schema.
     fn rendered(self, schema: &Schema) -> Self {
         let render = |text: String| schema.render(&text);

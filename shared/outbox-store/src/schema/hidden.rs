@@ -1,18 +1,21 @@
 //! Row security that hides rows from the programs. Postgres reports no error for those, so an outbox would only look empty.
 
-use tokio_postgres::types::Type;
+use macro_rules_attribute::derive;
 
 use crate::error::Error;
 use crate::schema::catalog::TABLES;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// A table of which a role may not see every row.
 #[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 pub struct HiddenRows {
     /// The table's name, without the schema.
+    #[derive_args(column = "table_name")]
     pub table: String,
     /// The role.
+    #[derive_args(column = "role_name")]
     pub role: String,
     /// Whether that is this connection's role.
     pub is_login: bool,
@@ -26,16 +29,6 @@ impl Store {
     /// Where row security hides rows from this login, from the relay's or the operators' role, or from the owner.
     #[doc(hidden)]
     pub async fn hidden_rows(&self) -> Result<Vec<HiddenRows>, Error> {
-        let schema = self.schema.name();
-        let params = [(&schema as _, Type::TEXT), (&*TABLES as _, Type::TEXT_ARRAY)];
-        let rows = self.query(include_str!("hidden_rows.sql"), &params).await?;
-        let hidden = rows.iter().map(|row| HiddenRows {
-            table: row.get("table_name"),
-            role: row.get("role_name"),
-            is_login: row.get("is_login"),
-            is_owner: row.get("is_owner"),
-            statement: row.get("statement"),
-        });
-        Ok(hidden.collect())
+        self.query(sql!("hidden_rows.sql", self.schema(), *TABLES)).await
     }
 }

@@ -3,6 +3,9 @@
 //! The types wrap those of `outbox-producer`, because the semver check can't follow a re-export from another crate.
 
 use thiserror::Error;
+use tokio_postgres::GenericClient;
+
+use crate::statement::{FromRows, Statement};
 
 /// The number of the latest migration.
 pub const SCHEMA_VERSION: i32 = 21;
@@ -38,6 +41,15 @@ impl Schema {
     /// A statement's file for this schema. Only its first comment is kept, which names it in `pg_stat_activity`.
     pub(crate) fn statement(&self, file: &str) -> String {
         outbox_producer::sql::statement(file, &self.0)
+    }
+
+    /// Runs a statement for this schema on the caller's own connection.
+    pub(crate) async fn query<T: FromRows>(
+        &self,
+        client: &impl GenericClient,
+        (file, params): Statement<'_>,
+    ) -> Result<T, tokio_postgres::Error> {
+        client.query_typed(&self.statement(file), params).await.map(T::from_rows)
     }
 
     /// Puts this schema in place of `outbox` in the SQL.

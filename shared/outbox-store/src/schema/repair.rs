@@ -5,16 +5,20 @@
 //! `outbox migrate` runs the statements that close them.
 
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use crate::error::Error;
+use crate::schema::catalog::cure::WAIT_BRIEFLY;
 use crate::schema::catalog::{self, Cure, Difference};
 use crate::schema::installed::{is_misplaced, version};
 use crate::schema::name::{SCHEMA_VERSION, Schema};
-use crate::schema::rights::Wanted;
+use crate::schema::rights::{LACKING, NeededRights};
 use crate::schema::script::install_sql;
+use crate::statement::sql;
 use crate::store::Store;
+
+/// An object may need one that is created later in the round. A new one may have the wrong owner, which the next round changes.
+const MOST_ROUNDS: usize = 4;
 
 /// Something that is missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,14 +59,11 @@ impl Store {
     /// Finds missing rights, and sequences that are behind. It needs an outbox of this version. Its
     /// cost doesn't depend on the number of messages.
     pub async fn repairs(&self) -> Result<Repairs, Error> {
-        let schema = self.schema.name();
-        let wanted = Wanted::of_groups();
-        let params = wanted.params(&schema);
-        let rights = self.query(include_str!("lacking.sql"), &params).await?;
-        let rights = of_rows(&rights, "role_name");
-        let ids = self.guarded([(include_str!("ids_behind.sql"), &[][..])]).await;
-        let ids = ids.map(|[rows]| of_rows(&rows, "table_name"));
-        Ok(Repairs { rights, ids: of_ids(ids)?, ..Repairs::default() })
+        let needed = NeededRights::of_groups(&self.schema);
+        let rights: Vec<Row> = self.query((LACKING, &needed.params())).await?;
+        let ids = self.guarded::<Vec<Row>>(sql!("ids_behind.sql")).await;
+        let ids = of_ids(ids.map(|rows| of_rows(&rows, "table_name")))?;
+        Ok(Repairs { rights: of_rows(&rights, "role_name"), ids, ..Repairs::default() })
     }
 }
 
@@ -93,15 +94,14 @@ pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, 
         client.batch_execute(&install_sql(schema)).await?;
         done.objects.push(all_functions(schema));
     }
-    // An object may need one that is created later in the round. A new one may have the wrong owner, which the next round changes.
-    for _ in 0..4 {
+    for _ in 0..MOST_ROUNDS {
         if !repair_objects(client, schema, &mut done).await? {
             break;
         }
     }
     let Repairs { rights, ids, .. } = rights_and_ids(client, schema).await?;
     for Repair { statement, .. } in rights.iter().chain(&ids) {
-        match client.batch_execute(&format!("SET LOCAL lock_timeout = '3s'; {statement}")).await {
+        match client.batch_execute(&format!("{WAIT_BRIEFLY} {statement}")).await {
             // Roles belong to the cluster, so another outbox may have just created this one.
             Err(error) if is_there(&error) => {}
             done => done?,
@@ -157,18 +157,14 @@ async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>
     if version(client, schema).await? != SCHEMA_VERSION {
         return Ok(Vec::new());
     }
-    let sql = schema.statement(include_str!("catalog.sql"));
-    let name = schema.name();
-    let rows = client.query_typed(&sql, &[(&name, Type::TEXT)]).await?;
+    let rows: Vec<String> = schema.query(client, sql!("catalog.sql", schema.name())).await?;
     Ok(catalog::differences(&rows, schema))
 }
 
 /// As [`Store::repairs`], on a connection.
 async fn rights_and_ids(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
-    let name = schema.name();
-    let wanted = Wanted::of_groups();
-    let sql = schema.statement(include_str!("lacking.sql"));
-    let rights = client.query_typed(&sql, &wanted.params(&name)).await?;
+    let needed = NeededRights::of_groups(schema);
+    let rights: Vec<Row> = schema.query(client, (LACKING, &needed.params())).await?;
     let rights = of_rows(&rights, "role_name");
     Ok(Repairs { rights, ids: of_ids(ids_behind(client, schema).await)?, ..Repairs::default() })
 }

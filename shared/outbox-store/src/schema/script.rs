@@ -4,7 +4,7 @@
 
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 
-macro_rules! sql {
+macro_rules! script {
     ($($path:literal),+) => {
         include_str!(concat!(env!("OUTBOX_SQL"), "/", $($path),+, ".sql"))
     };
@@ -12,7 +12,7 @@ macro_rules! sql {
 
 macro_rules! migration {
     ($name:literal) => {
-        ($name, sql!("migrations/", $name))
+        ($name, script!("migrations/", $name))
     };
 }
 
@@ -53,12 +53,12 @@ pub(crate) const NEEDS_INDEX: i32 = 12;
 /// This migration needs `USE_OWN_PAYLOADS` beforehand.
 pub(crate) const MOVES_PAYLOADS: i32 = 16;
 
-pub(crate) const CHECK_NAMES: &str = sql!("upgrade/check");
-pub(crate) const USE_OWN_PAYLOADS: &str = sql!("upgrade/own_payloads");
-pub(crate) const LOCK_TABLES: &str = sql!("upgrade/lock");
-pub(crate) const RESTORE_LATE_BELOW: &str = sql!("upgrade/late_below");
-pub(crate) const PREPARE_SUBSCRIBER: &str = sql!("upgrade/subscriber");
-pub(crate) const INDEX_STATEMENTS: &str = sql!("upgrade/index");
+pub(crate) const CHECK_NAMES: &str = script!("upgrade/check");
+pub(crate) const USE_OWN_PAYLOADS: &str = script!("upgrade/own_payloads");
+pub(crate) const LOCK_TABLES: &str = script!("upgrade/lock");
+pub(crate) const RESTORE_LATE_BELOW: &str = script!("upgrade/late_below");
+pub(crate) const PREPARE_SUBSCRIBER: &str = script!("upgrade/subscriber");
+pub(crate) const INDEX_STATEMENTS: &str = script!("upgrade/index");
 
 /// A migration, rendered for a schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,12 +79,12 @@ pub fn migrations(schema: &Schema) -> Vec<Migration> {
 
 /// The script that installs a new outbox.
 pub fn install_sql(schema: &Schema) -> String {
-    schema.render(sql!("schema"))
+    schema.render(script!("schema"))
 }
 
 /// The script that creates the four roles, for an owner who may not. The other scripts create them if they can.
 pub fn roles_sql() -> &'static str {
-    sql!("schema/roles")
+    script!("schema/roles")
 }
 
 /// The script that upgrades an outbox from one schema version to a later one.
@@ -105,7 +105,7 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
         let is_waiting = format!("outbox.schema_version() = {SUBSCRIBER_WAITS_AT}");
         steps.push(schema.render(&format!("IF {is_waiting} THEN\n{PREPARE_SUBSCRIBER}END IF;\n")));
     }
-    let frame = sql!("upgrade/script").replace("{from}", &from.to_string());
+    let frame = script!("upgrade/script").replace("{from}", &from.to_string());
     let frame = frame.replace("{to}", &to.to_string());
     let (start, end) = frame.split_once("{migrations}").expect("the frame has a place for them");
     [schema.render(start), steps.join("\n"), schema.render(end)].concat()
@@ -127,7 +127,7 @@ fn step(schema: &Schema, number: i32, Migration { name, sql }: &Migration) -> St
         parts.push(schema.render(LOCK_TABLES));
     }
     if number == NEEDS_INDEX {
-        parts.push(schema.render(sql!("upgrade/index_in_transaction")));
+        parts.push(schema.render(script!("upgrade/index_in_transaction")));
     }
     parts.push(format!("EXECUTE {};\nEND IF;\n", literal(sql, &format!("$V{number}$"))));
     parts.concat()

@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
+use tokio_postgres::Row;
+
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// Facts about the server and the login.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 pub struct Examination {
     /// The version that the server reports.
     pub server_version: String,
@@ -19,6 +23,7 @@ pub struct Examination {
     /// False on a replica or a read-only server.
     pub takes_writes: bool,
     /// The server's clock, as the time since 1970.
+    #[derive_args(with = clock)]
     pub clock: Duration,
     /// The outbox's roles that the login is a member of. A superuser is a member of all.
     pub member_of: Vec<String>,
@@ -28,16 +33,10 @@ impl Store {
     /// Reads facts about the server and the login. It reads only catalogs, so it also works without
     /// an outbox.
     pub async fn examine(&self) -> Result<Examination, Error> {
-        let rows = self.query(include_str!("examine.sql"), &[]).await?;
-        let row = &rows[0];
-        Ok(Examination {
-            server_version: row.get("server_version"),
-            encoding: row.get("encoding"),
-            database: row.get("database"),
-            role: row.get("role"),
-            takes_writes: row.get("takes_writes"),
-            clock: Duration::from_millis(row.get::<_, i64>("clock_ms").unsigned_abs()),
-            member_of: row.get("member_of"),
-        })
+        self.query(sql!("examine.sql")).await
     }
+}
+
+fn clock(row: &Row) -> Duration {
+    Duration::from_millis(row.get::<_, i64>("clock_ms").unsigned_abs())
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use deadpool_postgres::{ClientWrapper, Object};
 
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// How long to wait for a second transaction to begin. Without a pooler, it begins at once.
@@ -48,7 +49,6 @@ impl Store {
 
     async fn begin(&self, on: &ClientWrapper) -> Result<i32, Error> {
         on.batch_execute("BEGIN").await?;
-        let rows = on.query_typed(&self.schema.statement(include_str!("backend.sql")), &[]).await?;
-        Ok(rows[0].get("pid"))
+        Ok(self.schema.query(&**on, sql!("backend.sql")).await?)
     }
 }

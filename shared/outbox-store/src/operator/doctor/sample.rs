@@ -1,14 +1,20 @@
 //! The messages that `outbox doctor` compares with filters and rules.
 
 use outbox::Message;
-use tokio_postgres::types::Type;
+use tokio_postgres::Row;
 
 use crate::error::Error;
 use crate::relay::claim;
+use crate::statement::sql;
 use crate::store::Store;
 
+/// Keeps the query quick, however large the table is.
 const MAX_ROWS_OF_AN_INDEX: i64 = 10_000;
+
+/// Keeps a frequent type from crowding out the rare ones.
 const MAX_OF_A_TYPE: i64 = 5;
+
+/// The caller fetches the payload of each, and compares it with every filter.
 const MAX_MESSAGES: i64 = 500;
 
 /// A few messages of each type, of one destination.
@@ -30,13 +36,9 @@ pub struct Sample {
 impl Store {
     /// Samples a destination's waiting and recently sent messages. The work is limited, however large the table is.
     pub async fn sample(&self, destination: &str) -> Result<Sample, Error> {
-        let params = [
-            (&destination as _, Type::TEXT),
-            (&MAX_ROWS_OF_AN_INDEX as _, Type::INT8),
-            (&MAX_OF_A_TYPE as _, Type::INT8),
-            (&MAX_MESSAGES as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("sample.sql"), &params)]).await?;
+        let sample =
+            sql!("sample.sql", destination, MAX_ROWS_OF_AN_INDEX, MAX_OF_A_TYPE, MAX_MESSAGES);
+        let rows: Vec<Row> = self.guarded(sample).await?;
         let Some(totals) = rows.first() else { return Ok(Sample::default()) };
         let messages = rows
             .iter()
@@ -51,8 +53,7 @@ impl Store {
 
     /// Reads messages as a relay would get them, and changes nothing. Erased messages are left out.
     pub async fn as_claimed(&self, ids: &[i64]) -> Result<Vec<Message>, Error> {
-        let params = [(&ids as _, Type::INT8_ARRAY)];
-        let [rows] = self.guarded([(include_str!("as_claimed.sql"), &params)]).await?;
+        let rows: Vec<Row> = self.guarded(sql!("as_claimed.sql", ids)).await?;
         Ok(rows.iter().map(claim::message).collect())
     }
 }

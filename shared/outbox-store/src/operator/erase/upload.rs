@@ -3,11 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::connection::milliseconds;
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// Time to read, pack and store one object.
@@ -36,20 +36,17 @@ impl Store {
     pub async fn announce_upload(&self) -> Result<Upload, Error> {
         let upload = Upload { id: Uuid::new_v4(), started: Instant::now() };
         let expiry_ms = milliseconds(UPLOAD_TIME + MARGIN);
-        let params = [(&upload.id as _, Type::UUID), (&expiry_ms as _, Type::INT8)];
-        self.guarded([(include_str!("announce_upload.sql"), &params)]).await?;
+        self.guarded::<()>(sql!("announce_upload.sql", upload.id, expiry_ms)).await?;
         Ok(upload)
     }
 
     /// Call it once the object is stored, or surely won't be.
     pub async fn end_upload(&self, upload: Upload) -> Result<(), Error> {
-        let params = [(&upload.id as _, Type::UUID)];
-        self.guarded([(include_str!("end_upload.sql"), &params)]).await.map(drop)
+        self.guarded(sql!("end_upload.sql", upload.id)).await
     }
 
     /// The ids of the uploads that may be under way.
     pub async fn uploads(&self) -> Result<Vec<Uuid>, Error> {
-        let [rows] = self.guarded([(include_str!("uploads.sql"), &[])]).await?;
-        Ok(rows.iter().map(|row| row.get("id")).collect())
+        self.guarded(sql!("uploads.sql")).await
     }
 }

@@ -103,12 +103,12 @@ impl Default for Progress {
 
 impl Progress {
     /// How many messages of the batch's destination were changed before it. A rate applies per destination.
-    pub(crate) fn n_before(&self, batch: &Batch) -> i64 {
+    pub(crate) fn n_before(&self, batch: &IdBatch) -> i64 {
         if self.after.destination == batch.destination { self.n_of_destination } else { 0 }
     }
 
     /// Moves past a finished batch.
-    pub(crate) fn pass(&mut self, batch: Batch, n_messages: i64) {
+    pub(crate) fn pass(&mut self, batch: IdBatch, n_messages: i64) {
         self.n_of_destination = self.n_before(&batch) + n_messages;
         self.n_messages += n_messages.unsigned_abs();
         self.after = batch.last;
@@ -117,7 +117,7 @@ impl Progress {
 
 /// Messages of one destination.
 #[derive(Debug, Default)]
-pub(crate) struct Batch {
+pub(crate) struct IdBatch {
     pub(crate) destination: String,
     /// In ascending order.
     pub(crate) ids: Vec<i64>,
@@ -134,7 +134,7 @@ pub(crate) struct Batches<'a> {
     pub(crate) progress: Progress,
     /// Set if the caller continues with another step.
     step_until: Option<Instant>,
-    waiting: VecDeque<Batch>,
+    waiting: VecDeque<IdBatch>,
     /// The first message after those batches.
     next_id: Option<i64>,
     /// Whether another search may find more.
@@ -197,7 +197,7 @@ impl<'a> Batches<'a> {
     /// # Errors
     /// [`Error::OutOfTime`] if it is too late for another batch. That never happens before the call
     /// has made progress.
-    pub(crate) async fn next(&mut self, store: &Store) -> Result<Option<Batch>, Error> {
+    pub(crate) async fn next(&mut self, store: &Store) -> Result<Option<IdBatch>, Error> {
         if self.waiting.is_empty() && self.has_more {
             if self.has_worked && self.step_until.is_some_and(|until| Instant::now() >= until) {
                 return Err(Error::OutOfTime);
@@ -276,8 +276,8 @@ impl<'a> Batches<'a> {
 }
 
 /// Cuts the found messages into batches, each of one destination.
-fn cut(found: Vec<SortKey>) -> VecDeque<Batch> {
-    let mut batches: VecDeque<Batch> = VecDeque::new();
+fn cut(found: Vec<SortKey>) -> VecDeque<IdBatch> {
+    let mut batches: VecDeque<IdBatch> = VecDeque::new();
     for last in found {
         let destination = last.destination.clone();
         let id = last.id;
@@ -286,7 +286,7 @@ fn cut(found: Vec<SortKey>) -> VecDeque<Batch> {
                 batch.ids.push(id);
                 batch.last = last;
             }
-            _ => batches.push_back(Batch { destination, ids: vec![id], last }),
+            _ => batches.push_back(IdBatch { destination, ids: vec![id], last }),
         }
     }
     for batch in &mut batches {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize, Serializer};
-use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// Selects dead or pending messages. Every field that is set must match.
@@ -41,7 +41,7 @@ pub struct Selection {
 }
 
 /// Dead messages of one destination with one code.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct DeadCount {
     /// The destination's logical name.
@@ -49,6 +49,7 @@ pub struct DeadCount {
     /// The code of their last error, if they have one.
     pub code: Option<String>,
     /// How many.
+    #[derive_args(column = "n_messages")]
     pub messages: i64,
     /// How long ago the oldest of them died, in seconds.
     pub oldest_dead_seconds: f64,
@@ -75,7 +76,7 @@ impl Selection {
 }
 
 /// A message's position in the order in which an operation finds messages.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 pub(crate) struct SortKey {
     pub(crate) destination: String,
     /// Empty if the message has no group. Also empty for dead messages, which are found in order of
@@ -97,22 +98,11 @@ impl Store {
         selection: &Selection,
         deaths: Deaths,
     ) -> Result<Vec<DeadCount>, Error> {
-        let params = [
-            (&selection.ids as _, Type::INT8_ARRAY),
-            (&selection.destination as _, Type::TEXT),
-            (&selection.code as _, Type::TEXT),
-            (&selection.message_group as _, Type::TEXT),
-            (&deaths.latest_us as _, Type::INT8),
-            (&deaths.earliest_us as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("dead_summary.sql"), &params)]).await?;
-        let counts = rows.iter().map(|row| DeadCount {
-            destination: row.get("destination"),
-            code: row.get("code"),
-            messages: row.get("n_messages"),
-            oldest_dead_seconds: row.get("oldest_dead_seconds"),
-        });
-        let mut counts: Vec<DeadCount> = counts.collect();
+        let Selection { ids, destination, code, message_group, .. } = selection;
+        let Deaths { latest_us, earliest_us } = deaths;
+        let summary =
+            sql!("dead_summary.sql", ids, destination, code, message_group, latest_us, earliest_us);
+        let mut counts: Vec<DeadCount> = self.guarded(summary).await?;
         counts.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
         Ok(counts)
     }
@@ -126,18 +116,18 @@ impl Store {
         n_most: usize,
     ) -> Result<Vec<SortKey>, Error> {
         let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
-        let params = [
-            (&selection.destination as _, Type::TEXT),
-            (&selection.code as _, Type::TEXT),
-            (&selection.message_group as _, Type::TEXT),
-            (&deaths.latest_us as _, Type::INT8),
-            (&deaths.earliest_us as _, Type::INT8),
-            (&destination as _, Type::TEXT),
-            (&id as _, Type::INT8),
-            (&n_most as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("next_dead.sql"), &params)]).await?;
-        Ok(rows.iter().map(sort_key).collect())
+        let next = sql!(
+            "next_dead.sql",
+            selection.destination,
+            selection.code,
+            selection.message_group,
+            deaths.latest_us,
+            deaths.earliest_us,
+            destination,
+            id,
+            n_most
+        );
+        Ok(sort_keys(self.guarded(next).await?))
     }
 
     /// The dead messages among these ids that match the rest of the selection, in order of
@@ -148,29 +138,26 @@ impl Store {
         deaths: Deaths,
         ids: &[i64],
     ) -> Result<Vec<SortKey>, Error> {
-        let params = [
-            (&ids as _, Type::INT8_ARRAY),
-            (&selection.destination as _, Type::TEXT),
-            (&selection.code as _, Type::TEXT),
-            (&selection.message_group as _, Type::TEXT),
-            (&deaths.latest_us as _, Type::INT8),
-            (&deaths.earliest_us as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("dead_among.sql"), &params)]).await?;
-        let mut found: Vec<SortKey> = rows.iter().map(sort_key).collect();
+        let Selection { destination, code, message_group, .. } = selection;
+        let Deaths { latest_us, earliest_us } = deaths;
+        let among =
+            sql!("dead_among.sql", ids, destination, code, message_group, latest_us, earliest_us);
+        let mut found = sort_keys(self.guarded(among).await?);
         found.sort_unstable_by(|a, b| (&a.destination, a.id).cmp(&(&b.destination, b.id)));
         Ok(found)
     }
 
     /// The database's time, in microseconds since 1970.
     pub(crate) async fn now_us(&self) -> Result<i64, Error> {
-        let rows = self.query(include_str!("now.sql"), &[]).await?;
-        Ok(rows[0].get("now_us"))
+        self.query(sql!("now.sql")).await
     }
 }
 
-fn sort_key(row: &Row) -> SortKey {
-    SortKey { destination: row.get("destination"), id: row.get("id"), ..SortKey::default() }
+fn sort_keys(found: Vec<(String, i64)>) -> Vec<SortKey> {
+    found
+        .into_iter()
+        .map(|(destination, id)| SortKey { destination, id, ..SortKey::default() })
+        .collect()
 }
 
 #[expect(clippy::ref_option, reason = "serde passes the field as it is")]

@@ -1,10 +1,11 @@
 //! Dead letters by destination and code, at a limited cost. `dead.rs` counts a selection exactly, however large it is.
 
-use tokio_postgres::types::Type;
+use tokio_postgres::Row;
 
 use crate::error::Error;
 use crate::operator::messages::dead::DeadCount;
 use crate::operator::status::overview::COUNTED_ROWS;
+use crate::statement::{FromRows, sql};
 use crate::store::Store;
 
 impl Store {
@@ -14,14 +15,9 @@ impl Store {
         &self,
         destination: Option<&str>,
     ) -> Result<(Vec<DeadCount>, bool), Error> {
-        let params = [(&destination as _, Type::TEXT), (&i64::from(COUNTED_ROWS) as _, Type::INT8)];
-        let [rows] = self.guarded([(include_str!("dead_groups.sql"), &params)]).await?;
-        let groups = rows.iter().map(|row| DeadCount {
-            destination: row.get("destination"),
-            code: row.get("code"),
-            messages: row.get("n_messages"),
-            oldest_dead_seconds: row.get("oldest_dead_seconds"),
-        });
-        Ok((groups.collect(), rows.iter().any(|row| row.get("is_partial"))))
+        let rows: Vec<Row> =
+            self.guarded(sql!("dead_groups.sql", destination, i64::from(COUNTED_ROWS))).await?;
+        let is_partial = rows.iter().any(|row| row.get("is_partial"));
+        Ok((Vec::from_rows(rows), is_partial))
     }
 }

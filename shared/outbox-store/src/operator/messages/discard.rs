@@ -1,10 +1,9 @@
 //! Discard: deletes dead or pending messages for good, at an operator's request.
 
-use tokio_postgres::types::Type;
-
 use crate::error::Error;
-use crate::operator::messages::batches::{Batch, Batches, Done, Interrupted, Progress, Reach};
+use crate::operator::messages::batches::{Batches, Done, IdBatch, Interrupted, Progress, Reach};
 use crate::operator::messages::dead::Selection;
+use crate::statement::sql;
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -49,30 +48,15 @@ impl Store {
         &self,
         discard: &Discard,
         batches: &Batches<'_>,
-        batch: &Batch,
+        batch: &IdBatch,
     ) -> Result<i64, Error> {
         let as_asked = batches.as_asked();
-        let params = [
-            (&batch.ids as _, Type::INT8_ARRAY),
-            (&batches.progress.began_us as _, Type::INT8),
-            (&discard.actor as _, Type::TEXT),
-            (&as_asked as _, Type::JSONB),
-            (&discard.reason as _, Type::TEXT),
-        ];
-        let of_pending = [
-            (&batch.ids as _, Type::INT8_ARRAY),
-            (&batches.reach.tried as _, Type::BOOL),
-            (&discard.actor as _, Type::TEXT),
-            (&as_asked as _, Type::JSONB),
-            (&discard.reason as _, Type::TEXT),
-        ];
+        let Discard { actor, reason, .. } = discard;
         let statement = if batches.reach.pending {
-            (include_str!("discard_pending.sql"), &of_pending[..])
+            sql!("discard_pending.sql", batch.ids, batches.reach.tried, actor, as_asked, reason)
         } else {
-            (include_str!("discard.sql"), &params[..])
+            sql!("discard.sql", batch.ids, batches.progress.began_us, actor, as_asked, reason)
         };
-        let batch = self.guarded([statement]);
-        let [rows] = batches.limits.in_time(batch).await?;
-        Ok(rows[0].get("n_messages"))
+        batches.limits.in_time(self.guarded(statement)).await
     }
 }

@@ -7,14 +7,15 @@
 
 use std::time::{Duration, Instant};
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
-use crate::connection::{self, Param};
+use crate::connection;
 use crate::error::Error;
 use crate::operator::status::overview::COUNTED_ROWS;
+use crate::statement::{FromRow, Param, param, params, sql};
 use crate::store::Store;
 
 /// Rows of the first window, which is nearly always enough.
@@ -90,7 +91,7 @@ pub struct Filter {
 }
 
 /// A listed message. Times are in milliseconds since 1970, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 #[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
 pub struct ListedMessage {
     pub id: i64,
@@ -167,9 +168,8 @@ impl Store {
 
     /// The messages with that message id: one for each destination that it was enqueued to.
     pub async fn list_copies(&self, message_id: Uuid) -> Result<Listed, Error> {
-        let params = [(&message_id as _, Type::UUID)];
-        let rows = self.query(include_str!("list_copies.sql"), &params).await?;
-        Ok(Listed { messages: rows.iter().map(message).collect(), ..Listed::default() })
+        let messages = self.query(sql!("list_copies.sql", message_id)).await?;
+        Ok(Listed { messages, ..Listed::default() })
     }
 
     /// The newest unfinished messages and the newest dead ones, up to `limit` of each.
@@ -183,39 +183,22 @@ impl Store {
 
     async fn too_many_to_list(&self, filter: &Filter) -> Result<bool, Error> {
         let is_dead = filter.state == Some(State::Dead);
-        let params = [
-            (&is_dead as _, Type::BOOL),
-            (&filter.destination as _, Type::TEXT),
-            (&i64::from(COUNTED_ROWS) as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("too_many_to_list.sql"), &params)]).await?;
-        Ok(rows[0].get("too_many"))
+        let most = i64::from(COUNTED_ROWS);
+        self.guarded(sql!("too_many_to_list.sql", is_dead, filter.destination, most)).await
     }
 
     async fn list_kept(
         &self,
-        sql: &str,
+        file: &str,
         state: Option<&str>,
         filter: &Filter,
     ) -> Result<Listed, Error> {
         let (since, until) = self.times(filter).await?;
         let after = filter.begin();
         let newest_first = !filter.oldest_first;
-        let params = [
-            (&state as _, Type::TEXT),
-            (&filter.destination as _, Type::TEXT),
-            (&filter.message_type as _, Type::TEXT),
-            (&filter.message_group as _, Type::TEXT),
-            (&filter.correlation_id as _, Type::TEXT),
-            (&filter.code as _, Type::TEXT),
-            (&until as _, Type::INT8),
-            (&since as _, Type::INT8),
-            (&newest_first as _, Type::BOOL),
-            (&after as _, Type::INT8),
-            (&filter.limit as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(sql, &params)]).await?;
-        let messages: Vec<_> = rows.iter().map(message).collect();
+        let page = params![until, since, newest_first, after, filter.limit];
+        let params = [params![state], &filter.params(), page].concat();
+        let messages: Vec<ListedMessage> = self.guarded((file, &params)).await?;
         let is_full = i64::try_from(messages.len()).unwrap_or(i64::MAX) >= filter.limit;
         let next = messages.last().filter(|_| is_full).map(|last| last.id);
         Ok(Listed { messages, next, ended_early: false })
@@ -242,25 +225,13 @@ impl Store {
         loop {
             let n_found = i64::try_from(listed.messages.len()).unwrap_or(i64::MAX);
             let n_wanted = filter.limit - n_found;
-            let params: [Param<'_>; 12] = [
-                (&state as _, Type::TEXT),
-                (&filter.destination as _, Type::TEXT),
-                (&filter.message_type as _, Type::TEXT),
-                (&filter.message_group as _, Type::TEXT),
-                (&filter.correlation_id as _, Type::TEXT),
-                (&filter.code as _, Type::TEXT),
-                (&until as _, Type::INT8),
-                (&since as _, Type::INT8),
-                (&newest_first as _, Type::BOOL),
-                (&after as _, Type::INT8),
-                (&n_wanted as _, Type::INT8),
-                (&window as _, Type::INT8),
-            ];
-            let [rows] = self.guarded([(include_str!("list.sql"), &params)]).await?;
+            let page = params![until, since, newest_first, after, n_wanted, window];
+            let params = [params![state], &filter.params(), page].concat();
+            let rows: Vec<Row> = self.guarded((include_str!("list.sql"), &params)).await?;
             let n_looked_at: i64 = rows[0].get("n_looked_at");
             let last_id: Option<i64> = rows[0].get("last_id");
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
-            listed.messages.extend(rows.iter().filter(is_match).map(message));
+            listed.messages.extend(rows.iter().filter(is_match).map(ListedMessage::from_row));
             if i64::try_from(listed.messages.len()).unwrap_or(i64::MAX) >= filter.limit {
                 listed.next = listed.messages.last().map(|last| last.id);
                 return Ok(listed);
@@ -280,6 +251,18 @@ impl Store {
 }
 
 impl Filter {
+    /// The parameters from `$2` on, which all statements of a list share.
+    fn params(&self) -> [Param<'_>; 5] {
+        [
+            &self.destination,
+            &self.message_type,
+            &self.message_group,
+            &self.correlation_id,
+            &self.code,
+        ]
+        .map(param)
+    }
+
     /// The id to begin after.
     fn begin(&self) -> i64 {
         self.after.unwrap_or(if self.oldest_first { i64::MIN } else { i64::MAX })
@@ -292,25 +275,5 @@ impl When {
             Self::Ago(age) => now_ms.saturating_sub(connection::milliseconds(age)),
             Self::At(ms) => ms,
         }
-    }
-}
-
-fn message(row: &Row) -> ListedMessage {
-    ListedMessage {
-        id: row.get("id"),
-        message_id: row.get("message_id"),
-        destination: row.get("destination"),
-        message_type: row.get("message_type"),
-        message_group: row.get("message_group"),
-        status: row.get("status"),
-        attempts: row.get("attempts"),
-        created_ms: row.get("created_ms"),
-        available_ms: row.get("available_ms"),
-        dispatched_ms: row.get("dispatched_ms"),
-        dead_ms: row.get("dead_ms"),
-        dead_reason: row.get("dead_reason"),
-        last_error_code: row.get("last_error_code"),
-        correlation_id: row.get("correlation_id"),
-        now_ms: row.get("now_ms"),
     }
 }

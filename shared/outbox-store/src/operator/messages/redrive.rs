@@ -4,11 +4,10 @@
 
 use std::num::NonZeroU32;
 
-use tokio_postgres::types::Type;
-
 use crate::error::Error;
-use crate::operator::messages::batches::{Batch, Batches, Done, Interrupted, Progress, Reach};
+use crate::operator::messages::batches::{Batches, Done, IdBatch, Interrupted, Progress, Reach};
 use crate::operator::messages::dead::Selection;
+use crate::statement::sql;
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -73,7 +72,7 @@ impl Store {
         &self,
         redrive: &Redrive,
         batches: &Batches<'_>,
-        batch: &Batch,
+        batch: &IdBatch,
     ) -> Result<(i64, i64), Error> {
         let reach = batches.reach;
         let to = reach.to.as_deref();
@@ -91,28 +90,22 @@ impl Store {
         }
         let destination = to.unwrap_or(&batch.destination);
         let dead_until = (!reach.pending).then_some(batches.progress.began_us);
-        let reroute = [
-            (&batch.ids as _, Type::INT8_ARRAY),
-            (&destination as _, Type::TEXT),
-            (&dead_until as _, Type::INT8),
-            (&reach.tried as _, Type::BOOL),
-            (&redrive.actor as _, Type::TEXT),
-            (&as_asked as _, Type::JSONB),
-            (&redrive.reason as _, Type::TEXT),
-        ];
-        let params = [
-            (&batch.ids as _, Type::INT8_ARRAY),
-            (&batches.progress.began_us as _, Type::INT8),
-            (&rate as _, Type::INT4),
-            (&n_before as _, Type::INT8),
-            (&redrive.new_dedup_id as _, Type::BOOL),
-            (&redrive.actor as _, Type::TEXT),
-            (&as_asked as _, Type::JSONB),
-            (&redrive.reason as _, Type::TEXT),
-            (&to as _, Type::TEXT),
-        ];
-        let reroute = (include_str!("reroute.sql"), &reroute[..]);
-        let revive = (include_str!("redrive.sql"), &params[..]);
+        let Redrive { new_dedup_id, actor, reason, .. } = redrive;
+        let (ids, began_us) = (&batch.ids, batches.progress.began_us);
+        let reroute =
+            sql!("reroute.sql", ids, destination, dead_until, reach.tried, actor, as_asked, reason);
+        let revive = sql!(
+            "redrive.sql",
+            ids,
+            began_us,
+            rate,
+            n_before,
+            new_dedup_id,
+            actor,
+            as_asked,
+            reason,
+            to
+        );
         let statements = match (reach.pending, to) {
             (true, _) => vec![reroute],
             (false, Some(_)) => vec![reroute, revive],

@@ -1,10 +1,11 @@
 //! Reads everything about one message, including what it may be waiting for.
 
+use macro_rules_attribute::derive;
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// The parts of a message that are fetched only on request.
@@ -17,7 +18,7 @@ pub struct WantedContent {
 }
 
 /// A message; times in milliseconds since 1970, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct Message {
     pub id: i64,
@@ -54,16 +55,19 @@ pub struct Message {
     pub last_error: Option<String>,
     pub holds_group: bool,
     /// The pause of its destination, or of all.
+    #[derive_args(with = pause)]
     pub pause: Option<PauseOf>,
     /// The open circuit breaker of its destination.
+    #[derive_args(with = breaker)]
     pub breaker: Option<BreakerOf>,
     /// The first message of its group, if that is another one.
+    #[derive_args(with = head)]
     pub head: Option<GroupHead>,
 }
 
 /// What a replay or an erasure left in a message's row. It is apart because [`Message`] is released and can't grow.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, FromRow!)]
 pub struct ReplayAndErasure {
     pub replay_id: Option<i64>,
     pub sent_as: Option<Uuid>,
@@ -100,7 +104,7 @@ pub struct GroupHead {
 }
 
 /// An operator's action, as the audit records it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 #[expect(missing_docs, reason = "the columns of outbox.audit, where each has its comment")]
 pub struct AuditEntry {
     pub acted_ms: i64,
@@ -133,14 +137,9 @@ impl Store {
         message_id: Option<Uuid>,
         wanted: WantedContent,
     ) -> Result<(Vec<Message>, Vec<ReplayAndErasure>), Error> {
-        let params = [
-            (&id as _, Type::INT8),
-            (&message_id as _, Type::UUID),
-            (&wanted.headers as _, Type::BOOL),
-            (&wanted.payload as _, Type::BOOL),
-        ];
-        let [rows] = self.guarded([(include_str!("show.sql"), &params)]).await?;
-        Ok(rows.iter().map(|row| (message(row), replay_and_erasure(row))).unzip())
+        let show = sql!("show.sql", id, message_id, wanted.headers, wanted.payload);
+        let rows: Vec<Row> = self.guarded(show).await?;
+        Ok(rows.iter().map(|row| (Message::from_row(row), ReplayAndErasure::from_row(row))).unzip())
     }
 
     /// What operators did to these messages, newest first. It searches only the audit's latest
@@ -159,81 +158,25 @@ impl Store {
         let groups: Vec<&str> =
             messages.iter().filter_map(|message| message.message_group.as_deref()).collect();
         let created_ms = messages.iter().map(|message| message.created_ms).min();
-        let params = [
-            (&ids as _, Type::INT8_ARRAY),
-            (&message_ids as _, Type::TEXT_ARRAY),
-            (&destinations as _, Type::TEXT_ARRAY),
-            (&groups as _, Type::TEXT_ARRAY),
-            (&created_ms as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("audit_of.sql"), &params)]).await?;
-        let entries = rows.iter().map(|row| AuditEntry {
-            acted_ms: row.get("acted_ms"),
-            actor: row.get("actor"),
-            db_user: row.get("db_user"),
-            action: row.get("action"),
-            reason: row.get("reason"),
-            names_it: row.get("names_it"),
-        });
-        Ok(entries.collect())
+        self.guarded(sql!("audit_of.sql", ids, message_ids, destinations, groups, created_ms)).await
     }
 }
 
-fn replay_and_erasure(row: &Row) -> ReplayAndErasure {
-    ReplayAndErasure {
-        replay_id: row.get("replay_id"),
-        sent_as: row.get("sent_as"),
-        erased_ms: row.get("erased_ms"),
-    }
-}
-
-fn message(row: &Row) -> Message {
-    let paused_ms: Option<i64> = row.get("paused_ms");
-    let pause = paused_ms.map(|paused_ms| PauseOf {
+fn pause(row: &Row) -> Option<PauseOf> {
+    Some(PauseOf {
+        paused_ms: row.get::<_, Option<i64>>("paused_ms")?,
         name: row.get("paused_name"),
-        paused_ms,
         paused_by: row.get("paused_by"),
         reason: row.get("pause_reason"),
-    });
-    let opened_ms: Option<i64> = row.get("breaker_opened_ms");
-    let breaker = opened_ms.map(|opened_ms| BreakerOf {
-        opened_ms,
-        probe_ms: row.get("probe_ms"),
-        code: row.get("breaker_code"),
-    });
-    let head_id: Option<i64> = row.get("head_id");
-    Message {
-        id: row.get("id"),
-        message_id: row.get("message_id"),
-        destination: row.get("destination"),
-        message_type: row.get("message_type"),
-        message_group: row.get("message_group"),
-        status: row.get("status"),
-        attempts: row.get("attempts"),
-        lost_claims: row.get("lost_claims"),
-        content_type: row.get("content_type"),
-        correlation_id: row.get("correlation_id"),
-        traceparent: row.get("traceparent"),
-        tracestate: row.get("tracestate"),
-        payload_bytes: row.get("payload_bytes"),
-        payload: row.get("payload"),
-        header_names: row.get("header_names"),
-        headers: row.get("headers"),
-        created_ms: row.get("created_ms"),
-        available_ms: row.get("available_ms"),
-        first_failed_ms: row.get("first_failed_ms"),
-        locked_until_ms: row.get("locked_until_ms"),
-        dispatched_ms: row.get("dispatched_ms"),
-        dead_ms: row.get("dead_ms"),
-        now_ms: row.get("now_ms"),
-        claimed_by: row.get("claimed_by"),
-        broker_message_id: row.get("broker_message_id"),
-        dead_reason: row.get("dead_reason"),
-        last_error_code: row.get("last_error_code"),
-        last_error: row.get("last_error"),
-        holds_group: row.get("holds_group"),
-        pause,
-        breaker,
-        head: head_id.map(|id| GroupHead { id, is_dead: row.get("head_is_dead") }),
-    }
+    })
+}
+
+fn breaker(row: &Row) -> Option<BreakerOf> {
+    let opened_ms = row.get::<_, Option<i64>>("breaker_opened_ms")?;
+    Some(BreakerOf { opened_ms, probe_ms: row.get("probe_ms"), code: row.get("breaker_code") })
+}
+
+fn head(row: &Row) -> Option<GroupHead> {
+    let id = row.get::<_, Option<i64>>("head_id")?;
+    Some(GroupHead { id, is_dead: row.get("head_is_dead") })
 }

@@ -1,10 +1,11 @@
 //! Finds the messages that are new or have changed state since the last poll.
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// A message that is followed, or an id that may still be committed.
@@ -17,7 +18,7 @@ pub struct Followed {
 }
 
 /// A message that is new or has changed state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct Seen {
     pub id: i64,
@@ -48,27 +49,6 @@ impl Store {
     ) -> Result<Vec<Seen>, Error> {
         let ids: Vec<i64> = followed.iter().map(|followed| followed.id).collect();
         let states: Vec<&str> = followed.iter().map(|followed| followed.state.as_str()).collect();
-        let params = [
-            (&after as _, Type::INT8),
-            (&ids as _, Type::INT8_ARRAY),
-            (&states as _, Type::TEXT_ARRAY),
-            (&limit as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("tail.sql"), &params)]).await?;
-        let seen = rows.iter().map(|row| Seen {
-            id: row.get("id"),
-            message_id: row.get("message_id"),
-            destination: row.get("destination"),
-            message_type: row.get("message_type"),
-            message_group: row.get("message_group"),
-            correlation_id: row.get("correlation_id"),
-            attempts: row.get("attempts"),
-            last_error_code: row.get("last_error_code"),
-            dead_reason: row.get("dead_reason"),
-            known: row.get("known"),
-            state: row.get("state"),
-            now_ms: row.get("now_ms"),
-        });
-        Ok(seen.collect())
+        self.guarded(sql!("tail.sql", after, ids, states, limit)).await
     }
 }

@@ -3,19 +3,20 @@
 
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use crate::connection;
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// A dispatched message past its retention. The archive stores it as one JSON object, with the
 /// columns' names as keys.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, FromRow!)]
 pub struct PurgeableMessage {
     /// The row's id.
     pub id: i64,
@@ -36,12 +37,14 @@ pub struct PurgeableMessage {
     /// The producer's trace state.
     pub tracestate: Option<String>,
     /// The `headers` column: a JSON object, as the database writes it.
+    #[derive_args(map = raw_json)]
     pub headers: Box<RawValue>,
     /// The body as stored.
     pub payload: String,
     /// The payload's size. It is set only if nothing else would reveal that psql's `\copy` has
     /// doubled the line's backslashes.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = size_if_needed)]
     payload_bytes: Option<usize>,
     /// When it was enqueued, in UTC: `2026-11-30T18:00:00.123456Z`.
     pub created_at: String,
@@ -94,15 +97,9 @@ impl Store {
         max_bytes: u32,
     ) -> Result<Vec<PurgeableMessage>, Error> {
         let retention_ms = connection::milliseconds(retention);
-        let params = [
-            (&retention_ms as _, Type::INT8),
-            (&from as _, Type::INT8),
-            (&i64::from(n_rows) as _, Type::INT8),
-            (&i64::from(max_messages) as _, Type::INT8),
-            (&i64::from(max_bytes) as _, Type::INT8),
-        ];
-        let [rows] = self.guarded([(include_str!("purgeable.sql"), &params)]).await?;
-        Ok(rows.iter().map(purgeable).collect())
+        let [n_rows, max_messages, max_bytes] = [n_rows, max_messages, max_bytes].map(i64::from);
+        self.guarded(sql!("purgeable.sql", retention_ms, from, n_rows, max_messages, max_bytes))
+            .await
     }
 
     /// Deletes archived rows in one transaction, and returns how many. It skips rows that are
@@ -123,41 +120,19 @@ impl Store {
         let retention_ms = connection::milliseconds(retention);
         let ids: Vec<i64> = rows.iter().map(|row| row.id).collect();
         let versions: Vec<&str> = rows.iter().map(|row| row.row_version.as_str()).collect();
-        let params = [
-            (&retention_ms as _, Type::INT8),
-            (&ids as _, Type::INT8_ARRAY),
-            (&versions as _, Type::TEXT_ARRAY),
-        ];
-        let [rows] = self.guarded([(include_str!("purge_archived.sql"), &params)]).await?;
-        Ok(rows.len() as u64)
+        let deleted: Vec<i64> =
+            self.guarded(sql!("purge_archived.sql", retention_ms, ids, versions)).await?;
+        Ok(deleted.len() as u64)
     }
 }
 
-fn purgeable(row: &Row) -> PurgeableMessage {
-    let headers = RawValue::from_string(row.get("headers"));
-    let payload: String = row.get("payload");
+fn raw_json(text: String) -> Box<RawValue> {
+    RawValue::from_string(text).expect("the text of a jsonb is JSON")
+}
+
+fn size_if_needed(row: &Row) -> Option<usize> {
+    let payload: &str = row.get("payload");
     // A doubled backslash before a quote breaks the JSON, so such a line needs no size.
     let needs_size = !payload.contains('"') && payload.contains(|c| c == '\\' || c < ' ');
-    PurgeableMessage {
-        id: row.get("id"),
-        message_id: row.get("message_id"),
-        destination: row.get("destination"),
-        message_group: row.get("message_group"),
-        message_type: row.get("message_type"),
-        content_type: row.get("content_type"),
-        correlation_id: row.get("correlation_id"),
-        traceparent: row.get("traceparent"),
-        tracestate: row.get("tracestate"),
-        headers: headers.expect("the text of a jsonb is JSON"),
-        payload_bytes: needs_size.then_some(payload.len()),
-        payload,
-        created_at: row.get("created_at"),
-        dispatched_at: row.get("dispatched_at"),
-        broker_message_id: row.get("broker_message_id"),
-        attempts: row.get("attempts"),
-        replay_id: row.get("replay_id"),
-        is_erased: row.get("is_erased"),
-        dispatched_on: row.get("dispatched_on"),
-        row_version: row.get("row_version"),
-    }
+    needs_size.then_some(payload.len())
 }

@@ -6,28 +6,30 @@
 
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use serde::Serialize;
-use tokio_postgres::Row;
-use tokio_postgres::types::Type;
 
-use crate::connection::{self, Param};
+use crate::connection::milliseconds;
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// What one statement of a purge did in its window.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
 pub struct PurgedWindow {
     /// Messages deleted.
+    #[derive_args(map = count)]
     pub n_deleted: u64,
     /// Messages past their retention that it skipped, because they were locked or another purge had
     /// just deleted them.
+    #[derive_args(map = count)]
     pub n_left: u64,
     /// The id of the window's last row, after which to continue. `None` if the window was empty.
     pub last_id: Option<i64>,
 }
 
 /// A window of rows, before anything is deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
 pub struct PurgeWindow {
     /// The id of its first message past the retention.
     pub first_id: Option<i64>,
@@ -41,11 +43,12 @@ pub struct PurgeWindow {
 pub const BEFORE_FIRST_ID: i64 = i64::MIN;
 
 /// Dispatched messages of one destination past their retention.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, FromRow!)]
 pub struct PurgeableCount {
     /// The destination's logical name.
     pub destination: String,
     /// How many.
+    #[derive_args(column = "n_messages")]
     pub messages: i64,
     /// When the oldest of them was dispatched, in UTC.
     pub oldest_at: String,
@@ -66,13 +69,7 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<PurgedWindow, Error> {
-        let row = self.summary_of(include_str!("purge.sql"), retention, after, n_rows).await?;
-        let count = |name| u64::try_from(row.get::<_, i64>(name)).unwrap_or_default();
-        Ok(PurgedWindow {
-            n_deleted: count("n_deleted"),
-            n_left: count("n_left"),
-            last_id: row.get("last_id"),
-        })
+        self.guarded(sql!("purge.sql", milliseconds(retention), after, i64::from(n_rows))).await
     }
 
     /// Searches the next `n_rows` rows after the id `after` for the first one that a purge would
@@ -83,13 +80,8 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<PurgeWindow, Error> {
-        let row =
-            self.summary_of(include_str!("purge_window.sql"), retention, after, n_rows).await?;
-        Ok(PurgeWindow {
-            first_id: row.get("first_id"),
-            last_id: row.get("last_id"),
-            is_last: row.get("is_last"),
-        })
+        self.guarded(sql!("purge_window.sql", milliseconds(retention), after, i64::from(n_rows)))
+            .await
     }
 
     /// Counts the messages that a purge would delete, by destination, from after the id `after` up
@@ -100,30 +92,10 @@ impl Store {
         after: i64,
         last_id: i64,
     ) -> Result<Vec<PurgeableCount>, Error> {
-        let retention_ms = connection::milliseconds(retention);
-        let params: [Param<'_>; 3] =
-            [(&retention_ms, Type::INT8), (&after, Type::INT8), (&last_id, Type::INT8)];
-        let [rows] = self.guarded([(include_str!("purge_preview.sql"), &params)]).await?;
-        let counts = rows.iter().map(|row| PurgeableCount {
-            destination: row.get("destination"),
-            messages: row.get("n_messages"),
-            oldest_at: row.get("oldest_at"),
-        });
-        Ok(counts.collect())
+        self.guarded(sql!("purge_preview.sql", milliseconds(retention), after, last_id)).await
     }
+}
 
-    async fn summary_of(
-        &self,
-        sql: &str,
-        retention: Duration,
-        after: i64,
-        n_rows: u32,
-    ) -> Result<Row, Error> {
-        let retention_ms = connection::milliseconds(retention);
-        let n_rows = i64::from(n_rows);
-        let params: [Param<'_>; 3] =
-            [(&retention_ms, Type::INT8), (&after, Type::INT8), (&n_rows, Type::INT8)];
-        let [mut rows] = self.guarded([(sql, &params)]).await?;
-        Ok(rows.pop().expect("a summary is one row"))
-    }
+fn count(number: i64) -> u64 {
+    u64::try_from(number).unwrap_or_default()
 }

@@ -1,10 +1,13 @@
 //! What the runs of earlier purges reveal about their settings.
 
+use macro_rules_attribute::derive;
+
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// A summary of the latest purges.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, FromRow!)]
 #[expect(missing_docs, reason = "the columns of purge_history.sql")]
 pub struct PurgeHistory {
     pub has_archived: bool,
@@ -15,10 +18,6 @@ pub struct PurgeHistory {
 impl Store {
     /// Sums up the latest purges.
     pub async fn purge_history(&self) -> Result<PurgeHistory, Error> {
-        let rows = self.query(include_str!("purge_history.sql"), &[]).await?;
-        Ok(PurgeHistory {
-            has_archived: rows[0].get("has_archived"),
-            is_older_release: rows[0].get("is_older_release"),
-        })
+        self.query(sql!("purge_history.sql")).await
     }
 }

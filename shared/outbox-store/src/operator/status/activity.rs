@@ -2,12 +2,13 @@
 //!
 //! Times are in milliseconds since 1970, by the database's clock.
 
-use tokio_postgres::Row;
-use tokio_postgres::types::Type;
+use macro_rules_attribute::derive;
 
 use crate::error::Error;
+use crate::statement::{FromRow, FromRows, sql};
 use crate::store::Store;
 
+/// With steps of a minute, the chart shows an hour.
 const N_STEPS: i32 = 60;
 
 /// What the recorded runs did. A run is recorded when it ends.
@@ -29,7 +30,7 @@ pub struct Activity {
 }
 
 /// What all relays did in one step of time.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, FromRow!)]
 #[non_exhaustive]
 pub struct ActivityStep {
     /// Its start.
@@ -43,7 +44,7 @@ pub struct ActivityStep {
 }
 
 /// A run of the relay or the purge.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the columns of outbox.run, where each has its comment")]
 pub struct RecentRun {
@@ -70,43 +71,15 @@ impl Store {
         step_seconds: u32,
     ) -> Result<Activity, Error> {
         let step_seconds = i64::from(step_seconds.max(1));
-        let params = [
-            (&step_seconds as _, Type::INT8),
-            (&N_STEPS as _, Type::INT4),
-            (&destination as _, Type::TEXT),
-        ];
-        let statements = [
-            (include_str!("activity.sql"), &params[..]),
-            (include_str!("recent_runs.sql"), &[][..]),
-        ];
-        let [steps, runs] = self.guarded(statements).await?;
+        let steps = sql!("activity.sql", step_seconds, N_STEPS, destination);
+        let [steps, runs] = self.guarded_each([steps, sql!("recent_runs.sql")]).await?;
         Ok(Activity {
             now_ms: steps[0].get("now_ms"),
             last_trouble_ms: steps[0].get("last_trouble_ms"),
             recorded_since_ms: steps[0].get("recorded_since_ms"),
             is_partial: steps[0].get("is_partial"),
-            steps: steps.iter().map(step).collect(),
-            runs: runs.iter().map(run).collect(),
+            steps: Vec::from_rows(steps),
+            runs: Vec::from_rows(runs),
         })
-    }
-}
-
-fn step(row: &Row) -> ActivityStep {
-    ActivityStep {
-        at_ms: row.get("at_ms"),
-        published: row.get("published"),
-        failed: row.get("failed"),
-        waiting_seconds: row.get("waiting_seconds"),
-    }
-}
-
-fn run(row: &Row) -> RecentRun {
-    RecentRun {
-        function: row.get("function"),
-        run_by: row.get("run_by"),
-        ended_ms: row.get("ended_ms"),
-        duration_ms: row.get("duration_ms"),
-        error_code: row.get("error_code"),
-        n_messages: row.get("n_messages"),
     }
 }

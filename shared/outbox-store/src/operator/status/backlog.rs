@@ -1,12 +1,14 @@
 //! Exact counts of each destination's backlog.
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// One destination's unfinished and dead messages.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Backlog {
     /// The destination's logical name.
@@ -37,20 +39,6 @@ impl Store {
     /// Counts the backlog of every destination that has one. It reads the index entry of every
     /// unfinished or dead row, so it is too slow for a relay's run.
     pub async fn backlog(&self) -> Result<Vec<Backlog>, Error> {
-        let rows = self.query(include_str!("backlog.sql"), &[]).await?;
-        let backlog = rows.iter().map(|row| Backlog {
-            destination: row.get("destination"),
-            due: row.get("due"),
-            retrying: row.get("retrying"),
-            scheduled: row.get("scheduled"),
-            claimed: row.get("claimed"),
-            dead: row.get("dead"),
-            oldest_due_seconds: row.get("oldest_due_seconds"),
-            paused: row.get("paused"),
-            breaker_open: row.get("breaker_open"),
-            held_groups: row.get("held_groups"),
-            held: row.get("held"),
-        });
-        Ok(backlog.collect())
+        self.query(sql!("backlog.sql")).await
     }
 }

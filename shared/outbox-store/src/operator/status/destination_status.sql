@@ -26,7 +26,10 @@ WITH RECURSIVE with_dead (destination) AS (
     WHERE with_dead.destination IS NOT NULL
 ),
 bounded AS MATERIALIZED (
-    SELECT * FROM outbox.bounds(NULL)
+    SELECT *
+    -- begin bounds NULL
+    FROM outbox.bounds(NULL)
+    -- end bounds
 ),
 named AS MATERIALIZED (
     SELECT destination COLLATE "C" AS destination, fresh_from, scheduled_from, since_from, groups, unlisted_from FROM bounded

@@ -1,9 +1,10 @@
 //! The destinations that relays have in their settings, as `record_targets.sql` noted them.
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
-use tokio_postgres::types::Type;
 
 use crate::error::Error;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// The most destinations in a list. Even with the longest names and targets, it then fits into a
@@ -22,7 +23,7 @@ pub struct KnownDestinations {
 }
 
 /// A destination in a relay's settings.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 #[non_exhaustive]
 pub struct KnownDestination {
@@ -39,14 +40,10 @@ impl Store {
     #[doc(hidden)]
     pub async fn known_destinations(&self) -> Result<KnownDestinations, Error> {
         let limit = i64::from(MAX_LISTED) + 1;
-        let params = [(&limit as _, Type::INT8)];
-        let [rows] = self.guarded([(include_str!("known_destinations.sql"), &params)]).await?;
-        let listed = rows.iter().take(MAX_LISTED.into()).map(|row| KnownDestination {
-            name: row.get("name"),
-            target: row.get("target"),
-            seen_seconds_ago: row.get("seen_seconds_ago"),
-        });
-        let is_partial = rows.len() > MAX_LISTED.into();
-        Ok(KnownDestinations { destinations: listed.collect(), is_partial })
+        let mut destinations: Vec<KnownDestination> =
+            self.guarded(sql!("known_destinations.sql", limit)).await?;
+        let is_partial = destinations.len() > MAX_LISTED.into();
+        destinations.truncate(MAX_LISTED.into());
+        Ok(KnownDestinations { destinations, is_partial })
     }
 }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
-use tokio_postgres::types::{Json, Type};
+use tokio_postgres::types::Json;
 
 use crate::error::Error;
 use crate::operator::messages::dead::DeadCount;
 use crate::operator::pause::ALL_DESTINATIONS;
 use crate::operator::status::backlog::Backlog;
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// The most rows to count in each kind of index, over all destinations. With a backlog of a million
@@ -17,11 +19,12 @@ use crate::store::Store;
 pub const COUNTED_ROWS: u32 = 100_000;
 
 /// A destination that has unfinished or dead messages.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct DestinationStatus {
     /// Its counts.
     #[serde(flatten)]
+    #[derive_args(with = Backlog::from_row)]
     pub backlog: Backlog,
     /// Whether counting stopped at the limit, so that the counts are lower bounds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -38,6 +41,7 @@ pub struct DestinationStatus {
     pub held_group: Option<String>,
     /// Its dead messages by code, as far as they were counted.
     #[serde(skip)]
+    #[derive_args(with = dead_letters)]
     pub dead_letters: Vec<DeadCount>,
 }
 
@@ -94,7 +98,7 @@ impl DestinationStates {
 }
 
 /// The state of the outbox's database.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct DatabaseStatus {
     /// False on a replica or a read-only database.
@@ -102,19 +106,23 @@ pub struct DatabaseStatus {
     /// Number of the outbox's latest migration.
     pub schema_version: i32,
     /// This database's oldest open transaction, among those that the schema's owner may see.
+    #[derive_args(with = oldest_transaction)]
     pub oldest_transaction: Option<OpenTransaction>,
     /// How many of this database's sessions the owner may not see.
     pub hidden_sessions: i64,
     /// The oldest transaction that is prepared for a two-phase commit.
+    #[derive_args(with = prepared_transaction)]
     pub prepared_transaction: Option<PreparedTransaction>,
     /// The replication slot that holds back vacuum most.
+    #[derive_args(with = replication_slot)]
     pub replication_slot: Option<SlotHorizon>,
     /// How large the table of messages is.
+    #[derive_args(with = Storage::from_row)]
     pub storage: Storage,
 }
 
 /// An open transaction: vacuum removes no row version that it might still see.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct OpenTransaction {
     /// How long it has been open.
@@ -150,7 +158,7 @@ pub struct SlotHorizon {
 }
 
 /// The size of `outbox.message`, by the server's statistics.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(rename = "TableStorage"))] // Browsers have a Storage.
 pub struct Storage {
     /// The estimated number of rows.
@@ -224,13 +232,13 @@ impl Store {
     /// Like [`Store::destination_status`], with all that the query finds.
     #[doc(hidden)]
     pub async fn count_destinations(&self, counted_rows: u32) -> Result<Counted, Error> {
-        let params = [(&i64::from(counted_rows) as _, Type::INT8)];
-        let [rows] = self.guarded([(include_str!("destination_status.sql"), &params)]).await?;
+        let rows: Vec<Row> =
+            self.guarded(sql!("destination_status.sql", i64::from(counted_rows))).await?;
         let names_with = |flag: &str| -> Vec<String> {
             rows.iter().filter(|row| row.get(flag)).map(|row| row.get("destination")).collect()
         };
         Ok(Counted {
-            destinations: rows.iter().map(destination_status).collect(),
+            destinations: rows.iter().map(DestinationStatus::from_row).collect(),
             unknown: names_with("is_unknown"),
             unrecorded: names_with("is_unrecorded"),
             first_dead: rows.iter().flat_map(first_dead).collect(),
@@ -240,7 +248,7 @@ impl Store {
 
     /// Lists pauses and open breakers, also of destinations without any message.
     pub async fn destination_states(&self) -> Result<DestinationStates, Error> {
-        let rows = self.query(include_str!("destination_states.sql"), &[]).await?;
+        let rows: Vec<Row> = self.query(sql!("destination_states.sql")).await?;
         let mut states = DestinationStates::default();
         for row in &rows {
             let destination: String = row.get("name");
@@ -269,16 +277,13 @@ impl Store {
 
     /// Reads the state of the outbox's database, from catalogs and statistics only.
     pub async fn database_status(&self) -> Result<DatabaseStatus, Error> {
-        let rows = self.query(include_str!("database_status.sql"), &[]).await?;
-        Ok(database_status(&rows[0]))
+        self.query(sql!("database_status.sql")).await
     }
 
     /// Whether a relay has recorded this destination, or a message has it. Dispatched messages
     /// count only among the last 10,000 rows.
     pub async fn knows_destination(&self, destination: &str) -> Result<bool, Error> {
-        let params = [(&destination as _, Type::TEXT)];
-        let [rows] = self.guarded([(include_str!("knows_destination.sql"), &params)]).await?;
-        Ok(rows[0].get("known"))
+        self.guarded(sql!("knows_destination.sql", destination)).await
     }
 }
 
@@ -296,64 +301,30 @@ fn failures(row: &Row) -> (String, BTreeMap<String, i64>) {
     (row.get("destination"), first_ids)
 }
 
-fn destination_status(row: &Row) -> DestinationStatus {
-    let destination: String = row.get("destination");
+fn dead_letters(row: &Row) -> Vec<DeadCount> {
     let Json(codes): Json<Vec<CodeCount>> = row.get("dead_codes");
-    let dead_letters = codes.into_iter().map(|of| DeadCount {
-        destination: destination.clone(),
+    let counts = codes.into_iter().map(|of| DeadCount {
+        destination: row.get("destination"),
         code: of.code,
         messages: of.messages,
         oldest_dead_seconds: of.oldest_dead_seconds,
     });
-    DestinationStatus {
-        dead_letters: dead_letters.collect(),
-        is_bounded: row.get("is_bounded"),
-        age_is_bounded: row.get("age_is_bounded"),
-        oldest_waiting_seconds: row.get("oldest_waiting_seconds"),
-        held_group: row.get("held_group"),
-        backlog: Backlog {
-            destination,
-            due: row.get("due"),
-            retrying: row.get("retrying"),
-            scheduled: row.get("scheduled"),
-            claimed: row.get("claimed"),
-            dead: row.get("dead"),
-            oldest_due_seconds: row.get("oldest_due_seconds"),
-            paused: row.get("paused"),
-            breaker_open: row.get("breaker_open"),
-            held_groups: row.get("held_groups"),
-            held: row.get("held"),
-        },
-    }
+    counts.collect()
 }
 
-fn database_status(row: &Row) -> DatabaseStatus {
-    let transaction = row.get::<_, Option<f64>>("age_seconds").map(|age_seconds| OpenTransaction {
-        age_seconds,
-        pid: row.get("pid"),
-        state: row.get("state"),
-        application_name: row.get("application_name"),
-    });
-    let prepared = row.get::<_, Option<String>>("prepared_name");
-    let slot = row.get::<_, Option<String>>("slot_name");
-    DatabaseStatus {
-        takes_writes: row.get("takes_writes"),
-        schema_version: row.get("schema_version"),
-        oldest_transaction: transaction,
-        hidden_sessions: row.get("hidden_sessions"),
-        prepared_transaction: prepared
-            .map(|name| PreparedTransaction { name, age_seconds: row.get("prepared_seconds") }),
-        replication_slot: slot.map(|name| SlotHorizon {
-            name,
-            in_use: row.get("slot_in_use"),
-            age_transactions: row.get("slot_age_transactions"),
-        }),
-        storage: Storage {
-            live_rows: row.get("live_rows"),
-            dead_rows: row.get("dead_rows"),
-            table_bytes: row.get("table_bytes"),
-            index_bytes: row.get("index_bytes"),
-            vacuumed_seconds_ago: row.get("vacuumed_seconds_ago"),
-        },
-    }
+fn oldest_transaction(row: &Row) -> Option<OpenTransaction> {
+    row.get::<_, Option<f64>>("age_seconds").map(|_| OpenTransaction::from_row(row))
+}
+
+fn prepared_transaction(row: &Row) -> Option<PreparedTransaction> {
+    let name = row.get::<_, Option<String>>("prepared_name")?;
+    Some(PreparedTransaction { name, age_seconds: row.get("prepared_seconds") })
+}
+
+fn replication_slot(row: &Row) -> Option<SlotHorizon> {
+    Some(SlotHorizon {
+        name: row.get::<_, Option<String>>("slot_name")?,
+        in_use: row.get("slot_in_use"),
+        age_transactions: row.get("slot_age_transactions"),
+    })
 }

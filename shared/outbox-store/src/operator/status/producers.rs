@@ -4,6 +4,7 @@
 use tokio_postgres::Row;
 
 use crate::error::Error;
+use crate::statement::sql;
 use crate::store::Store;
 
 /// The producers of one destination that wait for a lock of commit order.
@@ -36,14 +37,13 @@ pub enum Blocker {
 impl Store {
     /// Lists the destinations whose producers are waiting for commit order, however briefly.
     pub async fn blocked_producers(&self) -> Result<Vec<BlockedProducers>, Error> {
-        let rows = self.query(include_str!("blocked_producers.sql"), &[]).await?;
+        let rows: Vec<Row> = self.query(sql!("blocked_producers.sql")).await?;
         Ok(rows.iter().filter_map(blocked_producers).collect())
     }
 
     /// How many message ids each session reserves at once. Order in a group needs 1.
     pub async fn cached_ids(&self) -> Result<i64, Error> {
-        let rows = self.query(include_str!("cached_ids.sql"), &[]).await?;
-        Ok(rows[0].get("n_ids"))
+        self.query(sql!("cached_ids.sql")).await
     }
 }
 

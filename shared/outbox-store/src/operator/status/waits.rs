@@ -1,9 +1,10 @@
 //! What due messages wait for, so that a status can name the cause of an age.
 
-use tokio_postgres::types::Type;
+use macro_rules_attribute::derive;
 
 use crate::error::Error;
 use crate::relay::not_sent::{NotSentReason, reason};
+use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// How many rows of each kind of index to sample. Each may need a lookup of its group's first
@@ -12,13 +13,15 @@ const SAMPLED_ROWS: i64 = 10_000;
 
 /// The due or retrying messages of one destination that wait for the same reason.
 #[doc(hidden)]
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, FromRow!)]
 pub struct Wait {
     /// The destination's logical name.
     pub destination: String,
     /// `BehindDead`, `BehindScheduled`, `Retrying`, `Claimed` or `Due`.
+    #[derive_args(map = reason)]
     pub reason: NotSentReason,
     /// How many of them the sample has.
+    #[derive_args(column = "n_messages")]
     pub messages: i64,
     /// How long the oldest has been due.
     pub oldest_seconds: f64,
@@ -39,18 +42,6 @@ impl Store {
         if destinations.is_empty() {
             return Ok(Vec::new());
         }
-        let params = [(&destinations as _, Type::TEXT_ARRAY), (&SAMPLED_ROWS as _, Type::INT8)];
-        let [rows] = self.guarded([(include_str!("waits.sql"), &params)]).await?;
-        let waits = rows.iter().map(|row| Wait {
-            destination: row.get("destination"),
-            reason: reason(row.get("reason")),
-            messages: row.get("n_messages"),
-            oldest_seconds: row.get("oldest_seconds"),
-            id: row.get("id"),
-            message_group: row.get("message_group"),
-            error_code: row.get("error_code"),
-            next_seconds: row.get("next_seconds"),
-        });
-        Ok(waits.collect())
+        self.guarded(sql!("waits.sql", destinations, SAMPLED_ROWS)).await
     }
 }

@@ -10,7 +10,11 @@ WITH named AS MATERIALIZED (
     SELECT b.destination COLLATE "C" AS destination, b.fresh_from, b.scheduled_from, b.since_from, b.unlisted_from, b.n_rows,
            b.groups || heads.groups AS groups, heads.n_groups,
            (SELECT state.ordered_groups FROM outbox.destination AS state WHERE state.name = b.destination) IS NOT FALSE AS is_ordered
-    FROM (SELECT *, greatest($2::bigint / count(*) OVER (), 100) AS n_rows FROM outbox.bounds($1::text[])) AS b
+    FROM (SELECT *, greatest($2::bigint / count(*) OVER (), 100) AS n_rows
+          -- begin bounds $1::text[]
+          FROM outbox.bounds($1::text[])
+          -- end bounds
+          ) AS b
     -- Without a bookmark, the bounds list no groups.
     CROSS JOIN LATERAL (
         SELECT coalesce(jsonb_object_agg(head.message_group, head.id), '{}') AS groups, greatest(count(*), 1) AS n_groups

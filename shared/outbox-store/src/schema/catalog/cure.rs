@@ -4,89 +4,95 @@
 
 use std::collections::BTreeSet;
 
-use super::{Cure, Difference, Kind, Object, State};
+use super::{CatalogObject, Cure, Difference, Malfunction, ObjectKind};
 use crate::schema::name::Schema;
 use crate::schema::script::{LOCK_TABLES, RESTORE_LATE_BELOW};
 
 const RESTORE: &str =
     "Restore it from a backup, or create it as `outbox migrate --print-sql` shows it";
 
-/// For a change that locks no table that producers use.
-const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
+/// For a change that locks no table that producers use. It gives up soon, because other statements queue behind its wait.
+pub(crate) const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
 
 /// A missing object. `lacking.sql` judges missing grants, because a schema may be closed on
 /// purpose.
-pub(super) fn missing(expected: &Object, schema: &Schema) -> Option<Difference> {
-    let Object { kind, name, definition, .. } = expected;
+pub(super) fn missing(expected: &CatalogObject, schema: &Schema) -> Option<Difference> {
+    let CatalogObject { kind, name, definition, .. } = expected;
     let table = table_of(expected, schema);
     let (is_harmful, cure) = match kind {
-        Kind::Grant | Kind::Schema => return None,
-        Kind::Table | Kind::Column => (true, Cure::ByHand(RESTORE.to_owned())),
-        Kind::Domain => {
+        ObjectKind::Grant | ObjectKind::Schema => return None,
+        ObjectKind::Table | ObjectKind::Column => (true, Cure::ByHand(RESTORE.to_owned())),
+        ObjectKind::Domain => {
             let sql = format!("CREATE DOMAIN {} AS {definition}", qualified(name, schema));
             (true, migrate(sql.clone(), sql))
         }
-        Kind::NotNull => {
+        ObjectKind::NotNull => {
             (false, run(&format!("ALTER TABLE {table} ALTER {} SET NOT NULL", column(name))))
         }
-        Kind::Statistics => return Some(sampled(expected, "are on")),
-        Kind::Sequence => (true, create_late_below(expected, schema)),
-        Kind::Constraint => (
+        ObjectKind::Statistics => return Some(sampled(expected, "are on")),
+        ObjectKind::Sequence => (true, create_late_below(expected, schema)),
+        ObjectKind::Constraint => (
             definition.starts_with("PRIMARY KEY"),
             run(&format!("ALTER TABLE {table} ADD CONSTRAINT {name} {definition}")),
         ),
-        Kind::Default => (true, locked(set_default(expected, schema), schema)),
-        Kind::Function => (true, create_function(expected, schema)),
-        Kind::View => (true, create_view(expected, schema)),
-        Kind::Trigger => (true, create_trigger(expected, schema)),
-        Kind::Index => (true, create_index(expected, None, schema)),
+        ObjectKind::Default => (true, locked(set_default(expected, schema), schema)),
+        ObjectKind::Function => (true, create_function(expected, schema)),
+        ObjectKind::View => (true, create_view(expected, schema)),
+        ObjectKind::Trigger => (true, create_trigger(expected, schema)),
+        ObjectKind::Index => (true, create_index(expected, None, schema)),
     };
     Some(difference(expected, "is missing", is_harmful, cure))
 }
 
 /// An object with another definition.
-pub(super) fn changed(expected: &Object, found: &Object, schema: &Schema) -> Option<Difference> {
-    let Object { kind, name, definition, .. } = expected;
+pub(super) fn changed(
+    expected: &CatalogObject,
+    found: &CatalogObject,
+    schema: &Schema,
+) -> Option<Difference> {
+    let CatalogObject { kind, name, definition, .. } = expected;
     let table = table_of(expected, schema);
     let object = qualified(name, schema);
     let (is_harmful, cure) = match kind {
-        Kind::Grant | Kind::NotNull | Kind::Sequence => return None,
-        Kind::Statistics => return Some(sampled(expected, "have old samples")),
-        Kind::Schema => return Some(owner_shut_out(found, schema)),
-        Kind::Table => (true, run(&format!("ALTER TABLE {object} SET {definition}"))),
-        Kind::Column => (true, Cure::ByHand(format!("Change it back to {definition}"))),
-        Kind::Domain => (true, drop_and_migrate(&format!("DOMAIN {object} CASCADE"))),
-        Kind::Default => (false, run(&set_default(expected, schema))),
-        Kind::Constraint => (
+        ObjectKind::Grant | ObjectKind::NotNull | ObjectKind::Sequence => return None,
+        ObjectKind::Statistics => return Some(sampled(expected, "have old samples")),
+        ObjectKind::Schema => return Some(owner_shut_out(found, schema)),
+        ObjectKind::Table => (true, run(&format!("ALTER TABLE {object} SET {definition}"))),
+        ObjectKind::Column => (true, Cure::ByHand(format!("Change it back to {definition}"))),
+        ObjectKind::Domain => (true, drop_and_migrate(&format!("DOMAIN {object} CASCADE"))),
+        ObjectKind::Default => (false, run(&set_default(expected, schema))),
+        ObjectKind::Constraint => (
             definition.starts_with("PRIMARY KEY"),
             run(&format!(
                 "ALTER TABLE {table} DROP CONSTRAINT {name}, ADD CONSTRAINT {name} {definition}"
             )),
         ),
-        Kind::Function => (true, create_function(expected, schema)),
-        Kind::View => (false, drop_and_migrate(&format!("VIEW {object}"))),
-        Kind::Trigger => (true, create_trigger(expected, schema)),
-        Kind::Index => (true, drop_and_migrate(&format!("INDEX CONCURRENTLY {object}"))),
+        ObjectKind::Function => (true, create_function(expected, schema)),
+        ObjectKind::View => (false, drop_and_migrate(&format!("VIEW {object}"))),
+        ObjectKind::Trigger => (true, create_trigger(expected, schema)),
+        ObjectKind::Index => (true, drop_and_migrate(&format!("INDEX CONCURRENTLY {object}"))),
     };
     let what = match kind {
-        Kind::Table | Kind::Column | Kind::Default => format!("is {}", found.definition),
+        ObjectKind::Table | ObjectKind::Column | ObjectKind::Default => {
+            format!("is {}", found.definition)
+        }
         _ => "has been changed".to_owned(),
     };
     Some(difference(expected, &what, is_harmful, cure))
 }
 
 /// An index or a trigger with the right definition that does not do its job.
-pub(super) fn out_of_order(found: &Object, schema: &Schema) -> Option<Difference> {
+pub(super) fn out_of_order(found: &CatalogObject, schema: &Schema) -> Option<Difference> {
     let enable = || locked(enable_trigger(found, schema), schema);
     Some(match found.state? {
-        State::Invalid => {
+        Malfunction::Invalid => {
             // A REINDEX that fails would leave one more invalid index each time.
             let drop = format!("DROP INDEX CONCURRENTLY {}", qualified(&found.name, schema));
             difference(found, "is invalid", true, create_index(found, Some(drop), schema))
         }
-        State::Disabled => difference(found, "is disabled", true, enable()),
+        Malfunction::Disabled => difference(found, "is disabled", true, enable()),
         // ENABLE TRIGGER ALL leaves it so, as after loading fixtures.
-        State::Origin => {
+        Malfunction::Origin => {
             let what = "does not fire with session_replication_role = replica";
             difference(found, what, false, enable())
         }
@@ -94,14 +100,14 @@ pub(super) fn out_of_order(found: &Object, schema: &Schema) -> Option<Difference
 }
 
 /// Views and some functions run with their owner's rights, and only an object's owner can upgrade it.
-pub(super) fn wrong_owner(found: &Object, schema: &Schema) -> Option<Difference> {
+pub(super) fn wrong_owner(found: &CatalogObject, schema: &Schema) -> Option<Difference> {
     let wrong = found.wrong_owner.as_ref()?;
     let right = found.right_owner.as_ref()?;
     let kind = word(found.kind).to_uppercase();
     let object = qualified(&found.name, schema);
     let summary = format!("ALTER {kind} {object} OWNER TO {right}");
     let cure = match found.kind {
-        Kind::Table => locked(summary, schema),
+        ObjectKind::Table => locked(summary, schema),
         _ => migrate(summary.clone(), format!("{WAIT_BRIEFLY} {summary}")),
     };
     let what = format!("belongs to {wrong}, but the message table to {right}");
@@ -109,7 +115,7 @@ pub(super) fn wrong_owner(found: &Object, schema: &Schema) -> Option<Difference>
 }
 
 /// A default on one of our columns that should have none. On `dispatched_at` it would keep every message from being sent.
-pub(super) fn extra_default(found: &Object, schema: &Schema) -> Difference {
+pub(super) fn extra_default(found: &CatalogObject, schema: &Schema) -> Difference {
     let table = table_of(found, schema);
     let column = column(&found.name);
     let cure = run(&format!("ALTER TABLE {table} ALTER {column} DROP DEFAULT"));
@@ -118,7 +124,7 @@ pub(super) fn extra_default(found: &Object, schema: &Schema) -> Difference {
 }
 
 /// Grants beyond those of a new install, one difference for each role. They may be deliberate.
-pub(super) fn extra_grants(grants: &[&Object]) -> Vec<Difference> {
+pub(super) fn extra_grants(grants: &[&CatalogObject]) -> Vec<Difference> {
     let roles: BTreeSet<_> = grants.iter().map(|grant| grant.definition.as_str()).collect();
     let of_role = |role: &str| {
         let to_role = format!(" TO {role}");
@@ -135,12 +141,12 @@ pub(super) fn extra_grants(grants: &[&Object]) -> Vec<Difference> {
 }
 
 /// A team may want statistics for its own queries, so this is only a note.
-fn sampled(statistics: &Object, what: &str) -> Difference {
+fn sampled(statistics: &CatalogObject, what: &str) -> Difference {
     let advice = "An erasure leaves samples in pg_stats. To remove them, see docs/schema.md#planner-statistics";
     difference(statistics, what, false, Cure::ByHand(advice.to_owned()))
 }
 
-fn owner_shut_out(found: &Object, schema: &Schema) -> Difference {
+fn owner_shut_out(found: &CatalogObject, schema: &Schema) -> Difference {
     let owner = found.right_owner.as_deref().unwrap_or_default();
     let sql = format!("GRANT USAGE ON SCHEMA {} TO {owner}", schema_name(schema));
     Difference {
@@ -151,39 +157,39 @@ fn owner_shut_out(found: &Object, schema: &Schema) -> Difference {
     }
 }
 
-fn difference(object: &Object, what: &str, is_harmful: bool, cure: Cure) -> Difference {
+fn difference(object: &CatalogObject, what: &str, is_harmful: bool, cure: Cure) -> Difference {
     let subject = match object.kind {
-        Kind::Function | Kind::Domain => "functions",
-        Kind::View => "views",
-        Kind::Trigger => "triggers",
-        Kind::Index => "indexes",
+        ObjectKind::Function | ObjectKind::Domain => "functions",
+        ObjectKind::View => "views",
+        ObjectKind::Trigger => "triggers",
+        ObjectKind::Index => "indexes",
         _ => "tables",
     };
     let text = format!("{} {} {what}", word(object.kind), object.name);
     Difference { subject, text, is_harmful, cure }
 }
 
-const fn word(kind: Kind) -> &'static str {
+const fn word(kind: ObjectKind) -> &'static str {
     match kind {
-        Kind::Schema => "schema",
-        Kind::Table => "table",
-        Kind::Domain => "domain",
-        Kind::Column => "column",
-        Kind::Default => "the default of",
-        Kind::NotNull => "NOT NULL on",
-        Kind::Statistics => "the statistics of",
-        Kind::Sequence => "sequence",
-        Kind::Constraint => "constraint",
-        Kind::Function => "function",
-        Kind::View => "view",
-        Kind::Trigger => "trigger",
-        Kind::Index => "index",
-        Kind::Grant => "grant",
+        ObjectKind::Schema => "schema",
+        ObjectKind::Table => "table",
+        ObjectKind::Domain => "domain",
+        ObjectKind::Column => "column",
+        ObjectKind::Default => "the default of",
+        ObjectKind::NotNull => "NOT NULL on",
+        ObjectKind::Statistics => "the statistics of",
+        ObjectKind::Sequence => "sequence",
+        ObjectKind::Constraint => "constraint",
+        ObjectKind::Function => "function",
+        ObjectKind::View => "view",
+        ObjectKind::Trigger => "trigger",
+        ObjectKind::Index => "index",
+        ObjectKind::Grant => "grant",
     }
 }
 
 /// The rights are repaired afterwards. Until then, a new function with its owner's rights must not be open to everybody.
-fn create_function(function: &Object, schema: &Schema) -> Cure {
+fn create_function(function: &CatalogObject, schema: &Schema) -> Cure {
     let object = format!("FUNCTION {}", qualified(&function.name, schema));
     let mut statements = vec![
         "SET LOCAL check_function_bodies = off".to_owned(), // It may call one that is recreated later.
@@ -197,14 +203,14 @@ fn create_function(function: &Object, schema: &Schema) -> Cure {
 }
 
 /// The triggers that were dropped with it are differences of their own.
-fn create_late_below(sequence: &Object, schema: &Schema) -> Cure {
+fn create_late_below(sequence: &CatalogObject, schema: &Schema) -> Cure {
     let object = format!("SEQUENCE {}", qualified(&sequence.name, schema));
     let restore = schema.render(&[LOCK_TABLES, RESTORE_LATE_BELOW].concat());
     let comment = comment(&object, sequence).unwrap_or_default();
     migrate(format!("CREATE {object}"), restore + &comment)
 }
 
-fn create_view(view: &Object, schema: &Schema) -> Cure {
+fn create_view(view: &CatalogObject, schema: &Schema) -> Cure {
     let object = format!("VIEW {}", qualified(&view.name, schema));
     let query = view.source.as_deref().unwrap_or_default();
     let comment = comment(&object, view).unwrap_or_default();
@@ -212,8 +218,8 @@ fn create_view(view: &Object, schema: &Schema) -> Cure {
     migrate(format!("CREATE {object}"), sql)
 }
 
-fn create_trigger(trigger: &Object, schema: &Schema) -> Cure {
-    let Object { name, definition, .. } = trigger;
+fn create_trigger(trigger: &CatalogObject, schema: &Schema) -> Cure {
+    let CatalogObject { name, definition, .. } = trigger;
     let table = table_of(trigger, schema);
     let enable = enable_trigger(trigger, schema);
     let lock = schema.render(LOCK_TABLES);
@@ -221,7 +227,7 @@ fn create_trigger(trigger: &Object, schema: &Schema) -> Cure {
     migrate(format!("CREATE TRIGGER {name} ON {table}"), sql)
 }
 
-fn create_index(index: &Object, drop: Option<String>, schema: &Schema) -> Cure {
+fn create_index(index: &CatalogObject, drop: Option<String>, schema: &Schema) -> Cure {
     let source = index.source.as_deref().unwrap_or_default();
     let create = source.replacen("INDEX ", "INDEX CONCURRENTLY ", 1);
     let summary = create.split(" USING ").next().unwrap_or_default().to_owned();
@@ -229,17 +235,17 @@ fn create_index(index: &Object, drop: Option<String>, schema: &Schema) -> Cure {
     Cure::Migrate { summary, parts: [drop, Some(create), comment].into_iter().flatten().collect() }
 }
 
-fn enable_trigger(trigger: &Object, schema: &Schema) -> String {
+fn enable_trigger(trigger: &CatalogObject, schema: &Schema) -> String {
     format!("ALTER TABLE {} ENABLE ALWAYS TRIGGER {}", table_of(trigger, schema), trigger.name)
 }
 
-fn set_default(default: &Object, schema: &Schema) -> String {
+fn set_default(default: &CatalogObject, schema: &Schema) -> String {
     let table = table_of(default, schema);
     let column = column(&default.name);
     format!("ALTER TABLE {table} ALTER {column} SET DEFAULT {}", default.definition)
 }
 
-fn comment(on: &str, object: &Object) -> Option<String> {
+fn comment(on: &str, object: &CatalogObject) -> Option<String> {
     Some(format!("COMMENT ON {on} IS '{}'", object.comment.as_ref()?.replace('\'', "''")))
 }
 
@@ -261,7 +267,7 @@ fn drop_and_migrate(object: &str) -> Cure {
     Cure::ByHand(format!("Run `DROP {object}`, and then `outbox migrate`"))
 }
 
-fn table_of(object: &Object, schema: &Schema) -> String {
+fn table_of(object: &CatalogObject, schema: &Schema) -> String {
     qualified(object.table_name.as_deref().unwrap_or_default(), schema)
 }
 

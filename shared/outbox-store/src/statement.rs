@@ -1,0 +1,41 @@
+//! A query is its `.sql` file and one typed call.
+//!
+//! ```no_run
+//! use macro_rules_attribute::derive;
+//! use outbox_store::statement::{FromRow, sql};
+//! use outbox_store::{Error, Store};
+//!
+//! #[derive(FromRow!)]
+//! struct Fact {
+//!     name: String,
+//!     value: String,
+//! }
+//!
+//! async fn checkup(store: &Store) -> Result<Vec<Fact>, Error> {
+//!     store.query(sql!("operator/doctor/checkup.sql", store.schema())).await
+//! }
+//! ```
+//!
+//! The values give the parameters their types (`params.rs`), and the result's type says how to read the rows (`rows.rs`).
+
+pub(crate) mod marks;
+mod params;
+mod rows;
+
+pub use params::{Element, Param, Typed, param};
+pub use rows::{FromRow, FromRows};
+pub use tokio_postgres::Row;
+
+pub use crate::{FromRow, params, sql};
+
+/// The text of a `.sql` file, and its parameters.
+pub type Statement<'a> = (&'a str, &'a [Param<'a>]);
+
+/// A [`Statement`]: the path of its file from the caller's, and the values of `$1`, `$2` and so on. It borrows the values.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! sql {
+    ($file:literal $(, $value:expr)* $(,)?) => {
+        (include_str!($file), $crate::params![$($value),*])
+    };
+}

@@ -1,0 +1,36 @@
+//! Where a statement varies, its file marks the spot with the lines `-- begin NAME` and `-- end NAME`.
+//!
+//! The lines between them are the usual form, so the file runs as it is. The marks are comments, and aren't sent.
+
+/// A file, divided at a pair of marks.
+pub(crate) struct Spot<'a> {
+    before: &'a str,
+    /// What follows the name in the first mark.
+    pub(crate) argument: &'a str,
+    inside: &'a str,
+    after: &'a str,
+}
+
+impl<'a> Spot<'a> {
+    pub(crate) fn find(file: &'a str, name: &str) -> Option<Self> {
+        let (before, rest) = file.split_once(&format!("-- begin {name}"))?;
+        let (argument, rest) = rest.split_once('\n')?;
+        let (inside, after) = rest.split_once(&format!("-- end {name}"))?;
+        Some(Self { before, argument: argument.trim(), inside, after })
+    }
+
+    /// The file with other lines in this spot.
+    pub(crate) fn fill(&self, lines: &str) -> String {
+        [self.before, lines, self.after].concat()
+    }
+}
+
+/// The file with each spot that the variant has. The first line names a statement, so it comes from the variant too.
+pub(crate) fn with_variant(file: &str, variant: &str) -> String {
+    let mut statement = format!("{}\n{file}", variant.lines().next().unwrap_or_default());
+    for name in variant.lines().filter_map(|line| line.strip_prefix("-- begin ")) {
+        let find = |text| Spot::find(text, name).expect("both files have both marks");
+        statement = find(&statement).fill(find(variant).inside);
+    }
+    statement
+}
