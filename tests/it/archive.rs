@@ -282,7 +282,7 @@ async fn no_transaction_and_no_lock_is_held_while_an_object_is_written() {
         assert_eq!(db.value::<i64>(locks).await, 0);
         assert_eq!(db.count("dispatched").await, 3, "nothing is deleted before it is archived");
     });
-    assert_eq!(counts(&report.await), (3, 3, 1));
+    assert_eq!(counts(&Box::pin(report).await), (3, 3, 1));
 }
 
 #[tokio::test]
@@ -333,7 +333,7 @@ async fn two_purges_that_read_the_same_messages_write_the_same_object_and_delete
         let report = purge(&db.store(), &s3.archive()).await.unwrap();
         assert_eq!((counts(&report), report.drained), ((250, 250, 1), true));
     });
-    assert_eq!(counts(&slower.await), (0, 250, 1));
+    assert_eq!(counts(&Box::pin(slower).await), (0, 250, 1));
     assert_eq!(s3.objects().len(), 1);
     assert_eq!(ids(&s3.objects()), ids_of_all);
     assert_eq!(db.statuses().await, BTreeMap::new());
