@@ -291,6 +291,17 @@ async fn a_message_imported_with_a_high_id_leaves_the_bounds_tight() {
 }
 
 #[tokio::test]
+async fn the_queries_of_status_work_on_a_store_that_has_scanned_without_a_bookmark() {
+    let db = Database::fresh().await;
+    db.pending(3).await;
+    let store = db.store();
+    let n_waits = store.waits(&["orders"]).await.unwrap().len();
+    store.scan().await.unwrap();
+    assert_eq!(store.waits(&["orders"]).await.unwrap().len(), n_waits);
+    store.count_destinations(100).await.unwrap();
+}
+
+#[tokio::test]
 async fn the_bookmark_is_written_only_when_that_saves_work() {
     let db = undisturbed_database().await;
     let store = db.store_as(&db.url_as("outbox_relay").await);

@@ -30,6 +30,7 @@ bounded AS MATERIALIZED (
     -- begin bounds NULL
     FROM outbox.bounds(NULL)
     -- end bounds
+    AS bounds
 ),
 named AS MATERIALIZED (
     SELECT destination COLLATE "C" AS destination, fresh_from, scheduled_from, since_from, groups, unlisted_from FROM bounded

@@ -14,6 +14,7 @@ WITH named AS MATERIALIZED (
           -- begin bounds $1::text[]
           FROM outbox.bounds($1::text[])
           -- end bounds
+          AS bounds
           ) AS b
     -- Without a bookmark, the bounds list no groups.
     CROSS JOIN LATERAL (
