@@ -71,7 +71,7 @@ impl Store {
         statements: &[Statement<'_>],
     ) -> Result<Vec<Vec<Row>>, Error> {
         let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
-        let answer = within_time(self.plan_and_run(&mut connection, statements)).await;
+        let answer = within_time(Box::pin(self.plan_and_run(&mut connection, statements))).await;
         connection.give_back(answer)
     }
 
