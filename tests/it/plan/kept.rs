@@ -156,3 +156,30 @@ async fn a_new_connection_keeps_plans_at_once_only_if_the_last_one_was_used_ofte
         pool.retain(|_, _| false);
     }
 }
+
+#[tokio::test]
+async fn a_claim_returns_what_it_leased_even_if_preparing_it_timed_out() {
+    let db = Database::fresh().await;
+    let settings =
+        Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]).unwrap();
+    let store = Store::new(pool(&settings.database).unwrap(), Schema::default()).owning_its_pool();
+    for _ in 0..15 {
+        store.scan().await.unwrap();
+    }
+    db.pending(1).await;
+    let locker = db.connect().await;
+    locker.batch_execute("BEGIN; LOCK TABLE outbox.message").await.unwrap();
+    let unlock_during_the_second_wait = async {
+        let wait = "SELECT max(query_start)::text FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'";
+        let since = async || db.value::<Option<String>>(wait).await;
+        let first = outbox_tests::eventually("the first wait", since).await;
+        let has_ended = async || (since().await.as_ref() != Some(&first)).then_some(());
+        outbox_tests::eventually("its end", has_ended).await;
+        locker.batch_execute("COMMIT").await.unwrap();
+    };
+    let quotas = [quota("orders", 1)];
+    let (claimed, ()) =
+        tokio::join!(claim_ungrouped(&store, &quotas), unlock_during_the_second_wait);
+    let n_leased: i64 = db.value("SELECT count(locked_until) FROM outbox.message").await;
+    assert_eq!(claimed.map_or(0, |it| it.messages.len()), usize::try_from(n_leased).unwrap());
+}

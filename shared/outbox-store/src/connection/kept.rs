@@ -106,8 +106,8 @@ impl Store {
                     .map(|(sql, (_, params))| connection.query_typed(sql, params))
                     .collect();
                 let (prepared, rows) = future::join(preparing, run_then(queries, commit())).await;
-                prepared?;
-                return rows;
+                // A lone statement has committed even if its preparing failed. In a transaction, that failure is the cause.
+                return rows.map_err(|error| prepared.err().map_or(error, Error::from));
             };
             let prepared = prepared?;
             let queries = std::iter::zip(&prepared, &params)
