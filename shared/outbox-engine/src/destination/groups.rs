@@ -67,7 +67,11 @@ impl Groups {
 
     /// Leaves the groups that marks have freed meanwhile to the round after the next scan.
     pub(crate) fn wait_for_scan(&mut self) {
-        self.may_have_more |= std::mem::take(&mut self.wants_round);
+        if self.wants_round && self.position.is_empty() {
+            self.wants_round = false;
+            self.may_have_more = true;
+            self.paused_until = None; // Or that scan would start no round.
+        }
     }
 
     pub(crate) fn has_free(&self) -> bool {
@@ -155,6 +159,7 @@ mod tests {
     fn groups_that_were_freed_during_a_claim_can_wait_for_the_next_scan() {
         let mut groups = Groups::default();
         groups.freed(Vec::new());
+        groups.paused_until = Some(Instant::now() + Duration::from_hours(1));
         groups.wait_for_scan();
         assert!(!groups.wants_page() && groups.may_have_more);
         groups.scanned(Instant::now());
