@@ -71,20 +71,47 @@ pub(super) fn check(
     findings.standstills = standstills.len();
     let faults = by_whom(history.faults.iter().chain(&standstills));
     let mut reports = Reports::of(history);
+    let mut unexplained = Vec::new();
     for of_it in traces.values() {
         for pair in of_it.receipts.windows(2) {
             let [(_, before), (_, copy)] = pair else { continue };
             findings.copies += 1;
-            let own_end = || near_its_end(history, &mut reports, &of_it.changes, before, copy);
+            let own_end = || near_its_end(history, &of_it.changes, before, copy);
             if let Some(window) = window(&faults, &of_it.changes, before, copy, own_end) {
                 *findings.copies_by_window.entry(window).or_default() += 1;
+                // A report that a fault has caused must not be left over for other copies.
+                count_as_reported(&mut reports, &of_it.changes, before, copy);
             } else {
-                findings.copies_unexplained += 1;
-                let text = timeline(history, &of_it.changes, before, copy);
-                findings.example("copies_unexplained", text);
+                unexplained.push((&of_it.changes, before, copy));
             }
         }
     }
+    for (changes, before, copy) in unexplained {
+        if count_as_reported(&mut reports, changes, before, copy) {
+            *findings.copies_by_window.entry(CRASH).or_default() += 1;
+        } else {
+            findings.copies_unexplained += 1;
+            findings.example("copies_unexplained", timeline(history, changes, before, copy));
+        }
+    }
+}
+
+/// Counts a message that was left without a mark against its sender's reports. Returns whether one of them covers it.
+fn count_as_reported(
+    reports: &mut Reports<'_>,
+    changes: &[&Change],
+    before: &Receipt,
+    copy: &Receipt,
+) -> bool {
+    let was_dispatched =
+        changes.iter().any(|it| it.kind == ChangeKind::Dispatched && it.at <= copy.at);
+    let is_claim = |change: &Change| change.kind == ChangeKind::Claimed;
+    let was_marked =
+        between(changes, before, copy).any(|it| it.who == before.sender && !is_claim(it));
+    let was_claimed_again = between(changes, before, copy).any(is_claim);
+    // A run ends only when all its claims have, and the last one may be a whole lease younger.
+    let until = before.at + 2 * LEASE_TIME;
+    was_claimed_again && !was_marked && !was_dispatched && reports.take(before, until)
 }
 
 /// Lists what happened to a message and its two senders. A CI run keeps only its output, so this must be enough to find the cause.
@@ -223,7 +250,6 @@ fn between<'a>(
 /// What a sender can't do any more when little is left of its lease or its invocation: wait for the answer, or write the mark.
 fn near_its_end(
     history: &History,
-    reports: &mut Reports<'_>,
     changes: &[&Change],
     before: &Receipt,
     copy: &Receipt,
@@ -243,8 +269,7 @@ fn near_its_end(
         });
         return gave_up.then_some(NO_ANSWER);
     }
-    // A run ends only when all its claims have, and the last one may be a whole lease younger.
-    if reports.take(before, before.at + 2 * LEASE_TIME) || is_near_deadline(before.at) {
+    if is_near_deadline(before.at) {
         return Some(CRASH);
     }
     // The next claim tells how long ago the lease had ended.

@@ -292,6 +292,31 @@ fn what_was_accepted_just_before_its_senders_end_may_stay_without_a_mark() {
     );
 }
 
+#[test]
+fn the_copies_that_a_fault_explains_use_up_its_report() {
+    const S: i64 = 1_000_000;
+    let unexplained = |n_reported: usize| {
+        let mut history = whole();
+        history.receipts.clear();
+        history.journal.clear();
+        for (id, at) in [("a", S), ("b", 8 * S)] {
+            history.receipts.push(receipt(id, at));
+            history.journal.push(change(id, at - 1, ChangeKind::Claimed, "relay_1"));
+        }
+        for id in ["a", "b"] {
+            history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt(id, 21 * S) });
+            history.journal.push(change(id, 20 * S, ChangeKind::Claimed, "relay_2"));
+        }
+        let (kind, whom) = ("database_silent".into(), "relay_1".into());
+        history.faults.push(Fault { kind, whom, from: 8 * S, until: 18 * S });
+        let report =
+            format!(r#""run failed" "timeout" "...; {n_reported} messages are not marked""#);
+        history.warnings.insert("relay_1".into(), vec![(18 * S, report)]);
+        check(&history).unwrap().copies_unexplained
+    };
+    assert_eq!([1, 2].map(unexplained), [1, 0]);
+}
+
 /// Nobody may have had anything to write: a pause of the relays that is their own explains nothing.
 #[test]
 fn a_machine_that_stood_still_explains_the_copies_of_what_was_not_marked_yet() {
