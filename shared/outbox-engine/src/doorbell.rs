@@ -108,9 +108,13 @@ impl Doorbell {
     ) -> Infallible {
         // Opening needs a query on the pool. Beside the first scan, that would cost a second connection.
         self.is_awaited.notified().await;
+        let mut was_lost = false;
         loop {
             let pause = match store.open_doorbell().await {
                 Ok(Some(opened)) => {
+                    if was_lost {
+                        tracing::info!("the doorbell is on again");
+                    }
                     self.listen(session.insert(opened)).await.map(|()| Duration::ZERO)
                 }
                 Ok(None) => Ok(LIFETIME),
@@ -120,6 +124,7 @@ impl Doorbell {
             if let Some(session) = session.take() {
                 session.close().await;
             }
+            was_lost = pause.is_err();
             let pause = pause.unwrap_or_else(|error| {
                 tracing::info!(error.r#type = error.code(), "lost the doorbell, polling for now");
                 PAUSE_AFTER_FAILURE
