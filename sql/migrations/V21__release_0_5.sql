@@ -242,6 +242,9 @@ END;
 ALTER TABLE outbox.place ADD COLUMN IF NOT EXISTS stamp text;
 COMMENT ON COLUMN outbox.place.stamp IS 'The running server, database and table in which a relay or purge last confirmed the place. A copy never matches it.';
 
+COMMENT ON TABLE outbox.message IS 'The messages to send, one in each row. Insert a message in the same transaction as the business change.';
+COMMENT ON TABLE outbox.audit IS 'What operators did. Each row is written in the same transaction as its change.';
+
 -- begin sql/schema/identity.sql identity_history record_place
 CREATE OR REPLACE VIEW outbox.identity_history AS
 SELECT i.id, i.created_ms, i.names, i.unsure_ids, i.purge,

@@ -142,7 +142,7 @@ pub(super) const LINGER: Setting = Setting::whole("OUTBOX_LINGER_SECONDS", 0..=8
     .default("0");
 
 pub(super) const POLL: Setting = Setting::whole("OUTBOX_POLL_MS", 10..=60_000)
-    .about("Pause between polls while lingering.")
+    .about("Pause between polls of outbox relay, or of a function that lingers.")
     .unit("milliseconds")
     .default("200");
 
