@@ -7,8 +7,8 @@ use outbox::{ClaimCheck, Destination, NewMessage, RunPolicy};
 use outbox_engine::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{
-    Bucket, Database, Queue, ScriptedS3, consumer, destinations, eventually, late_retries,
-    queue_at, relay,
+    Bucket, Database, Limit, Queue, ScriptedS3, consumer, destinations, eventually, late_retries,
+    queue_at, relay, with_enough_time,
 };
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -18,6 +18,9 @@ const LARGE: usize = 3 * 1024 * 1024;
 
 /// Of the scripted endpoint's destinations: whatever has more bytes is stored.
 const ABOVE: usize = 2_000;
+
+/// The margin before a run's deadline. Uploads end where it begins, so no test waits for it.
+const MARGIN: Duration = Duration::from_secs(10);
 
 fn payload(n_bytes: usize) -> String {
     let text: String = "\u{e9}x ".chars().cycle().take(n_bytes).collect();
@@ -137,7 +140,8 @@ impl Scene {
         ]);
         let config = endpoint.sdk_config();
         let publisher = outbox_publish::AwsPublisher::new(&config).storing_by(&s3.sdk_config());
-        let relay = Relay::new(db.store(), publisher, all, late_retries(), "test".to_owned());
+        let policy = RunPolicy { deadline_margin: MARGIN, ..late_retries() };
+        let relay = Relay::new(db.store(), publisher, all, policy, "test".to_owned());
         Self { db, endpoint, s3, relay }
     }
 
@@ -286,10 +290,18 @@ async fn a_run_that_is_stopped_waits_for_no_body_and_hands_its_messages_back() {
 
 #[tokio::test]
 async fn a_run_that_meets_its_deadline_hands_back_messages_whose_bodies_are_on_their_way() {
+    Box::pin(with_enough_time(Duration::from_secs(1), uploads_are_cut_after)).await;
+}
+
+async fn uploads_are_cut_after(time: Duration) -> Limit {
     let scene = with_more_bodies_than_go_at_once().await;
-    let deadline = Instant::now() + RunPolicy::default().deadline_margin + Duration::from_secs(4);
+    let deadline = Instant::now() + time + MARGIN;
     let report = scene.relay.run(Some(deadline), &CancellationToken::new()).await.unwrap();
     assert!(Instant::now() < deadline);
+    if scene.s3.calls() < 8 {
+        return Limit::TooShort;
+    }
     assert_eq!(scene.s3.calls(), 8);
     all_were_handed_back(&scene, &report).await;
+    Limit::LongEnough
 }

@@ -206,7 +206,7 @@ async fn four_processes_at_once_send_every_one_of_5000_messages_exactly_once() {
 }
 
 /// A function that has ten messages to send, and the gate that their answer is behind.
-pub(crate) async fn about_to_be_accepted(db: &Database, endpoint: &Endpoint) -> (Function, Gate) {
+async fn about_to_be_accepted(db: &Database, endpoint: &Endpoint) -> (Function, Gate) {
     let gate = Gate::closed();
     db.pending(10).await;
     endpoint.answer_next([Answer::Accept.behind(&gate)]);

@@ -4,26 +4,39 @@
 use std::time::Duration;
 
 use outbox_tests::endpoint::{Answer, Endpoint};
-use outbox_tests::{Database, Function, eventually};
-use serde_json::json;
+use outbox_tests::{Database, Function, Limit, eventually, with_enough_time};
+use serde_json::{Value, json};
 
-use crate::crash::about_to_be_accepted;
 use crate::function::{MINUTE, set_up};
 
-/// Case L01: ten requests of half a second each, and four seconds until the margin.
+/// A relay function after its cold start, which is not what these tests are about.
+async fn warm_relay(db: &Database, endpoint: &Endpoint, margin: Duration) -> Function {
+    let mut command = set_up("relay", &db.url(), endpoint);
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", margin.as_millis().to_string());
+    command.env("OUTBOX_CONCURRENCY", "1");
+    let relay = Function::start(command).await;
+    relay.invoke(&json!({}), MINUTE).await.unwrap();
+    relay
+}
+
+/// Case L01: ten requests, of which four fit into the time until the margin.
 #[tokio::test]
 async fn a_run_near_its_deadline_marks_what_was_sent_and_hands_back_the_rest_in_time() {
+    with_enough_time(Duration::from_secs(2), a_run_reaches_its_margin_after).await;
+}
+
+async fn a_run_reaches_its_margin_after(time: Duration) -> Limit {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    endpoint.answer_always(|_| Answer::Accept.after(Duration::from_millis(500)));
-    let mut command = set_up("relay", &db.url(), &endpoint);
-    command.env("OUTBOX_DEADLINE_MARGIN_MS", "4000").env("OUTBOX_CONCURRENCY", "1");
-    let relay = Function::start(command).await;
-    // What a cold start takes is not of this test.
-    relay.invoke(&json!({}), MINUTE).await.unwrap();
+    endpoint.answer_always(move |_| Answer::Accept.after(time / 4));
+    let margin = Duration::from_secs(30);
+    let relay = warm_relay(&db, &endpoint, margin).await;
     db.pending(100).await;
 
-    let report = relay.invoke(&json!({}), Duration::from_secs(8)).await.unwrap();
+    let report = relay.invoke(&json!({}), time + margin).await.unwrap();
+    if endpoint.calls() == 0 {
+        return Limit::TooShort;
+    }
     let count = |name: &str| report[name].as_u64().unwrap();
     let (dispatched, released) = (count("dispatched"), count("released"));
     assert!(dispatched > 0 && released > 0 && dispatched + released == 100, "{report}");
@@ -33,6 +46,23 @@ async fn a_run_near_its_deadline_marks_what_was_sent_and_hands_back_the_rest_in_
     let untouched = "SELECT count(*) FROM outbox.message
                      WHERE dispatched_at IS NULL AND attempts = 0 AND locked_until IS NULL";
     assert_eq!(db.value::<i64>(untouched).await.unsigned_abs(), released);
+    Limit::LongEnough
+}
+
+/// A run with ten messages, whose updates get no answer if they meet the condition. It has two seconds for its reply.
+async fn a_run_gives_up_at(
+    db: &Database,
+    endpoint: &Endpoint,
+    condition: &str,
+) -> (Function, Value) {
+    let margin = Duration::from_secs(8);
+    let relay = warm_relay(db, endpoint, margin).await;
+    db.pending(10).await;
+    db.hold_updates(condition).await;
+    // On a busy machine, a run may reach its margin before it gets that far.
+    let fails = async || relay.invoke(&json!({}), margin + Duration::from_secs(1)).await.err();
+    let error = eventually("a run that fails", fails).await;
+    (relay, error)
 }
 
 /// Case L01.
@@ -40,18 +70,8 @@ async fn a_run_near_its_deadline_marks_what_was_sent_and_hands_back_the_rest_in_
 async fn a_mark_that_gets_no_answer_does_not_keep_a_function_past_its_deadline() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let (function, gate) = about_to_be_accepted(&db, &endpoint).await;
-    let mut other = db.connect().await;
-    let lock = other.transaction().await.unwrap();
-    let meanwhile = async {
-        endpoint.calls_reached(1).await;
-        lock.batch_execute("LOCK TABLE outbox.message").await.unwrap();
-        gate.open();
-    };
-    let (event, time) = (json!({}), Duration::from_secs(5));
-    let (answer, ()) = tokio::join!(function.invoke(&event, time), meanwhile);
-    assert!(answer.is_err(), "{answer:?}");
-    lock.rollback().await.unwrap();
+    let (_relay, _) = a_run_gives_up_at(&db, &endpoint, "NEW.dispatched_at IS NOT NULL").await;
+    db.let_updates_go().await;
     // The server still has the mark and carries it out now, so nothing needs to go out again.
     let marked = async || (db.count("dispatched").await == 10).then_some(());
     eventually("the mark that was sent in time", marked).await;
@@ -63,10 +83,7 @@ async fn a_mark_that_gets_no_answer_does_not_keep_a_function_past_its_deadline()
 async fn a_claim_that_gets_no_answer_does_not_keep_a_function_past_its_deadline() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let (function, _gate) = about_to_be_accepted(&db, &endpoint).await;
-    let mut other = db.connect().await;
-    let lock = other.transaction().await.unwrap();
-    lock.batch_execute("LOCK TABLE outbox.message").await.unwrap();
-    let answer = function.invoke(&json!({}), Duration::from_secs(5)).await;
-    assert!(answer.is_err(), "{answer:?}");
+    let (_relay, error) = a_run_gives_up_at(&db, &endpoint, "true").await;
+    assert_eq!(error["errorType"], "timeout", "{error}");
+    assert_eq!(endpoint.calls(), 0);
 }

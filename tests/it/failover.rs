@@ -149,22 +149,22 @@ async fn a_connection_that_goes_silent_in_a_claim_is_given_up_before_the_deadlin
     let proxy = Proxy::to(format!("{}:{}", url.host().unwrap(), url.port().unwrap_or(5432))).await;
     url.set_host(Some("127.0.0.1")).unwrap();
     url.set_port(Some(proxy.port)).unwrap();
-    let relay = Function::start(set_up("relay", url.as_str(), &endpoint)).await;
+    let mut command = set_up("relay", url.as_str(), &endpoint);
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "6000"); // Half of it is left when a claim is given up.
+    let relay = Function::start(command).await;
     db.pending(3).await;
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 3);
 
     db.pending(3).await;
-    let mut other = db.connect().await;
-    let lock = other.transaction().await.unwrap();
-    lock.batch_execute("LOCK TABLE outbox.message IN EXCLUSIVE MODE").await.unwrap();
+    db.hold_updates("true").await;
     let silence = async {
         db.lock_waits(1).await;
         proxy.silence();
-        lock.rollback().await.unwrap();
+        db.let_updates_go().await;
     };
     let event = json!({});
     // The function has an answer before its time is up, or the invocation fails this test.
-    let (answer, ()) = tokio::join!(relay.invoke(&event, Duration::from_secs(6)), silence);
+    let (answer, ()) = tokio::join!(relay.invoke(&event, Duration::from_secs(10)), silence);
     assert_eq!(answer.unwrap_err()["errorType"], "timeout");
     assert_eq!(db.count("claimed").await, 3, "what the server did waits for its lease");
 

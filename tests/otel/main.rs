@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use outbox::NewMessage;
 use outbox::telemetry::{SPANS, attribute};
@@ -174,14 +174,13 @@ async fn a_collector_that_fails_or_hangs_costs_its_spans_and_no_run() {
     for manner in [Manner::Refuses, Manner::Keeps] {
         let collector = Collector::start(manner);
         let relay = relay(&db, &endpoint, &collector).await;
-        for time in [MINUTE, Duration::from_secs(4)] {
+        // `invoke` panics if the answer is late. By itself, the exporter would wait ten seconds.
+        for time in [MINUTE, Duration::from_secs(9)] {
             db.insert_raw([traced("orders", "")]).await;
-            let started = Instant::now();
             let report = relay.invoke(&json!({}), time).await.unwrap();
             assert_eq!(report["dispatched"], 1, "{report}");
-            assert!(started.elapsed() < time, "{:?} of {time:?}", started.elapsed());
         }
-        assert!(collector.calls() >= 2, "each run tried");
+        eventually("a try of each run", async || (collector.calls() >= 2).then_some(())).await;
         let said = || async {
             let line: Option<Value> =
                 ["spans were not exported", "spans were not exported in time"]

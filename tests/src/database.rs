@@ -281,6 +281,25 @@ impl Database {
         self.run("DROP FUNCTION refuse CASCADE").await;
     }
 
+    /// Has each update that meets the condition, which is one of SQL over `NEW`, wait until [`Self::let_updates_go`].
+    ///
+    /// No `lock_timeout` ends that wait, so a statement of the relay gets no answer for fifteen seconds.
+    pub async fn hold_updates(&self, condition: &str) {
+        self.run(&format!(
+            "CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
+                 $$ BEGIN PERFORM pg_advisory_xact_lock_shared(8); RETURN NEW; END $$;
+             CREATE TRIGGER hold BEFORE UPDATE ON outbox.message
+                 FOR EACH ROW WHEN ({condition}) EXECUTE FUNCTION hold();
+             SELECT pg_advisory_lock(8)"
+        ))
+        .await;
+    }
+
+    /// Lets them go on, and holds no later ones.
+    pub async fn let_updates_go(&self) {
+        self.run("SELECT pg_advisory_unlock(8)").await;
+    }
+
     /// Waits until so many sessions wait for a lock.
     pub async fn lock_waits(&self, n: i64) {
         let waiting = "SELECT count(*) FROM pg_stat_activity

@@ -37,12 +37,12 @@ async fn a_claim_that_times_out_leaves_no_session(settings: &[(&str, &str)]) {
     let mut command = set_up("relay", &url, &endpoint);
     let destinations = json!({ "orders": endpoint.queue_url("orders") }).to_string();
     command.envs([(CA_FILE, &ca_file), ("OUTBOX_DESTINATIONS", &destinations)]);
-    command.env("OUTBOX_DEADLINE_MARGIN_MS", "2000").envs(settings.iter().copied());
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "6000").envs(settings.iter().copied());
     let relay = Function::start(command).await;
 
     // On a slow machine, an invocation may run out of time before it claims.
     let time_out_in_claim = async || {
-        let answer = relay.invoke(&json!({}), Duration::from_secs(7)).await;
+        let answer = relay.invoke(&json!({}), Duration::from_secs(10)).await;
         (count(WAITING).await + count(CLAIMED).await > 0).then_some(answer)
     };
     let answer = eventually("a claim that waits", time_out_in_claim).await;

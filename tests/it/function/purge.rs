@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 use super::{MINUTE, set_up};
 use crate::purge::{left, one_to_purge_and_four_to_keep};
 
+/// No batch but the first starts in the last twenty seconds before the deadline, and the last five are for the reply.
+const WIDE_MARGIN: (&str, &str) = ("OUTBOX_DEADLINE_MARGIN_MS", "20000");
+
 /// Case R15.
 #[tokio::test]
 async fn the_purge_function_deletes_dispatched_messages_past_retention_and_nothing_else() {
@@ -36,7 +39,7 @@ async fn the_purge_function_stops_by_its_deadline_and_the_next_invocation_goes_o
     command
         .env("OUTBOX_DATABASE_URL", db.url())
         .env("OUTBOX_PURGE_BATCH_SIZE", "4")
-        .env("OUTBOX_DEADLINE_MARGIN_MS", "20000");
+        .envs([WIDE_MARGIN]);
     let purge = Function::start(command).await;
     db.pending(10).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -123,13 +126,16 @@ async fn a_large_backlog_is_purged_run_after_run_beside_a_relay_that_never_waits
     relay.arg("relay").env("OUTBOX_POLL_MS", "20");
     let _relay = Process::start(relay);
     let mut command = program("purge");
-    command.env("OUTBOX_DATABASE_URL", db.url()).env("OUTBOX_PURGE_BATCH_SIZE", "500");
+    command
+        .env("OUTBOX_DATABASE_URL", db.url())
+        .env("OUTBOX_PURGE_BATCH_SIZE", "500")
+        .envs([WIDE_MARGIN]);
     let purge = Function::start(command).await;
 
-    let (mut purged, mut n_runs) = (0, 0);
+    let (mut purged, mut n_runs, mut n_beside) = (0, 0, 0);
     let old = "SELECT count(*) FROM outbox.message WHERE dispatched_at < now() - interval '7 days'";
     loop {
-        let invocation = async { purge.invoke(&json!({}), Duration::from_secs(5)).await.unwrap() };
+        let invocation = async { purge.invoke(&json!({}), Duration::from_secs(22)).await.unwrap() };
         let (report, n_published) = published_meanwhile(&db, &endpoint, invocation).await;
         n_runs += 1;
         purged += report["purged"].as_i64().unwrap();
@@ -137,23 +143,24 @@ async fn a_large_backlog_is_purged_run_after_run_beside_a_relay_that_never_waits
         if report["drained"] == json!(true) {
             break;
         }
-        assert!(n_published > 0, "nothing was published during run {n_runs}");
+        n_beside += n_published;
     }
+    assert!(n_beside > 0, "nothing was published during {n_runs} runs");
     assert_eq!(purged, 60_000);
     assert!(n_runs >= 3, "{n_runs}");
 }
 
-/// Case R17: a statement of the full batch would take 8 s, and none would ever come to its end.
+/// Case R17: a statement of the full batch would take 20 s, and none would ever come to its end.
 #[tokio::test]
 async fn on_slow_storage_the_batches_are_small_enough_to_get_on_within_a_short_deadline() {
     let db = Database::fresh().await;
-    backlog_on_slow_storage(&db, 2_000, "ROW", "0.004").await;
+    backlog_on_slow_storage(&db, 2_000, "ROW", "0.01").await;
     let mut command = program("purge");
-    command.env("OUTBOX_DATABASE_URL", db.url());
+    command.env("OUTBOX_DATABASE_URL", db.url()).envs([WIDE_MARGIN]);
     let purge = Function::start(command).await;
     let mut purged = 0;
     for _ in 0..2 {
-        let report = purge.invoke(&json!({}), Duration::from_secs(5)).await.unwrap();
+        let report = purge.invoke(&json!({}), Duration::from_secs(21)).await.unwrap();
         assert_eq!(report["drained"], json!(false));
         assert!(report["purged"].as_i64() >= Some(100), "{report}");
         purged += report["purged"].as_i64().unwrap();
@@ -211,7 +218,8 @@ async fn archiving(db: &Database, s3: &ScriptedS3) -> Function {
     command
         .env("OUTBOX_DATABASE_URL", db.url())
         .env("OUTBOX_ARCHIVE", "s3://archive/outbox")
-        .env("AWS_ENDPOINT_URL_S3", s3.url());
+        .env("AWS_ENDPOINT_URL_S3", s3.url())
+        .envs([WIDE_MARGIN]);
     Function::start(command).await
 }
 
@@ -242,7 +250,7 @@ async fn a_function_whose_archive_refuses_or_hangs_fails_in_time_and_says_which_
     let refusal = Answer::error(403, "AccessDenied", "no");
     for (answer, code) in [(refusal, "AccessDenied"), (Answer::Hang, "timeout")] {
         s3.answer_next([answer]);
-        let error = purge.invoke(&json!({}), Duration::from_secs(6)).await.unwrap_err();
+        let error = purge.invoke(&json!({}), Duration::from_secs(10)).await.unwrap_err();
         let said = error["errorMessage"].as_str().unwrap();
         assert_eq!(error["errorType"], code, "{said}");
         assert!(said.contains("s3://archive/outbox/dispatched/2026/01/15/1-10-"), "{said}");

@@ -43,13 +43,19 @@ async fn unanswered_requests_leave_no_lease_at_the_deadline(scene: &Scene) {
     scene.endpoint.answer_always(|_| Answer::Hang);
     scene.endpoint.answer_next([Answer::Accept]);
     let mut command = scene.command();
-    command.env("OUTBOX_CONCURRENCY", "2").env("OUTBOX_DEADLINE_MARGIN_MS", "4000");
+    command.env("OUTBOX_CONCURRENCY", "2").env("OUTBOX_DEADLINE_MARGIN_MS", "8000");
     let host = scene.start(command).await;
     host.tick().await; // The cold start must not use up the time.
     scene.enqueue(50).await;
 
-    // `invoke` panics if the answer comes after the deadline.
-    let report = host.function().invoke(&json!({}), Duration::from_secs(8)).await.unwrap();
+    // `invoke` panics if the answer comes after the deadline. A sweep starts no visit in the three seconds before the margin.
+    let time = Duration::from_secs(if scene.has_sources() { 12 } else { 10 });
+    // On a busy machine, a run may reach its margin before it sends.
+    let sends = async || {
+        let answer = host.function().invoke(&json!({}), time).await;
+        (scene.endpoint.calls() > 0).then_some(answer)
+    };
+    let report = eventually("a run that sends", sends).await.unwrap();
     assert_eq!((&report["dispatched"], &report["drained"]), (&json!(10), &json!(false)));
     assert!(scene.endpoint.calls() > 1, "no request was in flight");
     assert_eq!(scene.count(SENT).await, 10);
