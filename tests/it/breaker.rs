@@ -2,6 +2,8 @@
 //!
 //! Requests are refused with a code that the SDK does not try again: one call is one request.
 
+use std::time::Instant;
+
 use outbox::RunPolicy;
 use outbox_engine::{Relay, RunReport};
 use outbox_publish::AwsPublisher;
@@ -48,6 +50,13 @@ async fn seconds_to_probe(db: &Database) -> f64 {
     db.value(sql).await
 }
 
+/// Asserts that the next probe was put off by `wait` seconds, at some time after `since`.
+async fn assert_probe_waits(db: &Database, wait: f64, since: Instant) {
+    let left = seconds_to_probe(db).await;
+    let least = wait - since.elapsed().as_secs_f64();
+    assert!((least..=wait).contains(&left), "{left} of {wait} s are left");
+}
+
 /// Opens the breaker of `orders`, with the probe due.
 async fn open(db: &Database) {
     db.run(
@@ -79,13 +88,13 @@ async fn of_two_relays_at_once_one_probes_and_with_one_message() {
     open(&db).await;
     let [a, b] = [(); 2].map(|()| one_by_one(&db, &endpoint));
     for (n_probes, wait) in [(1, 10.0), (2, 20.0), (3, 40.0), (4, 60.0), (5, 60.0)] {
+        let since = Instant::now();
         tokio::join!(run(&a), run(&b));
         assert_eq!(
             (endpoint.received().len(), state(&db).await.2),
             (n_probes, i32::try_from(n_probes).unwrap())
         );
-        let seconds = seconds_to_probe(&db).await;
-        assert!((wait - 5.0..=wait).contains(&seconds), "{seconds} after {n_probes}");
+        assert_probe_waits(&db, wait, since).await;
         db.time_passes(60).await;
     }
     endpoint.answer_always(|_| Answer::Accept);
@@ -123,9 +132,10 @@ async fn a_failed_probe_beside_busy_traffic_makes_the_next_wait_longer() {
         eventually("the failed probe to be told", told).await;
         held.rollback().await.unwrap();
     };
+    let since = Instant::now();
     tokio::join!(run(&relay), meanwhile);
     assert_eq!(state(&db).await, (true, 4, 1));
-    assert!((5.0..=10.0).contains(&seconds_to_probe(&db).await));
+    assert_probe_waits(&db, 10.0, since).await;
 }
 
 /// The relay that probes is killed: another one probes after a minute, with a message that is free.
@@ -138,13 +148,14 @@ async fn a_probe_whose_relay_was_killed_is_made_by_another_after_a_minute() {
     open(&db).await;
     let mut command = set_up("outbox", &db.url(), &endpoint);
     command.arg("relay");
+    let since = Instant::now();
     let process = Process::start(command);
     endpoint.calls_reached(1).await;
     process.kill().await;
 
     let other = one_by_one(&db, &endpoint);
     assert_eq!((run(&other).await.claimed, endpoint.calls()), (0, 1));
-    assert!((50.0..=60.0).contains(&seconds_to_probe(&db).await));
+    assert_probe_waits(&db, 60.0, since).await;
     db.time_passes(60).await;
     assert_eq!(run(&other).await.dispatched, 19, "one is still leased");
     assert_eq!(state(&db).await, (false, 0, 0));

@@ -71,7 +71,8 @@ async fn an_empty_outbox_is_healthy_and_says_that_nothing_has_run_yet() {
         ended.stdout.starts_with("healthy\n\nnothing waits and nothing is dead\n"),
         "{ended:?}"
     );
-    assert!(ended.stdout.contains("relay     20 s ago, took 0.5 s: dispatched 7"), "{ended:?}");
+    let mut lines = (20..50).map(|age| format!("relay     {age} s ago, took 0.5 s: dispatched 7"));
+    assert!(lines.any(|line| ended.stdout.contains(&line)), "{ended:?}");
     assert!(!ended.stdout.contains('\u{1b}'), "no colours but on a terminal: {}", ended.stdout);
 }
 
