@@ -174,15 +174,24 @@ async fn nothing_to_purge_makes_no_object_and_no_call() {
 
 /// Nothing is deleted, the error names the object and says why, and once S3 is back the next run does it.
 async fn fails_then_succeeds(answers: &[Answer], code: &str, is_stored: bool) {
+    let test = async |time| Box::pin(fails_within(time, answers, code, is_stored)).await;
+    with_enough_time(Duration::from_secs(1), test).await;
+}
+
+/// The time limit applies only to a `timeout`.
+async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored: bool) -> Limit {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     let ids = old(&db, 3).await;
     db.run("UPDATE outbox.message SET payload = 's3cret'").await;
     s3.answer_next(answers.iter().cloned());
-    let soon = (code == "timeout").then(|| Instant::now() + Duration::from_secs(5));
+    let soon = (code == "timeout").then(|| Instant::now() + time);
     let limits = TimeLimits { start_until: soon, end_by: soon };
     let PurgeError { report, failure } =
         purge_within(&db.store(), &s3.archive(), limits).await.unwrap_err();
+    if s3.calls() == 0 {
+        return Limit::TooShort;
+    }
     assert_eq!((counts(&report), report.drained), ((0, 0, 0), false));
     let said = failure.to_string();
     assert!(said.contains("s3://archive/outbox/dispatched/2026/01/15/1-3-"), "{said}");
@@ -194,6 +203,7 @@ async fn fails_then_succeeds(answers: &[Answer], code: &str, is_stored: bool) {
     assert_eq!((counts(&report), report.drained), ((3, 3, 1), true));
     let objects = s3.objects();
     assert_eq!((objects.len(), payloads(&objects).len()), (1, 3), "the same object again");
+    Limit::LongEnough
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::proxy::Proxy;
-use outbox_tests::{Database, Function, Process, eventually};
+use outbox_tests::{Database, Function, Limit, Process, eventually, with_enough_time};
 use serde_json::json;
 use tokio::process::Command;
 use url::Url;
@@ -109,14 +109,25 @@ async fn a_frozen_relay_loses_the_doorbell_and_gets_it_back_when_it_thaws() {
 
 #[tokio::test]
 async fn a_function_has_the_doorbell_while_it_lingers_unless_it_is_turned_off() {
-    for is_on in [true, false] {
-        let (db, endpoint) = (Database::fresh().await, Endpoint::start());
-        let (proxy, url) = watched(&db).await;
-        let mut command = seldom_polling("relay", &url, &endpoint);
-        command.env("OUTBOX_LINGER_SECONDS", "3").env("OUTBOX_DOORBELL", is_on.to_string());
-        let function = Function::start(command).await;
-        function.invoke(&json!({}), Duration::from_mins(1)).await.unwrap();
-        assert_eq!(proxy.steps().iter().any(|it| it.starts_with("doorbell")), is_on);
-        sleepers_reach(&db, 0).await;
-    }
+    with_enough_time(Duration::from_secs(1), async |linger| {
+        if !Box::pin(uses_the_doorbell(linger, true)).await {
+            return Limit::TooShort;
+        }
+        assert!(!Box::pin(uses_the_doorbell(linger, false)).await);
+        Limit::LongEnough
+    })
+    .await;
+}
+
+/// Whether a function does that in a run. It must give the doorbell back by the end.
+async fn uses_the_doorbell(linger: Duration, is_on: bool) -> bool {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let (proxy, url) = watched(&db).await;
+    let mut command = seldom_polling("relay", &url, &endpoint);
+    command.env("OUTBOX_LINGER_SECONDS", linger.as_secs().to_string());
+    command.env("OUTBOX_DOORBELL", is_on.to_string());
+    let function = Function::start(command).await;
+    function.invoke(&json!({}), Duration::from_mins(1)).await.unwrap();
+    sleepers_reach(&db, 0).await;
+    proxy.steps().iter().any(|it| it.starts_with("doorbell"))
 }
