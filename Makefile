@@ -64,7 +64,7 @@ check-site: ## That site's links, anchors and navigation, and the page names tha
 	@tools/site/site check
 
 .PHONY: schema
-schema: ## Write sql/schema.sql, the newest migration's copies, and the store's catalog, rights and list of queries
+schema: ## Write sql/schema.sql, the newest migration's copies, the store's catalog and rights, and the lists of queries
 	@infra/local/up
 	@set -a; source .local/env; POSTGRES_BIN=$$(infra/local/postgres-bin); tools/schema/write
 

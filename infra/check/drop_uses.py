@@ -16,6 +16,7 @@ def drop_uses(code: str, names: list[str]) -> str:
     # outbox.NAME is a function in SQL.
     use = re.compile("|".join(rf"(?<!outbox){re.escape(name)}\(" if "." in name else rf"\b{name}\b,?" for name in names))
     code = FUNCTION.sub(lambda it: it["head"] + "unimplemented!() }" if use.search(it["body"]) else it[0], code)
+    code = re.sub(rf"^use outbox\w*::(?:{use.pattern});\n", "", code, flags=re.M)
     return IMPORT.sub(lambda it: use.sub("", it[0]), code)
 
 

@@ -4,6 +4,7 @@ mod damaged;
 mod on_demand;
 mod random;
 
+use outbox_ops::Wait;
 use outbox_store::{GroupQuota, Store, Wanted};
 use outbox_tests::Database;
 use tokio_postgres::Client;
@@ -295,10 +296,10 @@ async fn the_queries_of_status_work_on_a_store_that_has_scanned_without_a_bookma
     let db = Database::fresh().await;
     db.pending(3).await;
     let store = db.store();
-    let n_waits = store.waits(&["orders"]).await.unwrap().len();
+    let n_waits = Wait::of(&store, &["orders"]).await.unwrap().len();
     store.scan().await.unwrap();
-    assert_eq!(store.waits(&["orders"]).await.unwrap().len(), n_waits);
-    store.count_destinations(100).await.unwrap();
+    assert_eq!(Wait::of(&store, &["orders"]).await.unwrap().len(), n_waits);
+    store.destination_status(100).await.unwrap();
 }
 
 #[tokio::test]

@@ -262,7 +262,7 @@ async fn each_statement_uses_the_indexes_that_its_file_names() {
 fn every_statement_whose_file_names_indexes_is_explained_here() {
     let explained: Vec<_> =
         guarded().into_iter().chain(unguarded()).map(|(name, _)| name).collect();
-    for query in queries::ALL {
+    for query in statement::all() {
         let names_any = !named_indexes(query.sql).is_empty();
         assert_eq!(names_any, explained.contains(&query.name), "{}", query.name);
     }
@@ -276,7 +276,7 @@ async fn uses_the_indexes_that_its_file_names(
 ) {
     let session = db.connect().await;
     statement::prepare(&session, name).await;
-    let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+    let query = statement::named(name);
     let mut used = BTreeSet::new();
     for arguments in ways {
         let begin = if is_guarded { queries::BEGIN_GUARDED } else { "BEGIN" };

@@ -5,13 +5,15 @@
 use std::fs;
 use std::path::Path;
 
-use outbox_store::{Schema, queries};
+use outbox_store::Schema;
 use outbox_tests::Database;
+
+use crate::statement;
 
 #[tokio::test]
 async fn every_statement_has_the_parameters_and_columns_that_the_table_says() {
     let db = Database::fresh().await;
-    for query in queries::ALL {
+    for query in statement::all() {
         let sql = query.render(&Schema::default());
         let statement =
             db.client.prepare(&sql).await.unwrap_or_else(|e| panic!("{}: {e:?}", query.name));
@@ -32,7 +34,7 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
         ("claim_groups", " is_cut age_seconds"),
         ("as_claimed", ""),
     ] {
-        let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+        let query = statement::named(name);
         assert_eq!(query.columns.join(" "), format!("{message}{rest}"), "{name}");
     }
 }
@@ -40,7 +42,7 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
 #[test]
 fn every_call_of_bounds_is_marked_with_its_destinations() {
     let mut n_calls = 0;
-    for query in queries::ALL {
+    for query in statement::all() {
         let lines: Vec<_> = query.sql.lines().map(str::trim).collect();
         for (at, line) in lines.iter().enumerate() {
             let Some((before, call)) = line.split_once("outbox.bounds(") else { continue };
@@ -58,7 +60,7 @@ fn every_call_of_bounds_is_marked_with_its_destinations() {
 fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
     // A bench refuses to run through a proxy, and the doorbell is off there.
     let needs_server = |name: &str| name.starts_with("bench_") || name == "doorbell_arm";
-    for query in queries::ALL.iter().filter(|query| !needs_server(query.name)) {
+    for query in statement::all().filter(|query| !needs_server(query.name)) {
         let sql = query.render(&Schema::default());
         for call in ["set_config(", "nextval(", "pg_advisory_lock", "pg_try_advisory_lock"] {
             assert!(!sql.contains(call), "{}: {call}", query.name);
@@ -68,8 +70,8 @@ fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
 
 #[test]
 fn every_statement_file_is_in_the_table() {
-    let mut folders =
-        vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/outbox-store/src")];
+    let shared = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared");
+    let mut folders = vec![shared.join("outbox-store/src"), shared.join("outbox-ops/src")];
     let mut n_statements = 0;
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
@@ -78,8 +80,8 @@ fn every_statement_file_is_in_the_table() {
                 folders.push(path);
             } else if fs::read_to_string(&path).unwrap().starts_with("-- outbox.") {
                 let name = path.file_stem().unwrap();
-                let is_listed = queries::ALL.iter().any(|query| query.name == name);
-                assert!(is_listed, "{}: run `make schema`", path.display());
+                let n_entries = statement::all().filter(|query| query.name == name).count();
+                assert_eq!(n_entries, 1, "{}: run `make schema`, or rename it", path.display());
                 n_statements += 1;
             }
         }
@@ -89,7 +91,7 @@ fn every_statement_file_is_in_the_table() {
 
 #[tokio::test]
 async fn every_statement_names_itself_to_the_server_and_explains_itself_in_its_file() {
-    for query in queries::ALL {
+    for query in statement::all() {
         let first = query.sql.lines().next().unwrap();
         assert_eq!(first, format!("-- outbox.{}", query.name));
         let rendered = query.render(&Schema::default());

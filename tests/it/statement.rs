@@ -1,11 +1,32 @@
-//! The store's statements on a connection of the test's own, where their plans can be chosen and seen.
+//! Our statements on a connection of the test's own, where their plans can be chosen and seen.
 
-use outbox_store::{Schema, queries};
+#[rustfmt::skip]
+mod ops;
+
+use outbox_store::Schema;
+use outbox_store::queries::{self, Query};
+use outbox_tests::Database;
 use tokio_postgres::{Client, Row};
 
-/// Prepares a statement of the store: the connection then knows it by its own name.
+/// The statements of the store, and of the operator's verbs.
+pub(crate) fn all() -> impl Iterator<Item = &'static Query> {
+    queries::ALL.iter().chain(ops::ALL)
+}
+
+pub(crate) fn named(name: &str) -> &'static Query {
+    all().find(|query| query.name == name).unwrap()
+}
+
+/// Runs a statement once, on a new connection.
+pub(crate) async fn run(db: &Database, name: &str, arguments: &str) -> Vec<Row> {
+    let session = db.connect().await;
+    prepare(&session, name).await;
+    execute(&session, name, arguments).await
+}
+
+/// Prepares a statement: the connection then knows it by its own name.
 pub(crate) async fn prepare(client: &Client, name: &str) {
-    let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+    let query = named(name);
     // An array type's own name is that of its element with an underscore before it.
     let types = query.params.iter().map(|t| match t.name().strip_prefix('_') {
         Some(element) => format!("{element}[]"),

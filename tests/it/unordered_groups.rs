@@ -168,7 +168,7 @@ async fn sending_and_its_explanations_follow_the_option_when_it_changes() {
         assert_eq!(rig.run().await.counts.dispatched, n_sent);
         let id = rig.db.insert(1, "'jobs'", "'tenant'").await[0];
 
-        let waits = operator.waits(&["jobs"]).await.unwrap();
+        let waits = outbox_ops::Wait::of(&operator, &["jobs"]).await.unwrap();
         let waits: Vec<_> =
             waits.iter().map(|it| (it.reason, it.message_group.is_some())).collect();
         assert_eq!(waits, [(reason, is_ordered)]);

@@ -1,14 +1,19 @@
-//! Turns commit order on or off for a destination.
+//! Turns commit order on or off for a destination. `sql/schema/commit_order.sql` does the ordering.
 
 use std::time::Duration;
 
-use outbox_store::{ALL_DESTINATIONS, Store};
+use outbox_store::statement::sql;
+use outbox_store::{ALL_DESTINATIONS, Error, Store};
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 
 use crate::failure::VerbError;
 
 /// How long the command waits for older transactions. An application's have usually ended by then.
 const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Most transactions end within a few of these, and each poll reads only the list of sessions.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Which destination to switch, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,12 +66,13 @@ impl CommitOrder {
         self.check()?;
         store.check_version().await?;
         let Self { destination, on, reason } = self;
-        let changed = store.set_commit_order(destination, *on, actor, reason).await?;
+        let switch = sql!("commit_order/set_commit_order.sql", destination, on, actor, reason);
+        let changed = store.guarded(switch).await?;
         let mut reply =
             CommitOrderSet { on: *on, changed, older_transactions: Vec::new(), is_unknown: false };
         if *on && changed {
             // Such a transaction may have enqueued without a lock, or may have a snapshot that hides the change.
-            reply.older_transactions = store.wait_for_open_transactions(PATIENCE).await?;
+            reply.older_transactions = wait_for_open_transactions(store).await?;
         }
         // A typo looks like one of two results: "now on" or "already off".
         if *on == changed {
@@ -75,4 +81,22 @@ impl CommitOrder {
         }
         Ok(reply)
     }
+}
+
+/// The destinations that have commit order, sorted by name.
+pub(crate) async fn with_commit_order(store: &Store) -> Result<Vec<String>, Error> {
+    store.query(sql!("commit_order/with_commit_order.sql")).await
+}
+
+/// Waits for the transactions that are open now, and returns the process ids of those that outlast [`PATIENCE`]. It takes no lock.
+async fn wait_for_open_transactions(store: &Store) -> Result<Vec<i32>, Error> {
+    let deadline = Instant::now() + PATIENCE;
+    let open_transactions = sql!("commit_order/open_transactions.sql");
+    let mut remaining: Vec<(String, i32)> = store.query(open_transactions).await?;
+    while !remaining.is_empty() && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        let open: Vec<(String, i32)> = store.query(open_transactions).await?;
+        remaining.retain(|transaction| open.contains(transaction));
+    }
+    Ok(remaining.into_iter().map(|(_, pid)| pid).collect())
 }

@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::advice::from_store;
 use crate::bookmark::BookmarkTrouble;
+use crate::commit_order::with_commit_order;
 use crate::failure::VerbError;
 use crate::status;
 use crate::words::schema_in_sql;
@@ -132,7 +133,7 @@ impl Doctor {
                 backlog = or_finding(store.backlog().await, &mut findings)?.unwrap_or_default();
                 // A login that may not read this has its finding above.
                 findings.extend(commit_order::judge(
-                    &store.with_commit_order().await.unwrap_or_default(),
+                    &with_commit_order(store).await.unwrap_or_default(),
                 ));
             }
         }

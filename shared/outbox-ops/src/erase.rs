@@ -8,7 +8,9 @@
 
 mod steps;
 
-use outbox_store::{ErasureRow, Identity, PlacesInS3};
+use macro_rules_attribute::derive;
+use outbox_store::statement::FromRow;
+use outbox_store::{Identity, PlacesInS3};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -81,6 +83,17 @@ pub struct Handover {
     pub uploads: Vec<Uuid>,
     /// The rows of the request's `archived_ids`.
     pub rows: Vec<ErasureRow>,
+}
+
+/// A message that is still in the table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
+#[expect(missing_docs, reason = "the columns of erasure_rows.sql")]
+pub struct ErasureRow {
+    pub id: i64,
+    pub message_id: Uuid,
+    pub destination: String,
+    pub is_erased: bool,
+    pub holds_group: bool,
 }
 
 /// What an erasure did, or would do.

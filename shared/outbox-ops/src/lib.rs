@@ -8,6 +8,8 @@
 //! A verb's struct declares its options once, for JSON and for the command line. The comment of a
 //! field with `arg` is that option's help. The program fills the fields with `arg(skip)` itself.
 //!
+//! A verb's queries are `.sql` files beside it (`outbox_store::statement`). Only those that a release has offered are in the store.
+//!
 //! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a publisher. The purge and
 //! admin functions leave it off.
 
@@ -46,6 +48,7 @@ mod repairs;
 mod replay;
 mod sources;
 mod status;
+mod verify;
 pub mod via;
 mod walk;
 mod words;
@@ -57,7 +60,7 @@ pub use commit_order::{CommitOrder, CommitOrderSet};
 #[cfg(feature = "destinations")]
 pub use doctor::address;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
-pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, Handover, body_name};
+pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
 pub use json::is_default;
@@ -85,9 +88,12 @@ pub use replay::{
 pub use sources::{SourceName, SourceNames};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use status::problem::{Problem, ProblemSeverity};
+pub use status::producers::{BlockedProducers, Blocker};
 pub use status::verdict::{
     CUT_NOTES, OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS,
     SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, unknown_destination,
 };
+pub use status::waits::Wait;
 pub use status::{DestinationRow, Status, StatusOptions, status};
+pub use verify::{Probe, TimerRuns};
 pub use words::{age_in_words, messages_in_words, messages_wait_in_words};

@@ -23,6 +23,7 @@ use crate::pause::{Pause, Resume};
 use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
 use crate::status::activity::ActivityOptions;
 use crate::status::{StatusOptions, status};
+use crate::verify::{Probe, TimerRuns};
 
 /// What an operator asks for. In JSON it is an object whose field `command` names the verb.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,9 +86,9 @@ pub enum Request {
         /// Messages to check for changes.
         followed: Vec<Followed>,
     },
-    /// Enqueues the probe of `outbox verify`, and replies with the [`Probe`](outbox_store::Probe).
+    /// Enqueues the probe of `outbox verify`, and replies with the [`Probe`].
     Probe {},
-    /// Replies with [`TimerRuns`](outbox_store::TimerRuns).
+    /// Replies with [`TimerRuns`].
     TimerRuns {
         /// The start of the functions' names.
         stack: String,
@@ -194,11 +195,8 @@ impl Request {
             Self::TailPoll { after, followed } => {
                 Reply::new(&tail::poll(store, *after, followed).await?)
             }
-            Self::Probe {} => {
-                store.check_version().await?;
-                Reply::new(&store.enqueue_probe().await?).wake_if(true)
-            }
-            Self::TimerRuns { stack } => Reply::new(&store.timer_runs(stack).await?),
+            Self::Probe {} => Reply::new(&Probe::enqueue(store).await?).wake_if(true),
+            Self::TimerRuns { stack } => Reply::new(&TimerRuns::of(store, stack).await?),
             Self::KnowsDestination { destination } => {
                 Reply::new(&store.knows_destination(destination).await?)
             }

@@ -12,6 +12,7 @@ pub(crate) mod deployed;
 mod report;
 mod retries;
 mod run;
+mod upload;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

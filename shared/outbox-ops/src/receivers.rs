@@ -4,6 +4,7 @@
 //! I/O. The crate `outbox-receivers` reads and matches the filters.
 
 mod comparison;
+mod sample;
 mod subscribers;
 mod unreadable;
 mod wire;
@@ -13,11 +14,12 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, stream};
 use outbox::{Destination, Destinations, Target};
 use outbox_receivers::{Receivers, SdkConfig};
-use outbox_store::{Sample, Store};
+use outbox_store::Store;
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::doctor::Finding;
 use comparison::{Compared, Comparison};
+use sample::{Sample, as_claimed};
 pub use wire::{ReceiverAnswer, WireAttribute, WireForm, WireMessage};
 
 /// The start of each finding's subject.
@@ -141,7 +143,7 @@ impl CheckedOutbox<'_> {
     async fn sample(&self, destination: &Destination) -> Result<Sample, String> {
         let store = self.store.lock().await;
         self.check_time()?;
-        store.sample(&destination.name).await.map_err(|error| read_failure(&error))
+        Sample::of(&store, &destination.name).await.map_err(|error| read_failure(&error))
     }
 
     /// Adds the sample's messages to `compared`. The error says why it stopped early.
@@ -154,7 +156,7 @@ impl CheckedOutbox<'_> {
         for ids in batches(&sample.messages) {
             let store = self.store.lock().await;
             self.check_time()?;
-            let messages = store.as_claimed(&ids).await.map_err(|error| read_failure(&error))?;
+            let messages = as_claimed(&store, &ids).await.map_err(|error| read_failure(&error))?;
             let wires: Vec<_> = messages
                 .into_iter()
                 .map(|it| (it.id, it.message_type.clone(), self.destinations.wire(it, None)))

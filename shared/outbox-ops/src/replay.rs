@@ -18,7 +18,8 @@ mod state;
 mod step;
 
 use outbox_advice::Command;
-use outbox_store::{Store, StoredReplay};
+use outbox_store::Store;
+use outbox_store::statement::sql;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -28,7 +29,7 @@ use crate::moment::Moment;
 pub use preview::ReplayPreview;
 use selection::ReplayPlan;
 pub use selection::{ReplayIds, ReplaySelection};
-pub(crate) use state::INTERRUPTED_AFTER_SECONDS;
+pub(crate) use state::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
 pub use state::{ReplayState, Replayed, Replays};
 pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
@@ -124,15 +125,16 @@ impl Replay {
         }
         let (plan, _) = ReplayPlan::of(self.selection(), store).await?;
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
-        let (request, after_id) = (json!(self.selection()), plan.after_id);
-        let id =
-            store.start_replay(&request, &json!(plan), rate, after_id, actor, &self.reason).await?;
+        let (request, after_id, plan) = (json!(self.selection()), plan.after_id, json!(plan));
+        let start =
+            sql!("replay/start_replay.sql", request, plan, rate, after_id, actor, self.reason);
+        let id = store.guarded(start).await?;
         Replayed::of(stored(store, id).await?)
     }
 
     /// The replay that answers this request instead of a new one. A command that was killed may have finished, so that one counts too.
     async fn earlier(&self, store: &Store) -> Result<Option<StoredReplay>, VerbError> {
-        let earlier = store.replays(None, Some(&json!(self.selection())), 1).await?;
+        let earlier = StoredReplay::find(store, None, Some(&json!(self.selection())), 1).await?;
         Ok(earlier.into_iter().find(|replay| replay.ended_ms.is_none() || !self.again))
     }
 
@@ -156,7 +158,8 @@ impl CancelReplay {
     pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Replayed, VerbError> {
         check_reason(&self.reason)?;
         store.check_version().await?;
-        let is_done = store.cancel_replay(self.id, actor, &self.reason).await?;
+        let cancel = sql!("replay/cancel_replay.sql", self.id, actor, self.reason);
+        let is_done: bool = store.guarded(cancel).await?;
         Ok(Replayed { is_earlier: !is_done, ..Replayed::of(stored(store, self.id).await?)? })
     }
 }
@@ -164,7 +167,7 @@ impl CancelReplay {
 async fn stored(store: &Store, id: i64) -> Result<StoredReplay, VerbError> {
     let list = Command::new("replay").flag("list");
     let unknown = || VerbError::Usage(format!("there is no replay {id}; see {list}"));
-    store.replays(Some(id), None, 1).await?.pop().ok_or_else(unknown)
+    StoredReplay::find(store, Some(id), None, 1).await?.pop().ok_or_else(unknown)
 }
 
 fn check_rate(rate: Option<u32>) -> Result<(), VerbError> {

@@ -5,12 +5,16 @@
 
 pub(crate) mod activity;
 pub(crate) mod code;
+mod counted;
 pub(crate) mod problem;
+pub(crate) mod producers;
+mod unfinished;
 pub(crate) mod verdict;
+pub(crate) mod waits;
 
+use outbox_store::statement::sql;
 use outbox_store::{
-    ActivePause, COUNTED_ROWS, Counted, DatabaseStatus, DeadCount, DestinationStatus, LastRuns,
-    OpenBreaker, Store,
+    ActivePause, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker, Store,
 };
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +23,12 @@ use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
 use crate::words::schema_in_sql;
 use code::Code;
+use counted::Counted;
 use problem::Problem;
-use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS, Unfinished};
+use producers::BlockedProducers;
+use unfinished::Unfinished;
+use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS};
+use waits::Wait;
 
 /// The options of `status`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,7 +125,7 @@ async fn gather(
     let states = store.destination_states().await?;
     let counted = match bookmark {
         Some(BookmarkTrouble::Unreadable) => Counted::default(),
-        _ => store.count_destinations(COUNTED_ROWS).await?,
+        _ => Counted::count(store).await?,
     };
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let has_failed =
@@ -125,7 +133,7 @@ async fn gather(
     let targets =
         if has_failed { store.known_destinations().await?.destinations } else { Vec::new() };
     Ok(Facts {
-        waits: store.waits(&stuck).await?,
+        waits: Wait::of(store, &stuck).await?,
         unknown: verdict::unknown(&counted, last_runs.relay.as_ref(), options.limit_seconds()),
         destinations: counted.destinations,
         first_dead: counted.first_dead,
@@ -137,21 +145,11 @@ async fn gather(
         database,
         repairs: store.repairs().await?,
         hidden_rows: store.hidden_rows().await?,
-        blocked_producers: store.blocked_producers().await?,
-        cached_ids: store.cached_ids().await?,
+        blocked_producers: BlockedProducers::find(store).await?,
+        cached_ids: store.query(sql!("status/cached_ids.sql")).await?,
         bookmark,
-        unfinished: unfinished(store).await?,
+        unfinished: Unfinished::find(store).await?,
         schema: schema_in_sql(store.schema()),
-    })
-}
-
-async fn unfinished(store: &Store) -> Result<Unfinished, outbox_store::Error> {
-    let mut replays = store.replays(None, None, 10).await?;
-    replays.retain(|replay| replay.ended_ms.is_none());
-    Ok(Unfinished {
-        replays,
-        erasures: store.unfinished_erasures().await?,
-        operations: store.stopped_operations().await?,
     })
 }
 

@@ -28,7 +28,7 @@ use route::Route;
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 
 /// A duration as the statements take it.
-pub(crate) fn milliseconds(duration: Duration) -> i64 {
+pub fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 

@@ -6,7 +6,7 @@
 //! | Folder | Serves |
 //! | --- | --- |
 //! | `relay` | The engine and the relay function |
-//! | `operator` | The operator's commands, and the purge |
+//! | `operator` | The operator's commands and the purge, as far as they are released. Their other queries are in `outbox-ops`. |
 //! | `identity` | Everybody: the check of the version and the source, and the places in S3 |
 //! | `schema` | Installing, upgrading and repairing the schema |
 //!
@@ -46,20 +46,16 @@ mod time_limits;
 pub use connection::lent::Cancel;
 pub use error::Error;
 #[doc(hidden)]
-pub use identity::history::Identity;
+pub use identity::history::{Identity, PlacesInS3};
 #[doc(hidden)]
 pub use identity::sighting::{Admitted, ListedSource, LiveTable, Refused, Sighting};
+#[doc(hidden)]
+pub use operator::PROBE_DESTINATION;
 pub use operator::audit::AuditedOperation;
 pub use operator::bench::{Bench, BenchServer, LeftOver, Written};
 pub use operator::doctor::checkup::Fact;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
-#[doc(hidden)]
-pub use operator::doctor::sample::Sample;
-#[doc(hidden)]
-pub use operator::erase::upload::Upload;
-#[doc(hidden)]
-pub use operator::erase::{Erasure, ErasureRow, PlacesInS3, UnfinishedErasure};
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
 pub use operator::messages::dead::{DeadCount, Selection};
 pub use operator::messages::discard::Discard;
@@ -67,32 +63,19 @@ pub use operator::messages::list::{Filter, Listed, ListedMessage, State, When};
 pub use operator::messages::pending::PendingCount;
 pub use operator::messages::redrive::{Redrive, Rerouted};
 pub use operator::messages::show::{
-    AuditEntry, BreakerOf, GroupHead, Message, PauseOf, ReplayAndErasure, WantedContent,
+    AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent,
 };
 pub use operator::messages::tail::{Followed, Seen};
 pub use operator::pause::ALL_DESTINATIONS;
-#[doc(hidden)]
-pub use operator::probe::{PROBE_DESTINATION, Probe, TimerRuns};
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
-#[doc(hidden)]
-pub use operator::purge::history::PurgeHistory;
-#[doc(hidden)]
-pub use operator::replay::{ReplayRange, ReplayStep, StoredReplay, UnsentCopy};
 pub use operator::status::activity::{Activity, ActivityStep, RecentRun};
 pub use operator::status::backlog::Backlog;
 pub use operator::status::known::{KnownDestination, KnownDestinations};
 pub use operator::status::overview::{
-    ActivePause, COUNTED_ROWS, Counted, DatabaseStatus, DestinationStates, DestinationStatus,
-    FirstDead, OpenBreaker, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
+    ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
+    OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
 };
-#[doc(hidden)]
-pub use operator::status::producers::{BlockedProducers, Blocker};
-#[doc(hidden)]
-pub use operator::status::stopped::StoppedOperation;
-pub use operator::status::waits::Wait;
-#[doc(hidden)]
-pub use operator::walk::{Found, Sought, Walked};
 #[cfg(feature = "wake")]
 pub use outbox_wake::{WakeError, Waker};
 pub use producer::{Producer, enqueue, receive};

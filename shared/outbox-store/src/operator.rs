@@ -1,14 +1,14 @@
-//! What an operator needs. The relay sends messages without any of this.
+//! The operator's queries that a release has offered. The relay sends messages without any of them.
+//!
+//! Add nothing here. A new query goes beside its verb in `outbox-ops`.
 
 pub(crate) mod audit;
 pub(crate) mod bench;
-pub(crate) mod commit_order;
 pub(crate) mod doctor;
-pub(crate) mod erase;
 pub(crate) mod messages;
 pub(crate) mod pause;
-pub(crate) mod probe;
 pub(crate) mod purge;
-pub(crate) mod replay;
 pub(crate) mod status;
-pub(crate) mod walk;
+
+/// The destination of `outbox verify`, as in `sql/schema/probe.sql`.
+pub const PROBE_DESTINATION: &str = "_outbox_verify";

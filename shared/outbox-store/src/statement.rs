@@ -25,7 +25,9 @@ mod rows;
 pub use params::{Element, Param, Typed, param};
 pub use rows::{FromRow, FromRows};
 pub use tokio_postgres::Row;
+pub use tokio_postgres::types::Json;
 
+pub use crate::connection::milliseconds;
 pub use crate::{FromRow, params, sql};
 
 /// The text of a `.sql` file, and its parameters.

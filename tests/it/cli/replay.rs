@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::{command, sentence};
+use crate::statement;
 
 pub(super) mod archive;
 
@@ -147,13 +148,14 @@ async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
          SELECT 'orders', 't', 'old', '2001-01-01', '2001-01-01' FROM generate_series(1, 2000)",
     )
     .await;
-    let store = db.store();
-    let now_ms = store.now_ms().await.unwrap();
+    let now_ms = db.store().now_ms().await.unwrap();
     for minutes in [1, 100, 4_000, 8_999, 20_000] {
-        let range = store.replay_range(Some(now_ms - minutes * 60_000)).await.unwrap();
+        let since_ms = (now_ms - minutes * 60_000).to_string();
+        let range = statement::run(&db, "replay_range", &since_ms).await.remove(0);
+        let after_id: i64 = range.get("after_id");
         let first_wanted = (9_000 - minutes).max(1);
-        assert!((first_wanted - 1_100..first_wanted).contains(&range.after_id), "{range:?}");
-        assert_eq!(range.last_id, 11_000);
+        assert!((first_wanted - 1_100..first_wanted).contains(&after_id), "{after_id}");
+        assert_eq!(range.get::<_, i64>("last_id"), 11_000);
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use outbox::ClaimToken;
 use outbox_runtime::{Program, Settings, pool};
-use outbox_store::queries::{self, BEGIN_GUARDED, KEEP_PLANS};
+use outbox_store::queries::{BEGIN_GUARDED, KEEP_PLANS};
 use outbox_store::{GroupQuota, Schema, Store, Wanted};
 use outbox_tests::Database;
 use uuid::Uuid;
@@ -37,7 +37,7 @@ async fn a_kept_plan_uses_the_right_indexes_whatever_the_table_held_when_it_was_
         session.batch_execute(&format!("{BEGIN_GUARDED}; {KEEP_PLANS}")).await.unwrap();
         for name in KEPT.split(' ') {
             let (_, ways) = guarded_for_the_relay().into_iter().find(|it| it.0 == name).unwrap();
-            let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+            let query = crate::statement::named(name);
             let check = async || {
                 let plan = statement::explain(&session, "COSTS OFF", name, &ways[0]).await;
                 let is_right = indexes_in(&plan) == named_indexes(query.sql)

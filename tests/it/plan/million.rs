@@ -26,7 +26,7 @@ async fn no_statement_reads_a_million_dispatched_messages() {
 }
 
 async fn reads_little(db: &Database, name: &str, ways: &[String], begin: &str) {
-    let query = queries::ALL.iter().find(|query| query.name == name).unwrap();
+    let query = statement::named(name);
     for mode in ["force_custom_plan", "force_generic_plan"] {
         let session = db.connect().await;
         session.batch_execute(&format!("SET plan_cache_mode = {mode}")).await.unwrap();

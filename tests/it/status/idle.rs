@@ -1,5 +1,6 @@
 //! Idle runs share a row of `outbox.run`, and the readers of that table still see what happened.
 
+use outbox_ops::TimerRuns;
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Function};
 use serde_json::{Value, json};
@@ -60,7 +61,7 @@ async fn each_replica_and_function_keeps_one_row_and_woken_runs_another() {
         record(&db, &format!("shop-relay/w{instance}"), WOKEN).await;
     }
     assert_eq!(rows(&db).await, "pod-a/3 pod-b/3 shop-relay/3 shop-relay/w3");
-    let runs = db.store().timer_runs("shop").await.unwrap();
+    let runs = TimerRuns::of(&db.store(), "shop").await.unwrap();
     let ages = [runs.woken_seconds, runs.relay_seconds, runs.first_seconds].map(Option::unwrap);
     assert!([ages[0], 300.0, ages[1], 600.0, 900.0, ages[2]].is_sorted(), "{ages:?}");
 }

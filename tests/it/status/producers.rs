@@ -1,11 +1,12 @@
 //! Producers that wait for commit order, and a sequence that hands out ids out of order.
 
-use outbox_store::Blocker;
+use outbox_ops::{BlockedProducers, Blocker};
 use outbox_tests::{Database, eventually};
 use serde_json::Value;
 
 use super::{codes, next, status};
 use crate::cli::outbox;
+use crate::statement;
 
 fn enqueue(group: &str) -> String {
     format!("SELECT outbox.enqueue('orders', 't', '{{}}', {group})")
@@ -21,7 +22,7 @@ async fn start_waiting(db: &Database, sql: String, n_waiting: i64) -> tokio::tas
 
 async fn with_commit_order() -> Database {
     let db = Database::fresh().await;
-    db.store().set_commit_order("orders", true, "test", "test").await.unwrap();
+    statement::run(&db, "set_commit_order", "'orders', true, 'test', 'test'").await;
     db
 }
 
@@ -72,7 +73,7 @@ async fn each_lock_of_commit_order_is_found_and_an_applications_own_lock_is_not(
         holder.batch_execute(&format!("BEGIN; {held}")).await.unwrap();
         let producer = start_waiting(&db, wanted.clone(), 1).await;
         let blocked = eventually(wanted, async || {
-            Some(store.blocked_producers().await.unwrap()).filter(|it| it.len() == n_found)
+            Some(BlockedProducers::find(&store).await.unwrap()).filter(|it| it.len() == n_found)
         });
         for of in blocked.await {
             assert!(

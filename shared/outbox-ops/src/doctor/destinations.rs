@@ -31,7 +31,7 @@ impl Doctor {
 
     /// Suggests commit order for the FIFO targets that lack it. [`Doctor::examine_as`] reports a database that can't be read.
     pub async fn suggest_commit_order(store: &Store, destinations: &Destinations) -> Vec<Finding> {
-        match store.with_commit_order().await {
+        match crate::commit_order::with_commit_order(store).await {
             Ok(ordered) => commit_order::suggest(destinations, &ordered),
             Err(_) => Vec::new(),
         }

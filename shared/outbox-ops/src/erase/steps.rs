@@ -4,23 +4,32 @@ use std::collections::HashMap;
 use std::time::Instant;
 
 use outbox_advice::Command;
-use outbox_store::{
-    BEFORE_FIRST_ID, Erasure, Found, HiddenRows, Identity, PlacesInS3, Sought, Store,
-};
+use outbox_store::statement::{FromRow, Row, sql};
+use outbox_store::{BEFORE_FIRST_ID, Error, HiddenRows, Identity, PlacesInS3, Store};
+use serde_json::json;
 use uuid::Uuid;
 
-use super::{Erase, Erased, ErasureEnd, Handover, NextSearch, SearchPosition, body_name};
+use super::{
+    Erase, Erased, ErasureEnd, ErasureRow, Handover, NextSearch, SearchPosition, body_name,
+};
 use crate::failure::VerbError;
 use crate::repairs::hidden_rows;
-use crate::walk::{STEP_TIME, rest_ms};
+use crate::walk::{Found, Sought, rest_ms};
 
 const MOST_IN_A_STEP: usize = 500;
 
 /// They go into a suggested command, which must stay short enough to copy.
 const MOST_WAITING_IDS: usize = 20;
 
-/// Messages by message id and row id, which name their bodies.
-type Emptied = Vec<(Uuid, i64)>;
+/// Messages by row id and message id, which name their bodies.
+type Emptied = Vec<(i64, Uuid)>;
+
+/// One run of an erasure, as its audit rows name it.
+#[derive(Clone, Copy)]
+struct Erasure<'a> {
+    operation: Uuid,
+    actor: &'a str,
+}
 
 impl Erase {
     pub(crate) async fn step(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
@@ -35,24 +44,26 @@ impl Erase {
             self.answer_the_program(store, actor, &mut erased).await?;
             return Ok(erased);
         };
-        let erasure = self.erasure(operation, actor);
+        let erasure = Erasure { operation, actor };
         let started = Instant::now();
         let (emptied, next) = match place {
             SearchPosition::Table(after_id) => {
                 self.search_table(store, after_id, erasure, &mut erased).await?
             }
-            SearchPosition::Audit(after_id) => store
-                .erased_earlier(erasure.sought, operation, after_id)
-                .await?
-                .map(|(audit_id, emptied)| (emptied, Some(SearchPosition::Audit(audit_id))))
-                .unwrap_or_default(),
+            SearchPosition::Audit(after_id) => {
+                let key = self.key();
+                let earlier = sql!("erased_earlier.sql", key, operation, after_id);
+                let rows: Vec<Row> = store.guarded(earlier).await?;
+                let next = rows.first().map(|row| SearchPosition::Audit(row.get("audit_id")));
+                (rows.iter().map(|row| (row.get("id"), row.get("message_id"))).collect(), next)
+            }
         };
         if !erased.bodies.is_empty() {
-            let ids: Vec<_> = emptied.iter().map(|&(_, id)| id).collect();
+            let ids: Vec<_> = emptied.iter().map(|&(id, _)| id).collect();
             erased.body_names = former_body_names(store, &ids).await?;
             erased
                 .body_names
-                .extend(emptied.iter().map(|&(message_id, id)| body_name(message_id, id)));
+                .extend(emptied.iter().map(|&(id, message_id)| body_name(message_id, id)));
         }
         erased.next = next.map(|place| NextSearch { operation, place, wait_ms: rest_ms(started) });
         erased.is_finished = erased.next.is_none();
@@ -62,25 +73,53 @@ impl Erase {
         Ok(erased)
     }
 
-    fn erasure<'a>(&'a self, operation: Uuid, actor: &'a str) -> Erasure<'a> {
-        let sought = Sought {
-            destination: self.destination.as_deref(),
-            message_group: self.message_group.as_deref(),
-            correlation_id: self.correlation_id.as_deref(),
-            ..Sought::default()
-        };
-        Erasure { sought, operation, actor, reason: &self.reason }
+    /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed. With `unfinished`, its audit
+    /// row marks the erasure as unfinished, and later erasures search those places too.
+    async fn erase(
+        &self,
+        store: &Store,
+        Erasure { operation, actor }: Erasure<'_>,
+        ids: &[i64],
+        unfinished: Option<&PlacesInS3>,
+    ) -> Result<Vec<i64>, Error> {
+        let Self { reason, destination, message_group: group, correlation_id, .. } = self;
+        let unfinished = unfinished.map(|places| json!(places));
+        let erase = sql!(
+            "erase.sql",
+            ids,
+            actor,
+            reason,
+            operation,
+            destination,
+            group,
+            correlation_id,
+            unfinished
+        );
+        store.guarded(erase).await
+    }
+
+    /// Where unfinished erasures have left copies: all those places, and the confirmed ones.
+    async fn unfinished_places(&self, store: &Store) -> Result<(PlacesInS3, PlacesInS3), Error> {
+        let rows: Vec<Row> = store.guarded(sql!("unfinished_places.sql", self.key())).await?;
+        let (mut all, mut confirmed) = (PlacesInS3::default(), PlacesInS3::default());
+        for row in &rows {
+            let places = PlacesInS3::from_row(row);
+            if row.get("is_confirmed") {
+                confirmed.extend(places.clone());
+            }
+            all.extend(places);
+        }
+        Ok((all, confirmed))
     }
 
     async fn begin(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
         let operation = Uuid::new_v4();
         // From this audit row on, no replay copies these messages. It also proves an erasure that finds nothing.
         if !self.dry_run {
-            store
-                .erase_batch(&[], self.erasure(operation, actor), Some(&PlacesInS3::default()))
-                .await?;
+            let no_places = PlacesInS3::default();
+            self.erase(store, Erasure { operation, actor }, &[], Some(&no_places)).await?;
         }
-        let (unfinished, _) = store.unfinished_places(self.key()).await?;
+        let (unfinished, _) = self.unfinished_places(store).await?;
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
             bodies: [self.bodies.clone(), unfinished.bodies].concat(),
@@ -103,9 +142,12 @@ impl Erase {
         erasure: Erasure<'_>,
         erased: &mut Erased,
     ) -> Result<(Emptied, Option<SearchPosition>), VerbError> {
-        let anywhere = Sought { destination: None, ..erasure.sought };
-        let walked =
-            store.walk_table(anywhere, (after_id, i64::MAX), MOST_IN_A_STEP, STEP_TIME).await?;
+        let anywhere = Sought {
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            ..Sought::default()
+        };
+        let walked = anywhere.walk(store, (after_id, i64::MAX), MOST_IN_A_STEP).await?;
         let is_here =
             |it: &Found| self.destination.as_ref().is_none_or(|name| *name == it.destination);
         let (found, elsewhere): (Vec<_>, Vec<_>) = walked.found.into_iter().partition(is_here);
@@ -131,14 +173,14 @@ impl Erase {
         let is_erasable = |message: &&Found| !message.is_pending && !message.is_erased;
         let mut erased_ids: Vec<_> = found.iter().filter(is_erasable).map(|it| it.id).collect();
         if !self.dry_run && !erased_ids.is_empty() {
-            erased_ids = store.erase_batch(&erased_ids, erasure, None).await?;
+            erased_ids = self.erase(store, erasure, &erased_ids, None).await?;
         }
         // A purge, a redrive or another erasure may have come in between.
         let ids: Vec<_> = found.iter().map(|it| it.id).collect();
-        let rows: HashMap<_, _> =
-            store.erasure_rows(&ids).await?.into_iter().map(|row| (row.id, row)).collect();
+        let rows = erasure_rows(store, &ids).await?;
+        let rows: HashMap<_, _> = rows.into_iter().map(|row| (row.id, row)).collect();
         if !self.dry_run {
-            store.erase_keys(&ids).await?;
+            store.guarded::<()>(sql!("erase_keys.sql", ids)).await?;
         }
 
         let mut emptied = Vec::new();
@@ -153,7 +195,7 @@ impl Erase {
                 }
                 None => {}
             }
-            emptied.push((message.message_id, message.id));
+            emptied.push((message.id, message.message_id));
             if row.is_some_and(|row| row.holds_group) {
                 let (id, discard) = (message.id, Command::new("discard").arg(message.id).reason());
                 erased.left.push(format!(
@@ -174,21 +216,20 @@ impl Erase {
         // This comes first, so that a replay that ends meanwhile is either named or cleaned.
         erased.left.extend(self.obstacles(store).await?);
         if !self.dry_run {
-            store.erase_mentions(self.key()).await?;
-            erased
-                .left
-                .extend(store.erase_samples(self.key()).await?.iter().map(|it| old_samples(it)));
+            store.guarded::<()>(sql!("erase_mentions.sql", self.key())).await?;
+            let tables: Vec<String> = store.guarded(sql!("erase_samples.sql", self.key())).await?;
+            erased.left.extend(tables.iter().map(|it| old_samples(it)));
         }
         // A purge or a relay may have begun to use another place since the first step.
-        let uploads = store.uploads().await?;
+        let uploads = uploads(store).await?;
         let mut identity = store.own_past().await?;
         erased.add_places(&identity);
-        let (_, named_earlier) = store.unfinished_places(self.key()).await?;
+        let (_, named_earlier) = self.unfinished_places(store).await?;
         identity.confirmed.extend(named_earlier);
         // Releases before 0.3 did not record where they archived. A copy has a known age, and its original's purges don't count.
         if erased.archives.is_empty()
             && identity.created_ms.is_none()
-            && store.purge_history().await?.has_archived
+            && store.query::<Row>(sql!("../purger/purge_history.sql")).await?.get("has_archived")
         {
             erased.left.push(
                 "a purge has used an archive that is not recorded: name it with --archive"
@@ -198,14 +239,15 @@ impl Erase {
         erased.handover =
             Some(Box::new(Handover { operation, identity, uploads, rows: Vec::new() }));
         if erased.is_complete() && !self.dry_run {
-            store.finish_erasure(operation).await?;
+            finish(store, operation).await?;
         }
         Ok(())
     }
 
     /// What the erasure can't search or change in the database.
     async fn obstacles(&self, store: &Store) -> Result<Vec<String>, VerbError> {
-        let (replay_ids, columns) = store.erasure_obstacles(self.key()).await?;
+        let (replay_ids, columns): (Vec<i64>, Vec<String>) =
+            store.guarded(sql!("erasure_obstacles.sql", self.key(), store.schema())).await?;
         let replays = replay_ids.iter().map(|id| {
             let cancel = Command::new("replay").option("cancel", id).reason();
             format!("replay {id} names this group or correlation id. Let it finish, or cancel it: {cancel}")
@@ -229,21 +271,35 @@ impl Erase {
     ) -> Result<(), VerbError> {
         erased.body_names = former_body_names(store, &self.archived_ids).await?;
         let Some(handover) = &mut erased.handover else { return Ok(()) };
+        let operation = handover.operation;
         match self.end.as_ref().filter(|_| !self.dry_run) {
-            Some(ErasureEnd::Complete) => store.finish_erasure(handover.operation).await?,
+            Some(ErasureEnd::Complete) => finish(store, operation).await?,
             Some(ErasureEnd::LeftAt(places)) => {
-                store
-                    .erase_batch(&[], self.erasure(handover.operation, actor), Some(places))
-                    .await?;
+                self.erase(store, Erasure { operation, actor }, &[], Some(places)).await?;
             }
             None => {
-                handover.rows = store.erasure_rows(&self.archived_ids).await?;
-                let uploads = store.uploads().await?;
+                handover.rows = erasure_rows(store, &self.archived_ids).await?;
+                let uploads = uploads(store).await?;
                 handover.uploads.retain(|id| uploads.contains(id));
             }
         }
         Ok(())
     }
+}
+
+/// The messages among these that still exist.
+async fn erasure_rows(store: &Store, ids: &[i64]) -> Result<Vec<ErasureRow>, Error> {
+    store.guarded(sql!("erasure_rows.sql", ids)).await
+}
+
+/// The purges' uploads that may be under way. See `purge/upload.rs`.
+async fn uploads(store: &Store) -> Result<Vec<Uuid>, Error> {
+    store.guarded(sql!("uploads.sql")).await
+}
+
+/// Records that the erasure has left nothing behind.
+async fn finish(store: &Store, operation: Uuid) -> Result<(), Error> {
+    store.guarded(sql!("finish_erasure.sql", operation)).await
 }
 
 fn old_samples(of: &str) -> String {
@@ -255,8 +311,8 @@ async fn former_body_names(store: &Store, ids: &[i64]) -> Result<Vec<String>, Ve
     if ids.is_empty() {
         return Ok(Vec::new());
     }
-    let former = store.former_ids(ids).await?;
-    Ok(former.into_iter().map(|(message_id, id)| body_name(message_id, id)).collect())
+    let former: Emptied = store.guarded(sql!("former_ids.sql", ids)).await?;
+    Ok(former.into_iter().map(|(id, message_id)| body_name(message_id, id)).collect())
 }
 
 impl Erased {

@@ -2,7 +2,8 @@
 
 mod waits;
 
-use outbox_store::{AuditEntry, Message, ReplayAndErasure, Store, WantedContent};
+use outbox_store::statement::{FromRow, Row};
+use outbox_store::{AuditEntry, Message, Store, WantedContent};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
 use uuid::Uuid;
@@ -155,15 +156,21 @@ impl Show {
         self.check()?;
         store.check_version().await?;
         let wanted = WantedContent { headers: self.headers, payload: self.payload };
-        let (messages, marks) = store.show_in_full(self.id, self.message_id, wanted).await?;
+        let rows = store.show_rows(self.id, self.message_id, wanted).await?;
+        let messages: Vec<_> = rows.iter().map(Message::from_row).collect();
         let audit = store.audit_of(&messages, self.id, self.message_id).await?;
         let advice = messages.is_empty().then(|| not_there(&audit));
         // A login that may read messages but not runs still gets the rest.
         let is_waiting = messages.iter().any(|it| it.status == "pending");
         let status = if is_waiting { status::causes(store).await.ok() } else { None };
-        let shown = |(message, marks)| ShownMessage::new(message, marks, status.as_ref());
+        let shown = |(message, row): (Message, Row)| ShownMessage {
+            replay_id: row.get("replay_id"),
+            sent_as: row.get("sent_as"),
+            erased_at: row.get::<_, Option<i64>>("erased_ms").map(time),
+            ..ShownMessage::new(message, status.as_ref())
+        };
         Ok(Shown {
-            messages: messages.into_iter().zip(marks).map(shown).collect(),
+            messages: messages.into_iter().zip(rows).map(shown).collect(),
             audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
             audit: audit.into_iter().map(PastAction::from).collect(),
             advice,
@@ -191,7 +198,7 @@ fn not_there(audit: &[AuditEntry]) -> String {
 }
 
 impl ShownMessage {
-    fn new(of: Message, marks: ReplayAndErasure, status: Option<&Status>) -> Self {
+    fn new(of: Message, status: Option<&Status>) -> Self {
         let (waits_for, next) = waits::judge(&of, status);
         let code = of.last_error_code.as_deref().unwrap_or_default();
         let can_redrive = (of.status == "dead").then(|| can_be_redriven(code));
@@ -231,9 +238,9 @@ impl ShownMessage {
             dead_at: of.dead_ms.map(time),
             dead_reason: of.dead_reason,
             holds_group: of.holds_group,
-            replay_id: marks.replay_id,
-            sent_as: marks.sent_as,
-            erased_at: marks.erased_ms.map(time),
+            replay_id: None,
+            sent_as: None,
+            erased_at: None,
             correlation_id: of.correlation_id,
             traceparent: of.traceparent,
             tracestate: of.tracestate,
@@ -248,7 +255,7 @@ impl ShownMessage {
 
 impl From<Message> for ShownMessage {
     fn from(message: Message) -> Self {
-        Self::new(message, ReplayAndErasure::default(), None)
+        Self::new(message, None)
     }
 }
 

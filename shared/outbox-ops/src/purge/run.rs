@@ -4,13 +4,14 @@ use std::time::{Duration, Instant};
 
 use outbox_archive::{Archive, Object, ObjectBuilder};
 use outbox_store::{
-    ArchivedRow, BEFORE_FIRST_ID, Error, PurgeWindow, PurgeableMessage, TimeLimits, Upload,
+    ArchivedRow, BEFORE_FIRST_ID, Error, PurgeWindow, PurgeableMessage, TimeLimits,
 };
 use uuid::Uuid;
 
 use super::batch_size::PurgeBatchSize;
 use super::deployed::Deployed;
 use super::retries::PurgeRetries;
+use super::upload::Upload;
 use super::{Purge, PurgeFailure, PurgeReport};
 
 /// The most messages in one object. One statement reads them all.
@@ -211,11 +212,11 @@ impl<'a> PurgeRun<'a> {
     async fn archive(&mut self, archive: &Archive, first_id: i64) -> Result<(), PurgeFailure> {
         let (store, address) = (self.purge.store, archive.location().to_string());
         let outbox = self.limits.in_time(store.record_archive(&address)).await?;
-        let upload = self.limits.in_time(store.announce_upload()).await?;
+        let upload = self.limits.in_time(Upload::announce(store)).await?;
         let written = self.write_object(archive, first_id, outbox, &upload).await;
         if !matches!(&written, Err(PurgeFailure::Archive(error)) if error.may_be_stored()) {
             // If this fails, the announcement expires by itself.
-            _ = self.limits.in_time(store.end_upload(upload)).await;
+            _ = self.limits.in_time(upload.end(store)).await;
         }
         written
     }

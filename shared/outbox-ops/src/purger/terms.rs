@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use outbox::S3Location;
 use outbox_advice::Failure;
 use outbox_runtime::settings;
-use outbox_store::{Error, Identity, PurgeHistory, Store};
+use outbox_store::statement::{FromRow, sql};
+use outbox_store::{Error, Identity, Store};
 use serde::Deserialize;
 
 use crate::purge::deployed::Record;
@@ -17,6 +19,13 @@ pub struct PurgeTerms {
     pub retention: Duration,
     /// Where it goes then, without the source's folder.
     pub archive: Option<S3Location>,
+}
+
+/// What the runs of earlier purges reveal about their settings.
+#[derive(Clone, Copy, Debug, Default, FromRow!)]
+struct PurgeHistory {
+    has_archived: bool,
+    is_older_release: bool,
 }
 
 impl PurgeTerms {
@@ -39,7 +48,7 @@ impl PurgeTerms {
             return Ok(Self::of(given));
         }
         let identity = store.identity().await.map_err(&explain)?;
-        let history = match store.purge_history().await {
+        let history = match store.query(sql!("purge_history.sql")).await {
             // A login with only the purge's rights may not read the runs.
             Err(error) if error.code() == "42501" => None,
             history => Some(history.map_err(&explain)?),

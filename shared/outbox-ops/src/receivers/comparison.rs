@@ -6,8 +6,8 @@ use std::fmt::Display;
 use outbox::{Defect, Detail, Shape};
 use outbox_advice::Command;
 use outbox_receivers::{Answer, Miss, Place, Reach, Receiver, Reception, Verdict};
-use outbox_store::Sample;
 
+use super::sample::Sample;
 use super::unreadable;
 use crate::doctor::{Finding, Severity};
 use crate::words::messages_in_words;

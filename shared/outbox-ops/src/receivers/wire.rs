@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::{NO_DESTINATIONS, ReceiverCheck, unreadable, with_permission_advice};
+use super::{NO_DESTINATIONS, ReceiverCheck, as_claimed, unreadable, with_permission_advice};
 use crate::failure::VerbError;
 use crate::messages::show::Show;
 
@@ -123,7 +123,7 @@ impl ReceiverCheck {
         let deadline = Instant::now() + TIME_LIMIT;
         let mut shown = Vec::new();
         for row in rows {
-            shown.push(match store.as_claimed(&[row.id]).await?.pop() {
+            shown.push(match as_claimed(store, &[row.id]).await?.pop() {
                 Some(message) => self.wire_one(show, message, destinations, outbox, deadline).await,
                 None => WireMessage::unavailable(row.id, "the message was erased or deleted"),
             });

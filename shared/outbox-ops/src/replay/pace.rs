@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use outbox_store::UnsentCopy;
+use macro_rules_attribute::derive;
+use outbox_store::statement::FromRow;
 
 /// While the relay keeps up, a live message has at most this many copies of its group ahead of it.
 const MOST_RECENT_IN_A_GROUP: usize = 10;
@@ -14,6 +15,15 @@ const MOST_UNSENT: usize = 10_000;
 /// One transaction's work.
 const MOST_IN_A_STEP: usize = 1_000;
 const MOST_BYTES_IN_A_STEP: usize = 4 << 20;
+
+/// A copy that is still pending.
+#[derive(Clone, FromRow!)]
+pub(super) struct UnsentCopy {
+    pub(super) id: i64,
+    destination: String,
+    message_group: Option<String>,
+    is_recent: bool,
+}
 
 /// A message that is next to be copied.
 pub(super) struct NextCopy<'a> {

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use outbox_advice::{Command, for_a_shell};
-use outbox_store::{Identity, Store, StoredReplay};
+use outbox_store::{Identity, Store};
 use serde::{Deserialize, Serialize};
 
 use super::selection::ReplayPlan;
-use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed};
+use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::failure::VerbError;
 use crate::moment::{Moment, time};
-use crate::walk::{STEP_TIME, rest_ms};
+use crate::walk::rest_ms;
 
 const MOST_IN_A_STEP: usize = 50_000;
 
@@ -70,7 +70,7 @@ impl Replay {
         let Some(Rest { plan, .. }) = preview.rest.take() else { return Ok(preview) };
         let started = Instant::now();
         let range = (plan.after_id, plan.last_id);
-        let walked = store.walk_table(plan.sought(), range, MOST_IN_A_STEP, STEP_TIME).await?;
+        let walked = plan.sought().walk(store, range, MOST_IN_A_STEP).await?;
         for message in walked.found {
             preview.add(message.destination);
         }
@@ -84,9 +84,7 @@ impl Replay {
         let earlier = self.earlier(store).await?;
         let unfinished = earlier.as_ref().filter(|earlier| earlier.ended_ms.is_none());
         let (plan, first_created_ms) = match unfinished {
-            Some(replay) => {
-                (ReplayPlan { after_id: replay.position, ..super::state::plan_of(replay)? }, None)
-            }
+            Some(replay) => (ReplayPlan { after_id: replay.position, ..replay.plan()? }, None),
             None => ReplayPlan::of(self.selection(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
@@ -112,7 +110,7 @@ async fn other_unfinished(
     own: Option<&StoredReplay>,
     store: &Store,
 ) -> Result<Option<String>, VerbError> {
-    let first_two = store.replays(None, None, 2).await?;
+    let first_two = StoredReplay::find(store, None, None, 2).await?;
     let is_other =
         |it: &&StoredReplay| it.ended_ms.is_none() && own.is_none_or(|own| own.id != it.id);
     Ok(first_two.iter().find(is_other).map(|StoredReplay { id, .. }| {

@@ -1,12 +1,14 @@
 //! What a replay selects, and its plan: the same with fixed times, so that it means the same messages when it continues.
 
-use outbox_store::{ALL_DESTINATIONS, BEFORE_FIRST_ID, Sought, Store};
+use outbox_store::statement::{Row, sql};
+use outbox_store::{ALL_DESTINATIONS, BEFORE_FIRST_ID, Store};
 use serde::{Deserialize, Serialize};
 
 use super::usage;
 use crate::failure::VerbError;
 use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::Moment;
+use crate::walk::Sought;
 
 /// Which message ids a replay's copies get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,9 +129,9 @@ impl ReplayPlan {
             let plan = Self { selection, started_ms, after_id: BEFORE_FIRST_ID, last_id: i64::MAX };
             return Ok((plan, None));
         }
-        let range = store.replay_range(since_ms).await?;
-        let plan = Self { selection, started_ms, after_id: range.after_id, last_id: range.last_id };
-        Ok((plan, range.first_created_ms))
+        let range: Row = store.guarded(sql!("replay_range.sql", since_ms)).await?;
+        let (after_id, last_id) = (range.get("after_id"), range.get("last_id"));
+        Ok((Self { selection, started_ms, after_id, last_id }, range.get("first_created_ms")))
     }
 
     /// A message that was still pending at the start is left out, because its first copy is only just going out.

@@ -1,7 +1,10 @@
 //! A replay as operators see it.
 
-use outbox_store::{Store, StoredReplay};
+use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, sql};
+use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::selection::{ReplayPlan, ReplaySelection};
 use crate::failure::VerbError;
@@ -74,9 +77,43 @@ pub struct Replays {
     pub is_cut: bool,
 }
 
+/// A replay's row, with its audit row.
+#[derive(Clone, Debug, FromRow!)]
+pub(crate) struct StoredReplay {
+    pub(crate) id: i64,
+    plan: Value,
+    pub(super) rate: i32,
+    pub(super) position: i64,
+    pub(crate) n_messages: i64,
+    is_cancelled: bool,
+    pub(crate) ended_ms: Option<i64>,
+    pub(crate) idle_seconds: f64,
+    pub(super) saved_seconds: f64,
+    pub(crate) actor: String,
+    reason: String,
+}
+
+impl StoredReplay {
+    /// The replay with that id, the recent ones of that request, or all. The unfinished ones come first.
+    pub(crate) async fn find(
+        store: &Store,
+        id: Option<i64>,
+        request: Option<&Value>,
+        most: i64,
+    ) -> Result<Vec<Self>, Error> {
+        store.guarded(sql!("replays.sql", id, request, most)).await
+    }
+
+    pub(super) fn plan(&self) -> Result<ReplayPlan, VerbError> {
+        ReplayPlan::deserialize(&self.plan).map_err(|_| {
+            VerbError::Usage(format!("replay {} has a plan that this release can't read", self.id))
+        })
+    }
+}
+
 impl Replayed {
     pub(super) fn of(stored: StoredReplay) -> Result<Self, VerbError> {
-        let plan = plan_of(&stored)?;
+        let plan = stored.plan()?;
         let state = match stored.ended_ms {
             Some(_) if stored.is_cancelled => ReplayState::Cancelled,
             Some(_) => ReplayState::Finished,
@@ -111,16 +148,9 @@ impl Replays {
     pub(crate) async fn list(store: &Store) -> Result<Self, VerbError> {
         store.check_version().await?;
         let one_more = i64::try_from(MOST_LISTED + 1).expect("it is small");
-        let stored = store.replays(None, None, one_more).await?;
+        let stored = StoredReplay::find(store, None, None, one_more).await?;
         let is_cut = stored.len() > MOST_LISTED;
         let replays = stored.into_iter().take(MOST_LISTED).map(Replayed::of);
         Ok(Self { replays: replays.collect::<Result<_, _>>()?, is_cut })
     }
-}
-
-pub(super) fn plan_of(stored: &StoredReplay) -> Result<ReplayPlan, VerbError> {
-    ReplayPlan::deserialize(&stored.plan).map_err(|_| {
-        let id = stored.id;
-        VerbError::Usage(format!("replay {id} has a plan that this release can't read"))
-    })
 }

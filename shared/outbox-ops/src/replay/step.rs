@@ -2,17 +2,18 @@
 
 use std::time::Instant;
 
-use outbox_store::{ReplayStep, Store, StoredReplay, UnsentCopy};
+use outbox_store::Store;
+use outbox_store::statement::sql;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::pace::{NextCopy, admit, allowance};
+use super::pace::{NextCopy, UnsentCopy, admit, allowance};
 use super::selection::ReplayPlan;
-use super::state::{Replayed, plan_of};
+use super::state::{Replayed, StoredReplay};
 use super::{check_rate, stored, usage};
 use crate::failure::VerbError;
-use crate::walk::{STEP_TIME, rest_ms};
+use crate::walk::rest_ms;
 
 /// Short, so that copies arrive evenly between live messages.
 const BETWEEN_STEPS_MS: u64 = 50;
@@ -65,7 +66,12 @@ pub struct ArchivedLine {
 
 /// What a step is about to do.
 struct PlannedStep {
-    step: ReplayStep,
+    to_position: i64,
+    is_last: bool,
+    /// The messages to copy from the table.
+    ids: Vec<i64>,
+    /// Those to copy from the archive.
+    lines: Option<Value>,
     is_blocked: bool,
 }
 
@@ -88,8 +94,8 @@ impl ContinueReplay {
         }
         let facts = StepFacts {
             replay: &replay,
-            plan: plan_of(&replay)?,
-            unsent: store.unsent_copies(self.id).await?,
+            plan: replay.plan()?,
+            unsent: store.guarded(sql!("unsent_copies.sql", self.id)).await?,
             rate: self.rate.unwrap_or(replay.rate.unsigned_abs()),
         };
         let started = Instant::now();
@@ -100,7 +106,7 @@ impl ContinueReplay {
             (None, Some(_)) => return usage(format!("replay {} reads no archive", self.id)),
         };
         let searched_ms = rest_ms(started);
-        store.step_replay(&replay, &next.step).await?;
+        facts.take(&next, store).await?;
 
         let mut now = Replayed::of(stored(store, self.id).await?)?;
         let n_copied = now.replayed - replay.n_messages.unsigned_abs();
@@ -117,8 +123,7 @@ impl StepFacts<'_> {
     async fn next_of_table(&self, store: &Store) -> Result<PlannedStep, VerbError> {
         let range = (self.replay.position, self.plan.last_id);
         // One more shows whether these are the last.
-        let walked =
-            store.walk_table(self.plan.sought(), range, self.allowance() + 1, STEP_TIME).await?;
+        let walked = self.plan.sought().walk(store, range, self.allowance() + 1).await?;
         let candidates: Vec<_> = (walked.found.iter())
             .map(|found| NextCopy {
                 destination: self.destination_of(&found.destination),
@@ -128,13 +133,13 @@ impl StepFacts<'_> {
             .collect();
         let admitted = admit(&candidates, &self.unsent, self.allowance());
         let (copied, waiting) = walked.found.split_at(admitted.n_messages);
-        let step = ReplayStep {
+        Ok(PlannedStep {
             to_position: waiting.first().map_or(walked.to_id, |next| next.id - 1),
             is_last: walked.is_last && waiting.is_empty(),
             ids: copied.iter().map(|found| found.id).collect(),
-            ..self.empty_step()
-        };
-        Ok(PlannedStep { step, is_blocked: admitted.is_blocked })
+            lines: None,
+            is_blocked: admitted.is_blocked,
+        })
     }
 
     fn next_of(&self, batch: &ArchivedBatch) -> Result<PlannedStep, VerbError> {
@@ -153,13 +158,13 @@ impl StepFacts<'_> {
         let to_position = lines[..admitted.n_messages].last().map_or(*after, |line| line.id);
         // An archive can have an id twice if the ids were restarted, and the position can't lie between the two.
         let (copied, waiting) = lines.split_at(lines.partition_point(|it| it.id <= to_position));
-        let step = ReplayStep {
+        Ok(PlannedStep {
             to_position,
             is_last: *is_last && waiting.is_empty(),
+            ids: Vec::new(),
             lines: Some(json!(copied)),
-            ..self.empty_step()
-        };
-        Ok(PlannedStep { step, is_blocked: admitted.is_blocked })
+            is_blocked: admitted.is_blocked,
+        })
     }
 
     fn allowance(&self) -> usize {
@@ -170,14 +175,14 @@ impl StepFacts<'_> {
         self.plan.selection.to.as_deref().unwrap_or(original)
     }
 
-    fn empty_step(&self) -> ReplayStep {
-        ReplayStep {
-            to_position: self.replay.position,
-            is_last: false,
-            rate: self.rate.cast_signed(),
-            ids: Vec::new(),
-            lines: None,
-            still_unsent: self.unsent.iter().map(|copy| copy.id).collect(),
-        }
+    /// Does nothing if the replay has ended or moved since it was read.
+    async fn take(&self, step: &PlannedStep, store: &Store) -> Result<(), VerbError> {
+        let StoredReplay { id, position, .. } = self.replay;
+        let PlannedStep { to_position, is_last, ids, lines, .. } = step;
+        let rate = self.rate.cast_signed();
+        let unsent: Vec<i64> = self.unsent.iter().map(|copy| copy.id).collect();
+        let step =
+            sql!("step_replay.sql", id, position, to_position, is_last, rate, ids, lines, unsent);
+        Ok(store.guarded(step).await?)
     }
 }

@@ -1,6 +1,8 @@
 //! What relays and purges did lately, for the console's charts.
 
+use macro_rules_attribute::derive;
 use outbox_store::Store;
+use outbox_store::statement::{FromRow, FromRows};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::VerbError;
@@ -44,10 +46,11 @@ pub struct ActivityReport {
 }
 
 /// The relays' runs in one step of the period.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct ActivityPoint {
     /// When the step began.
+    #[derive_args(column = "at_ms", map = time)]
     pub at: String,
     /// Messages that were sent.
     pub published: i64,
@@ -58,7 +61,7 @@ pub struct ActivityPoint {
 }
 
 /// One run of a relay or a purge.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct ActivityRun {
     /// `relay` or `purge`.
@@ -66,12 +69,14 @@ pub struct ActivityRun {
     /// The function or process.
     pub run_by: String,
     /// When it ended.
+    #[derive_args(column = "ended_ms", map = time)]
     pub ended_at: String,
     /// How long it took.
     pub duration_ms: i64,
     /// Set if it failed.
     pub error_code: Option<String>,
     /// Messages that it sent or purged.
+    #[derive_args(column = "n_messages")]
     pub messages: i64,
 }
 
@@ -99,29 +104,16 @@ impl ActivityOptions {
         self.check()?;
         store.check_version().await?;
         let step_seconds = self.hours.unwrap_or(1) * 60;
-        let activity = store.activity_of(self.destination.as_deref(), step_seconds).await?;
-        let points = activity.steps.into_iter().map(|step| ActivityPoint {
-            at: time(step.at_ms),
-            published: step.published,
-            failed: step.failed,
-            waiting_seconds: step.waiting_seconds,
-        });
-        let runs = activity.runs.into_iter().map(|run| ActivityRun {
-            function: run.function,
-            run_by: run.run_by,
-            ended_at: time(run.ended_ms),
-            duration_ms: run.duration_ms,
-            error_code: run.error_code,
-            messages: run.n_messages,
-        });
+        let [steps, runs] = store.activity_rows(self.destination.as_deref(), step_seconds).await?;
+        let time_of = |column: &str| steps[0].get::<_, Option<i64>>(column).map(time);
         Ok(ActivityReport {
-            now: time(activity.now_ms),
+            now: time(steps[0].get("now_ms")),
             step_seconds,
-            points: points.collect(),
-            runs: runs.collect(),
-            last_trouble_at: activity.last_trouble_ms.map(time),
-            recorded_since: activity.recorded_since_ms.map(time),
-            is_partial: activity.is_partial,
+            last_trouble_at: time_of("last_trouble_ms"),
+            recorded_since: time_of("recorded_since_ms"),
+            is_partial: steps[0].get("is_partial"),
+            points: Vec::from_rows(steps),
+            runs: Vec::from_rows(runs),
         })
     }
 }

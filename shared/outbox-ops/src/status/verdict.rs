@@ -18,16 +18,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use outbox_advice::Command;
 use outbox_store::{
-    ActivePause, BlockedProducers, Counted, DatabaseStatus, DestinationStatus, FirstDead,
-    HiddenRows, KnownDestination, LastRun, LastRuns, NotSentReason, OpenBreaker, Repairs, Wait,
+    ActivePause, DatabaseStatus, DestinationStatus, HiddenRows, KnownDestination, LastRun,
+    LastRuns, NotSentReason, OpenBreaker, Repairs,
 };
 
+use super::counted::{Counted, FirstDead};
 use super::problem::Problem;
+use super::producers::BlockedProducers;
+use super::unfinished::Unfinished;
+use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
 pub use database::{SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS};
 pub use destinations::unknown_destination;
 pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
-pub(super) use unfinished::Unfinished;
 
 /// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
 /// that the target refuses it.
@@ -48,7 +51,7 @@ pub(super) struct Facts {
     /// Those that no relay has in its settings.
     pub(super) unknown: Vec<String>,
     /// A dead message for each destination and code.
-    pub(super) first_dead: Vec<FirstDead>,
+    pub(super) first_dead: BTreeMap<String, Vec<FirstDead>>,
     /// By destination and code, the first waiting message that has failed with it.
     pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
     /// The destinations in the relays' settings. It is empty unless something has failed.

@@ -2,10 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::operator::erase::PlacesInS3;
+use crate::statement::FromRow;
+
+/// Places in S3, each as `s3://BUCKET/PREFIX`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
+#[serde(default)]
+pub struct PlacesInS3 {
+    /// Archives.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub archives: Vec<String>,
+    /// Places of large bodies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub bodies: Vec<String>,
+}
+
+impl PlacesInS3 {
+    /// Adds those places.
+    pub fn extend(&mut self, more: Self) {
+        self.archives.extend(more.archives);
+        self.bodies.extend(more.bodies);
+    }
+}
 
 /// What an outbox knows about its past.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,10 +6,9 @@ use std::time::{Duration, SystemTime};
 use tokio_postgres::types::Json;
 use uuid::Uuid;
 
-use super::history::{Identity, IdentityChange};
+use super::history::{Identity, IdentityChange, PlacesInS3};
 use super::sighting::{Location, Refused, Sighting};
 use crate::error::Error;
-use crate::operator::erase::PlacesInS3;
 use crate::statement::sql;
 use crate::store::Store;
 

@@ -5,4 +5,3 @@ pub(crate) mod checkup;
 pub(crate) mod examine;
 pub(crate) mod plans;
 pub(crate) mod pooler;
-pub(crate) mod sample;

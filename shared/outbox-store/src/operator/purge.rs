@@ -2,4 +2,3 @@
 
 pub(crate) mod archived;
 pub(crate) mod delete;
-pub(crate) mod history;

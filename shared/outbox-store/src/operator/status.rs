@@ -4,6 +4,3 @@ pub(crate) mod activity;
 pub(crate) mod backlog;
 pub(crate) mod known;
 pub(crate) mod overview;
-pub(crate) mod producers;
-pub(crate) mod stopped;
-pub(crate) mod waits;

@@ -13,7 +13,7 @@ use super::unordered::CLAIM_UNORDERED;
 use crate::connection;
 use crate::connection::lent::IfAbandoned;
 use crate::error::Error;
-use crate::statement::{Param, Statement, param, params, sql};
+use crate::statement::{FromRow, Param, Statement, param, params, sql};
 use crate::store::Store;
 
 /// How many messages of a destination to lease at most.
@@ -193,7 +193,7 @@ impl Store {
         let ends = ends(ungrouped_rows.into_iter().chain(unordered_rows).flatten());
         let probes = granted.iter().flatten().map(|row| row.get("name")).collect();
         let is_cut = claimed.iter().any(|rows| rows.first().is_some_and(|row| row.get("is_cut")));
-        let mut messages: Vec<Message> = claimed.iter().flatten().map(message).collect();
+        let mut messages: Vec<Message> = claimed.iter().flatten().map(Message::from_row).collect();
         messages.sort_unstable_by_key(|message| message.id);
         let ages = claimed.iter().flatten().filter(|_| terms.for_envelopes).map(age).collect();
         Ok((Claim { token, messages, probes, ends, is_cut, leased_until }, ages))
@@ -267,24 +267,26 @@ fn ends<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<String, i64> {
 
 /// Reads the columns by position, because reading by name would compare strings for every cell. A
 /// test checks the positions against the server.
-pub(crate) fn message(row: &Row) -> Message {
-    Message {
-        id: cell(row, 0),
-        message_id: cell(row, 1),
-        destination: cell(row, 2),
-        message_type: cell(row, 3),
-        message_group: cell(row, 4),
-        payload: cell(row, 5),
-        content_type: cell(row, 6),
-        headers: cell(row, 7),
-        correlation_id: cell(row, 8),
-        traceparent: cell(row, 9),
-        attempts: cell(row, 10),
-        lost_claims: cell(row, 11),
-        was_alone: cell(row, 12),
-        has_failed: cell(row, 13),
-        created_at: cell::<Option<RawTimestamp>>(row, 14).map(|RawTimestamp(moment)| moment),
-        tracestate: cell(row, 15),
+impl FromRow for Message {
+    fn from_row(row: &Row) -> Self {
+        Self {
+            id: cell(row, 0),
+            message_id: cell(row, 1),
+            destination: cell(row, 2),
+            message_type: cell(row, 3),
+            message_group: cell(row, 4),
+            payload: cell(row, 5),
+            content_type: cell(row, 6),
+            headers: cell(row, 7),
+            correlation_id: cell(row, 8),
+            traceparent: cell(row, 9),
+            attempts: cell(row, 10),
+            lost_claims: cell(row, 11),
+            was_alone: cell(row, 12),
+            has_failed: cell(row, 13),
+            created_at: cell::<Option<RawTimestamp>>(row, 14).map(|RawTimestamp(moment)| moment),
+            tracestate: cell(row, 15),
+        }
     }
 }
 

@@ -92,7 +92,7 @@ impl Store {
 }
 
 /// Parses a reason as `not_sent.sql` names it.
-pub(crate) fn reason(name: &str) -> NotSentReason {
+fn reason(name: &str) -> NotSentReason {
     let name: StrDeserializer<'_, value::Error> = name.into_deserializer();
     NotSentReason::deserialize(name).unwrap_or(NotSentReason::Due)
 }

@@ -22,6 +22,7 @@ pub trait FromRows {
 /// | --- | --- |
 /// | `column = "name"` | that column |
 /// | `map = function` | the field's column, and passes it through the function |
+/// | `column = "name", map = function` | both |
 /// | `with = function` | what the function makes of the whole row |
 #[doc(hidden)]
 #[macro_export]
@@ -40,6 +41,7 @@ macro_rules! FromRow {
     (@$row:ident, $field:ident) => { $row.get(stringify!($field)) };
     (@$row:ident, $field:ident [derive_args(column = $column:literal)] $($_rest:tt)*) => { $row.get($column) };
     (@$row:ident, $field:ident [derive_args(map = $map:path)] $($_rest:tt)*) => { $map($row.get(stringify!($field))) };
+    (@$row:ident, $field:ident [derive_args(column = $column:literal, map = $map:path)] $($_rest:tt)*) => { $map($row.get($column)) };
     (@$row:ident, $field:ident [derive_args(with = $read:path)] $($_rest:tt)*) => { $read($row) };
     (@$row:ident, $field:ident [derive_args $_unknown:tt] $($_rest:tt)*) => { compile_error!("expected column, map or with") };
     (@$row:ident, $field:ident $_other_attribute:tt $($rest:tt)*) => { $crate::FromRow!(@$row, $field $($rest)*) };

@@ -4,6 +4,7 @@ use outbox_tests::Database;
 
 use super::{SECRET, customers, tables_with};
 use crate::cli::replay::{reply, run};
+use crate::statement;
 use crate::upgrade::dump;
 
 const ERASE: &str = "erase --yes --reason request";
@@ -13,7 +14,7 @@ async fn samples(db: &Database) -> String {
 }
 
 async fn n_unfinished(db: &Database) -> usize {
-    db.store().unfinished_erasures().await.unwrap().len()
+    statement::run(db, "unfinished_erasures", "").await.len()
 }
 
 #[tokio::test]

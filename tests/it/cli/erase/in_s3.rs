@@ -12,6 +12,7 @@ use super::denying::{reply_denying, reply_refusing};
 use super::{SECRET, customers, n_with, s3, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply};
+use crate::statement;
 
 const ERASE: &str = "erase --yes --reason request --group ada";
 const DRY_RUN: &str = "erase --dry-run --group ada";
@@ -76,10 +77,10 @@ async fn every_version_that_may_not_be_deleted_is_named_on_every_run() {
         let left = reply_denying(deletes_version, &db, ERASE, 1).await["in_s3"]["left"].to_string();
         assert_eq!(left.matches("cannot delete").count(), 22, "{left}");
     }
-    assert_eq!(db.store().unfinished_erasures().await.unwrap().len(), 1);
+    assert_eq!(statement::run(&db, "unfinished_erasures", "").await.len(), 1);
     reply(&db, ERASE, 0).await;
     assert_eq!(n_with(&bucket, SECRET).await, 0);
-    assert_eq!(db.store().unfinished_erasures().await.unwrap().len(), 0);
+    assert_eq!(statement::run(&db, "unfinished_erasures", "").await.len(), 0);
 }
 
 #[tokio::test]
@@ -225,7 +226,7 @@ async fn an_erasure_waits_for_a_purge_that_has_read_its_messages() {
     purge.env("AWS_ENDPOINT_URL_S3", slow_s3.url());
     let purge = Process::start(purge);
     slow_s3.calls_reached(1).await;
-    assert_eq!(db.store().uploads().await.unwrap().len(), 1);
+    assert_eq!(statement::run(&db, "uploads", "").await.len(), 1);
 
     let arrives_late = async {
         let is_erased = "SELECT count(erased_at) > 0 FROM outbox.message";

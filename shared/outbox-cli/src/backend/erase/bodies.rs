@@ -7,8 +7,7 @@ use std::collections::{HashMap, HashSet};
 use futures_util::{StreamExt, stream};
 use outbox::{BodyName, BodyTags};
 use outbox_archive::History;
-use outbox_ops::{Failure, body_name};
-use outbox_store::ErasureRow;
+use outbox_ops::{ErasureRow, Failure, body_name};
 
 use super::findings::Findings;
 use super::job::ErasureJob;

@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use outbox_advice::Command;
-use outbox_ops::{Finding, Operation, Request, Show, Shown};
-use outbox_store::Probe;
+use outbox_ops::{Finding, Operation, Probe, Request, Show, Shown};
 use serde_json::json;
 
 use super::functions::invoke;

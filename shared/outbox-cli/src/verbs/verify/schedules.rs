@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use outbox_ops::{Failure, Finding, Request, age_in_words};
-use outbox_store::TimerRuns;
+use outbox_ops::{Failure, Finding, Request, TimerRuns, age_in_words};
 
 use super::schedule::StackSchedule;
 use super::stack::{Stack, missing};

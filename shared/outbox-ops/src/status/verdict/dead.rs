@@ -51,8 +51,8 @@ fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Fact
     let messages = messages_in_words(n_dead.unsigned_abs());
     let text = format!("{least}{messages} dead for {name}{colon}{codes}");
     let code = counts.first().and_then(|count| count.code.as_deref());
-    let mut first = facts.first_dead.iter().filter(|first| first.destination == *name);
-    let id = first.find(|first| first.code.as_deref() == code).map(|first| first.id);
+    let mut first = facts.first_dead.get(name).into_iter().flatten();
+    let id = first.find(|first| first.code.as_deref() == code).map(|first| first.first_id);
     let problem = Problem::new(Warning, Code::Dead, "Dead messages", text)
         .about(name)
         .showing([format!("{} dead", at_least(n_dead, is_cut(of)))])

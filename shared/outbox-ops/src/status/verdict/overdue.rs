@@ -4,8 +4,8 @@
 //! problem of its own only if nothing explains it.
 
 use outbox_advice::Command;
+use outbox_store::DestinationStatus;
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
-use outbox_store::{DestinationStatus, Wait};
 
 use super::destinations::{is_stopped, may_be_overdue, when};
 use super::runs::{self, send_now};
@@ -16,6 +16,7 @@ use crate::meaning::class_of;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
+use crate::status::waits::Wait;
 use crate::words::age_in_words;
 
 /// A destination's overdue messages that a working relay would try to send.

@@ -1,13 +1,12 @@
 //! Problems of producers, which no waiting message shows.
 
-use outbox_store::{BlockedProducers, Blocker};
-
 use super::database::end_prepared;
 use super::{Facts, exceeds};
 use crate::repairs::cached_ids;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
+use crate::status::producers::{BlockedProducers, Blocker};
 use crate::words::age_in_words;
 
 /// A user's request usually waits with the producer, so this is far below the limit for a message.

@@ -50,7 +50,7 @@ pub(in crate::status) fn healthy() -> Facts {
     Facts {
         destinations: Vec::new(),
         unknown: Vec::new(),
-        first_dead: Vec::new(),
+        first_dead: BTreeMap::new(),
         failures: BTreeMap::new(),
         targets: Vec::new(),
         waits: Vec::new(),

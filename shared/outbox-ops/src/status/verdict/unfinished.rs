@@ -1,25 +1,17 @@
 //! Replays, erasures, redrives and discards that have not reached their end.
 
 use outbox_advice::Command;
-use outbox_store::{StoppedOperation, StoredReplay, UnfinishedErasure};
 use serde_json::Value;
 
-use crate::replay::INTERRUPTED_AFTER_SECONDS;
+use crate::replay::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::Warning;
+use crate::status::unfinished::{StoppedOperation, Unfinished, UnfinishedErasure};
 use crate::words::age_in_words;
 
 /// A short erasure shouldn't make the outbox unhealthy. A long one can't be told from one that has stopped.
 const ERASURE_LIMIT_SECONDS: f64 = 60.0;
-
-/// The latest ten of each kind.
-#[derive(Clone, Debug, Default)]
-pub(in crate::status) struct Unfinished {
-    pub(in crate::status) replays: Vec<StoredReplay>,
-    pub(in crate::status) erasures: Vec<UnfinishedErasure>,
-    pub(in crate::status) operations: Vec<StoppedOperation>,
-}
 
 impl Unfinished {
     /// Those without a severity are notes.

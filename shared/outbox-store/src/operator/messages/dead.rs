@@ -151,6 +151,12 @@ impl Store {
     pub(crate) async fn now_us(&self) -> Result<i64, Error> {
         self.query(sql!("now.sql")).await
     }
+
+    /// The database's time, in milliseconds since 1970.
+    #[doc(hidden)]
+    pub async fn now_ms(&self) -> Result<i64, Error> {
+        Ok(self.now_us().await? / 1_000)
+    }
 }
 
 fn sort_keys(found: Vec<(String, i64)>) -> Vec<SortKey> {

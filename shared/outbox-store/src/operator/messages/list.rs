@@ -209,7 +209,7 @@ impl Store {
         if filter.since.is_none() && filter.until.is_none() {
             return Ok((None, None));
         }
-        let now_ms = self.now_us().await? / 1_000;
+        let now_ms = self.now_ms().await?;
         let at = |when: Option<When>| when.map(|when| when.at(now_ms));
         Ok((at(filter.since), at(filter.until)))
     }

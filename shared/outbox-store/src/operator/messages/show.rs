@@ -5,7 +5,7 @@ use tokio_postgres::Row;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::statement::{FromRow, sql};
+use crate::statement::{FromRow, FromRows, sql};
 use crate::store::Store;
 
 /// The parts of a message that are fetched only on request.
@@ -65,15 +65,6 @@ pub struct Message {
     pub head: Option<GroupHead>,
 }
 
-/// What a replay or an erasure left in a message's row. It is apart because [`Message`] is released and can't grow.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, FromRow!)]
-pub struct ReplayAndErasure {
-    pub replay_id: Option<i64>,
-    pub sent_as: Option<Uuid>,
-    pub erased_ms: Option<i64>,
-}
-
 /// Who paused a destination, since when and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the columns of outbox.destination, where each has its comment")]
@@ -126,20 +117,18 @@ impl Store {
         message_id: Option<Uuid>,
         wanted: WantedContent,
     ) -> Result<Vec<Message>, Error> {
-        Ok(self.show_in_full(id, message_id, wanted).await?.0)
+        self.show_rows(id, message_id, wanted).await.map(Vec::from_rows)
     }
 
-    /// The same, with a [`ReplayAndErasure`] for each message.
+    /// The rows of [`Store::show`], which have more columns than the released struct.
     #[doc(hidden)]
-    pub async fn show_in_full(
+    pub async fn show_rows(
         &self,
         id: Option<i64>,
         message_id: Option<Uuid>,
         wanted: WantedContent,
-    ) -> Result<(Vec<Message>, Vec<ReplayAndErasure>), Error> {
-        let show = sql!("show.sql", id, message_id, wanted.headers, wanted.payload);
-        let rows: Vec<Row> = self.guarded(show).await?;
-        Ok(rows.iter().map(|row| (Message::from_row(row), ReplayAndErasure::from_row(row))).unzip())
+    ) -> Result<Vec<Row>, Error> {
+        self.guarded(sql!("show.sql", id, message_id, wanted.headers, wanted.payload)).await
     }
 
     /// What operators did to these messages, newest first. It searches only the audit's latest

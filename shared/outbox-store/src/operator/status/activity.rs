@@ -5,7 +5,7 @@
 use macro_rules_attribute::derive;
 
 use crate::error::Error;
-use crate::statement::{FromRow, FromRows, sql};
+use crate::statement::{FromRow, FromRows, Row, sql};
 use crate::store::Store;
 
 /// With steps of a minute, the chart shows an hour.
@@ -60,19 +60,7 @@ pub struct RecentRun {
 impl Store {
     /// Sums the recorded runs in 60 steps of that length, which is at least a second.
     pub async fn activity(&self, step_seconds: u32) -> Result<Activity, Error> {
-        self.activity_of(None, step_seconds).await
-    }
-
-    /// Like [`Store::activity`]. With a destination, the steps count only its messages.
-    #[doc(hidden)]
-    pub async fn activity_of(
-        &self,
-        destination: Option<&str>,
-        step_seconds: u32,
-    ) -> Result<Activity, Error> {
-        let step_seconds = i64::from(step_seconds.max(1));
-        let steps = sql!("activity.sql", step_seconds, N_STEPS, destination);
-        let [steps, runs] = self.guarded_each([steps, sql!("recent_runs.sql")]).await?;
+        let [steps, runs] = self.activity_rows(None, step_seconds).await?;
         Ok(Activity {
             now_ms: steps[0].get("now_ms"),
             last_trouble_ms: steps[0].get("last_trouble_ms"),
@@ -81,5 +69,17 @@ impl Store {
             steps: Vec::from_rows(steps),
             runs: Vec::from_rows(runs),
         })
+    }
+
+    /// The steps and the runs of [`Store::activity`]. With a destination, the steps count only its messages.
+    #[doc(hidden)]
+    pub async fn activity_rows(
+        &self,
+        destination: Option<&str>,
+        step_seconds: u32,
+    ) -> Result<[Vec<Row>; 2], Error> {
+        let step_seconds = i64::from(step_seconds.max(1));
+        let steps = sql!("activity.sql", step_seconds, N_STEPS, destination);
+        self.guarded_each([steps, sql!("recent_runs.sql")]).await
     }
 }

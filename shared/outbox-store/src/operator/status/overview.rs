@@ -1,7 +1,5 @@
 //! The queries behind `outbox status`. Each does a limited amount of work.
 
-use std::collections::BTreeMap;
-
 use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
@@ -11,7 +9,7 @@ use crate::error::Error;
 use crate::operator::messages::dead::DeadCount;
 use crate::operator::pause::ALL_DESTINATIONS;
 use crate::operator::status::backlog::Backlog;
-use crate::statement::{FromRow, sql};
+use crate::statement::{FromRow, FromRows, sql};
 use crate::store::Store;
 
 /// The most rows to count in each kind of index, over all destinations. With a backlog of a million
@@ -173,37 +171,8 @@ pub struct Storage {
     pub vacuumed_seconds_ago: Option<f64>,
 }
 
-/// The counts of all destinations, and what a verdict needs besides.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Counted {
-    /// The destinations that have unfinished or dead messages, by name.
-    pub destinations: Vec<DestinationStatus>,
-    /// Those with due messages that no recent relay has in its settings.
-    pub unknown: Vec<String>,
-    /// Those that no relay has recorded among its destinations, although relays record them. An older relay records nothing.
-    pub unrecorded: Vec<String>,
-    /// A message for each entry of their `dead_letters`.
-    pub first_dead: Vec<FirstDead>,
-    /// By destination and error code, the first unfinished message that has failed with it.
-    pub failures: BTreeMap<String, BTreeMap<String, i64>>,
-}
-
-/// The first dead message of a destination with this code.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FirstDead {
-    /// The destination's logical name.
-    pub destination: String,
-    /// Its last error code.
-    pub code: Option<String>,
-    /// Its row id.
-    pub id: i64,
-}
-
 #[derive(Deserialize)]
 struct CodeCount {
-    first_id: i64,
     code: Option<String>,
     messages: i64,
     oldest_dead_seconds: f64,
@@ -225,25 +194,16 @@ impl Store {
         &self,
         counted_rows: u32,
     ) -> Result<(Vec<DestinationStatus>, Vec<String>), Error> {
-        let Counted { destinations, unknown, .. } = self.count_destinations(counted_rows).await?;
-        Ok((destinations, unknown))
+        let rows = self.destination_rows(counted_rows).await?;
+        let unknown = rows.iter().filter(|row| row.get("is_unknown"));
+        let unknown = unknown.map(|row| row.get("destination")).collect();
+        Ok((Vec::from_rows(rows), unknown))
     }
 
-    /// Like [`Store::destination_status`], with all that the query finds.
+    /// The rows of [`Store::destination_status`], which have more columns than the released struct.
     #[doc(hidden)]
-    pub async fn count_destinations(&self, counted_rows: u32) -> Result<Counted, Error> {
-        let rows: Vec<Row> =
-            self.guarded(sql!("destination_status.sql", i64::from(counted_rows))).await?;
-        let names_with = |flag: &str| -> Vec<String> {
-            rows.iter().filter(|row| row.get(flag)).map(|row| row.get("destination")).collect()
-        };
-        Ok(Counted {
-            destinations: rows.iter().map(DestinationStatus::from_row).collect(),
-            unknown: names_with("is_unknown"),
-            unrecorded: names_with("is_unrecorded"),
-            first_dead: rows.iter().flat_map(first_dead).collect(),
-            failures: rows.iter().map(failures).collect(),
-        })
+    pub async fn destination_rows(&self, counted_rows: u32) -> Result<Vec<Row>, Error> {
+        self.guarded(sql!("destination_status.sql", i64::from(counted_rows))).await
     }
 
     /// Lists pauses and open breakers, also of destinations without any message.
@@ -285,20 +245,6 @@ impl Store {
     pub async fn knows_destination(&self, destination: &str) -> Result<bool, Error> {
         self.guarded(sql!("knows_destination.sql", destination)).await
     }
-}
-
-fn first_dead(row: &Row) -> impl Iterator<Item = FirstDead> {
-    let Json(codes): Json<Vec<CodeCount>> = row.get("dead_codes");
-    codes.into_iter().map(|of| FirstDead {
-        destination: row.get("destination"),
-        code: of.code,
-        id: of.first_id,
-    })
-}
-
-fn failures(row: &Row) -> (String, BTreeMap<String, i64>) {
-    let Json(first_ids) = row.get("failures");
-    (row.get("destination"), first_ids)
 }
 
 fn dead_letters(row: &Row) -> Vec<DeadCount> {

@@ -1,18 +1,16 @@
 //! What due messages wait for, so that a status can name the cause of an age.
 
 use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, sql};
+use outbox_store::{Error, NotSentReason, Store};
 
-use crate::error::Error;
-use crate::relay::not_sent::{NotSentReason, reason};
-use crate::statement::{FromRow, sql};
-use crate::store::Store;
+use crate::json::variant;
 
 /// How many rows of each kind of index to sample. Each may need a lookup of its group's first
 /// message.
 const SAMPLED_ROWS: i64 = 10_000;
 
 /// The due or retrying messages of one destination that wait for the same reason.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, FromRow!)]
 pub struct Wait {
     /// The destination's logical name.
@@ -35,13 +33,16 @@ pub struct Wait {
     pub next_seconds: f64,
 }
 
-impl Store {
+impl Wait {
     /// Says what the due and retrying messages of these destinations wait for, judging by a sample of limited size.
-    #[doc(hidden)]
-    pub async fn waits(&self, destinations: &[&str]) -> Result<Vec<Wait>, Error> {
+    pub async fn of(store: &Store, destinations: &[&str]) -> Result<Vec<Self>, Error> {
         if destinations.is_empty() {
             return Ok(Vec::new());
         }
-        self.guarded(sql!("waits.sql", destinations, SAMPLED_ROWS)).await
+        store.guarded(sql!("waits.sql", destinations, SAMPLED_ROWS)).await
     }
+}
+
+fn reason(name: &str) -> NotSentReason {
+    variant(name).unwrap_or(NotSentReason::Due)
 }

@@ -1,14 +1,9 @@
-//! Two problems that no message shows: producers that wait for commit order, and ids that are drawn
-//! out of order.
+//! Producers that wait for commit order, which no message shows.
 
-use tokio_postgres::Row;
-
-use crate::error::Error;
-use crate::statement::sql;
-use crate::store::Store;
+use outbox_store::statement::{Row, sql};
+use outbox_store::{Error, Store};
 
 /// The producers of one destination that wait for a lock of commit order.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct BlockedProducers {
     /// The destination's logical name.
@@ -24,26 +19,20 @@ pub struct BlockedProducers {
 }
 
 /// A transaction that holds a lock.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Blocker {
     /// It is open in this session.
+    #[expect(missing_docs, reason = "the columns of blocked_producers.sql")]
     Session { pid: i32, login: Option<String>, application_name: Option<String> },
     /// It was prepared under this name.
     Prepared(String),
 }
 
-#[doc(hidden)]
-impl Store {
-    /// Lists the destinations whose producers are waiting for commit order, however briefly.
-    pub async fn blocked_producers(&self) -> Result<Vec<BlockedProducers>, Error> {
-        let rows: Vec<Row> = self.query(sql!("blocked_producers.sql")).await?;
+impl BlockedProducers {
+    /// Lists the destinations whose producers are waiting, however briefly.
+    pub async fn find(store: &Store) -> Result<Vec<Self>, Error> {
+        let rows: Vec<Row> = store.query(sql!("blocked_producers.sql")).await?;
         Ok(rows.iter().filter_map(blocked_producers).collect())
-    }
-
-    /// How many message ids each session reserves at once. Order in a group needs 1.
-    pub async fn cached_ids(&self) -> Result<i64, Error> {
-        self.query(sql!("cached_ids.sql")).await
     }
 }
 

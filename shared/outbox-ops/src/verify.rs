@@ -1,14 +1,9 @@
 //! What `outbox verify` needs from the database.
 
 use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, sql};
+use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
-
-use crate::error::Error;
-use crate::statement::{FromRow, sql};
-use crate::store::Store;
-
-/// The destination in `sql/schema/probe.sql`.
-pub const PROBE_DESTINATION: &str = "_outbox_verify";
 
 /// A probe that was enqueued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
@@ -34,15 +29,17 @@ pub struct TimerRuns {
     pub first_seconds: Option<f64>,
 }
 
-#[doc(hidden)]
-impl Store {
-    /// Enqueues a message for [`PROBE_DESTINATION`].
-    pub async fn enqueue_probe(&self) -> Result<Probe, Error> {
-        self.guarded(sql!("probe/enqueue_probe.sql")).await
+impl Probe {
+    /// Enqueues a message for [`outbox_store::PROBE_DESTINATION`].
+    pub(crate) async fn enqueue(store: &Store) -> Result<Self, Error> {
+        store.check_version().await?;
+        store.guarded(sql!("verify/enqueue_probe.sql")).await
     }
+}
 
+impl TimerRuns {
     /// The runs that show whether the schedules and wakes of that stack work.
-    pub async fn timer_runs(&self, stack: &str) -> Result<TimerRuns, Error> {
-        self.guarded(sql!("probe/timer_runs.sql", stack)).await
+    pub async fn of(store: &Store, stack: &str) -> Result<Self, Error> {
+        store.guarded(sql!("verify/timer_runs.sql", stack)).await
     }
 }

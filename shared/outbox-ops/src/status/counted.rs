@@ -1,0 +1,48 @@
+//! Counts each destination's messages, with what the verdict needs besides.
+
+use std::collections::BTreeMap;
+
+use outbox_store::statement::{FromRow, Json};
+use outbox_store::{COUNTED_ROWS, DestinationStatus, Error, Store};
+use serde::Deserialize;
+
+#[derive(Default)]
+pub(super) struct Counted {
+    /// The destinations that have unfinished or dead messages, by name.
+    pub(super) destinations: Vec<DestinationStatus>,
+    /// Those with due messages that no recent relay has in its settings.
+    pub(super) unknown: Vec<String>,
+    /// Those that no relay has recorded among its destinations, although relays record them. An older relay records nothing.
+    pub(super) unrecorded: Vec<String>,
+    /// By destination, a message for each entry of its `dead_letters`.
+    pub(super) first_dead: BTreeMap<String, Vec<FirstDead>>,
+    /// By destination and error code, the first unfinished message that has failed with it.
+    pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
+}
+
+/// A destination's first dead message with this error code.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct FirstDead {
+    pub(super) code: Option<String>,
+    pub(super) first_id: i64,
+}
+
+impl Counted {
+    pub(super) async fn count(store: &Store) -> Result<Self, Error> {
+        let mut counted = Self::default();
+        for row in store.destination_rows(COUNTED_ROWS).await? {
+            let name: String = row.get("destination");
+            if row.get("is_unknown") {
+                counted.unknown.push(name.clone());
+            }
+            if row.get("is_unrecorded") {
+                counted.unrecorded.push(name.clone());
+            }
+            let (Json(first_dead), Json(failures)) = (row.get("dead_codes"), row.get("failures"));
+            counted.first_dead.insert(name.clone(), first_dead);
+            counted.failures.insert(name, failures);
+            counted.destinations.push(DestinationStatus::from_row(&row));
+        }
+        Ok(counted)
+    }
+}
