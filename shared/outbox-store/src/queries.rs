@@ -4,6 +4,7 @@
 
 use tokio_postgres::types::Type;
 
+use crate::operator::messages::list::{LIST_DEAD, LIST_UNFINISHED};
 use crate::relay::unordered::{CLAIM_UNORDERED, CLAIMABLE_UNORDERED, NEXT_WAKE_UNORDERED};
 use crate::schema::name::Schema;
 
@@ -20,7 +21,7 @@ pub struct Query {
     pub columns: &'static [&'static str],
 }
 
-/// Every statement.
+/// Every statement of this crate.
 pub const ALL: &[Query] = &include!("queries/all.rs");
 
 /// The settings of [`BEGIN_GUARDED`], each after that command.
@@ -65,6 +66,8 @@ impl Query {
         schema.statement(match self.name {
             "claim_unordered" => &CLAIM_UNORDERED,
             "claimable_unordered" => &CLAIMABLE_UNORDERED,
+            "list_dead" => &LIST_DEAD,
+            "list_unfinished" => &LIST_UNFINISHED,
             "next_wake_unordered" => &NEXT_WAKE_UNORDERED,
             _ => self.sql,
         })

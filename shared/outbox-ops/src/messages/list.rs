@@ -1,6 +1,6 @@
 //! List: the messages that match, a page at a time.
 
-use outbox_store::{Filter, Listed, ListedMessage, State, Store};
+use outbox_store::{Filter, Listed, ListedMessage, Listing, State, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -135,7 +135,7 @@ impl List {
         store.check_version().await?;
         let listed = match self.message_id {
             Some(message_id) => store.list_copies(message_id).await,
-            None => store.list(&self.filter()).await,
+            None => self.listing(store).list().await,
         };
         let listed = listed.map_err(|error| match error {
             error if error.is_cancelled() => VerbError::TooMuch(error),
@@ -150,13 +150,13 @@ impl List {
         store.check_version().await?;
         let listed = match self.message_id {
             Some(message_id) => store.list_copies(message_id).await?,
-            None => store.search(&self.filter()).await?,
+            None => self.listing(store).search().await?,
         };
         Ok(listed.into())
     }
 
-    fn filter(&self) -> Filter {
-        Filter {
+    fn listing<'a>(&self, store: &'a Store) -> Listing<'a> {
+        let filter = Filter {
             state: self.status,
             destination: self.destination.clone(),
             message_type: self.message_type.clone(),
@@ -168,7 +168,8 @@ impl List {
             oldest_first: self.oldest_first,
             after: self.after,
             limit: self.limit.unwrap_or(DEFAULT_LIMIT),
-        }
+        };
+        Listing { store, filter }
     }
 }
 

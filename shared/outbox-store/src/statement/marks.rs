@@ -1,6 +1,7 @@
 //! Where a statement varies, its file marks the spot with the lines `-- begin NAME` and `-- end NAME`.
 //!
 //! The lines between them are the usual form, so the file runs as it is. The marks are comments, and aren't sent.
+//! Another file can include those lines, with the line `-- include NAME of FILE`.
 
 /// A file, divided at a pair of marks.
 pub(crate) struct Spot<'a> {
@@ -33,4 +34,12 @@ pub(crate) fn with_variant(file: &str, variant: &str) -> String {
         statement = find(&statement).fill(find(variant).inside);
     }
     statement
+}
+
+/// The file with a spot of the source in place of each line that includes it.
+pub(crate) fn with_included(file: &str, name: &str, source: &str) -> String {
+    let spot = Spot::find(source, name).expect("the source has both marks");
+    let mark = format!("-- include {name} ");
+    let lines = file.lines().map(|line| if line.contains(&mark) { spot.inside } else { line });
+    lines.collect::<Vec<_>>().join("\n")
 }

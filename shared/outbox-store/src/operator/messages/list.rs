@@ -5,6 +5,7 @@
 //! For those, we walk the table in windows of ids, with one statement for each. The walk ends when
 //! it has found enough or runs out of time, and the result says where to continue.
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use macro_rules_attribute::derive;
@@ -15,8 +16,15 @@ use uuid::Uuid;
 use crate::connection;
 use crate::error::Error;
 use crate::operator::status::overview::COUNTED_ROWS;
-use crate::statement::{FromRow, Param, param, params, sql};
+use crate::statement::marks::with_included;
+use crate::statement::{FromRow, Param, param, sql};
 use crate::store::Store;
+
+const LIST_ANY: &str = include_str!("list.sql");
+pub(crate) static LIST_DEAD: LazyLock<String> =
+    LazyLock::new(|| with_included(include_str!("list_dead.sql"), "filters", LIST_ANY));
+pub(crate) static LIST_UNFINISHED: LazyLock<String> =
+    LazyLock::new(|| with_included(include_str!("list_unfinished.sql"), "filters", LIST_ANY));
 
 /// Rows of the first window, which is nearly always enough.
 const FIRST_WINDOW: i64 = 2_000;
@@ -147,23 +155,12 @@ impl Store {
     /// [`Error::is_cancelled`] is true if there are too many dead or unfinished messages to read in
     /// time.
     pub async fn list(&self, filter: &Filter) -> Result<Listed, Error> {
-        match filter.state {
-            None | Some(State::Dispatched) => self.walk(filter, LIST).await,
-            Some(State::Dead) => self.list_kept(include_str!("list_dead.sql"), None, filter).await,
-            Some(state) => {
-                let sql = include_str!("list_unfinished.sql");
-                self.list_kept(sql, Some(state.as_str()), filter).await
-            }
-        }
+        Listing::new(self, filter.clone()).list().await
     }
 
     /// Like [`Store::list`], but ends early after about 300 ms, and no statement reads more than [`COUNTED_ROWS`] messages.
     pub async fn search(&self, filter: &Filter) -> Result<Listed, Error> {
-        let has_index = !matches!(filter.state, None | Some(State::Dispatched));
-        if has_index && !self.too_many_to_list(filter).await? {
-            return self.list(filter).await;
-        }
-        self.walk(filter, SEARCH).await
+        Listing::new(self, filter.clone()).search().await
     }
 
     /// The messages with that message id: one for each destination that it was enqueued to.
@@ -174,98 +171,125 @@ impl Store {
 
     /// The newest unfinished messages and the newest dead ones, up to `limit` of each.
     pub async fn newest_kept(&self, limit: i64) -> Result<Vec<ListedMessage>, Error> {
-        let filter = Filter { limit, ..Filter::default() };
-        let unfinished = include_str!("list_unfinished.sql");
-        let mut kept = self.list_kept(unfinished, Some("unfinished"), &filter).await?.messages;
-        kept.extend(self.list_kept(include_str!("list_dead.sql"), None, &filter).await?.messages);
+        let listing = Listing::new(self, Filter { limit, ..Filter::default() });
+        let mut kept = listing.by_index(&LIST_UNFINISHED, Some("unfinished")).await?.messages;
+        kept.extend(listing.by_index(&LIST_DEAD, None).await?.messages);
         Ok(kept)
     }
+}
 
-    async fn too_many_to_list(&self, filter: &Filter) -> Result<bool, Error> {
-        let is_dead = filter.state == Some(State::Dead);
-        let most = i64::from(COUNTED_ROWS);
-        self.guarded(sql!("too_many_to_list.sql", is_dead, filter.destination, most)).await
+/// The work of [`Store::list`] and [`Store::search`]. [`Filter`] is released and can't grow, so a new filter becomes a field here.
+#[doc(hidden)]
+pub struct Listing<'a> {
+    pub store: &'a Store,
+    pub filter: Filter,
+}
+
+/// What is left to list. Times are in milliseconds since 1970.
+struct Rest<'a> {
+    state: Option<&'a str>,
+    since: Option<i64>,
+    until: Option<i64>,
+    newest_first: bool,
+    after: i64,
+    n_wanted: i64,
+}
+
+impl<'a> Listing<'a> {
+    fn new(store: &'a Store, filter: Filter) -> Self {
+        Self { store, filter }
     }
 
-    async fn list_kept(
-        &self,
-        file: &str,
-        state: Option<&str>,
-        filter: &Filter,
-    ) -> Result<Listed, Error> {
-        let (since, until) = self.times(filter).await?;
-        let after = filter.begin();
-        let newest_first = !filter.oldest_first;
-        let page = params![until, since, newest_first, after, filter.limit];
-        let params = [params![state], &filter.params(), page].concat();
-        let messages: Vec<ListedMessage> = self.guarded((file, &params)).await?;
-        let is_full = i64::try_from(messages.len()).unwrap_or(i64::MAX) >= filter.limit;
-        let next = messages.last().filter(|_| is_full).map(|last| last.id);
+    /// The parameters that all three statements share.
+    fn params<'p>(&'p self, rest: &'p Rest<'_>) -> Vec<Param<'p>> {
+        vec![
+            param(&rest.state),
+            param(&self.filter.destination),
+            param(&self.filter.message_type),
+            param(&self.filter.message_group),
+            param(&self.filter.correlation_id),
+            param(&self.filter.code),
+            param(&rest.until),
+            param(&rest.since),
+            param(&rest.newest_first),
+            param(&rest.after),
+            param(&rest.n_wanted),
+        ]
+    }
+
+    pub async fn list(&self) -> Result<Listed, Error> {
+        match self.filter.state {
+            None | Some(State::Dispatched) => self.walk(LIST).await,
+            Some(State::Dead) => self.by_index(&LIST_DEAD, None).await,
+            Some(state) => self.by_index(&LIST_UNFINISHED, Some(state.as_str())).await,
+        }
+    }
+
+    pub async fn search(&self) -> Result<Listed, Error> {
+        let has_index = !matches!(self.filter.state, None | Some(State::Dispatched));
+        if has_index && !self.is_too_many().await? {
+            return self.list().await;
+        }
+        self.walk(SEARCH).await
+    }
+
+    async fn is_too_many(&self) -> Result<bool, Error> {
+        let Self { store, filter, .. } = self;
+        let is_dead = filter.state == Some(State::Dead);
+        let most = i64::from(COUNTED_ROWS);
+        store.guarded(sql!("too_many_to_list.sql", is_dead, filter.destination, most)).await
+    }
+
+    async fn begin(&self, state: Option<&'a str>) -> Result<Rest<'a>, Error> {
+        let Filter { since, until, oldest_first, after, limit, .. } = self.filter;
+        let now_ms = if since.or(until).is_some() { self.store.now_ms().await? } else { 0 };
+        Ok(Rest {
+            state,
+            since: since.map(|when| when.at(now_ms)),
+            until: until.map(|when| when.at(now_ms)),
+            newest_first: !oldest_first,
+            after: after.unwrap_or(if oldest_first { i64::MIN } else { i64::MAX }),
+            n_wanted: limit,
+        })
+    }
+
+    async fn by_index(&self, file: &str, state: Option<&'a str>) -> Result<Listed, Error> {
+        let rest = self.begin(state).await?;
+        let messages: Vec<ListedMessage> = self.store.guarded((file, &self.params(&rest))).await?;
+        let next = messages.last().filter(|_| self.n_missing(&messages) <= 0).map(|last| last.id);
         Ok(Listed { messages, next, ended_early: false })
     }
 
-    /// The filter's `since` and `until` as times. It reads the database's clock once for both.
-    async fn times(&self, filter: &Filter) -> Result<(Option<i64>, Option<i64>), Error> {
-        if filter.since.is_none() && filter.until.is_none() {
-            return Ok((None, None));
-        }
-        let now_ms = self.now_ms().await?;
-        let at = |when: Option<When>| when.map(|when| when.at(now_ms));
-        Ok((at(filter.since), at(filter.until)))
-    }
-
-    async fn walk(&self, filter: &Filter, walk: Walk) -> Result<Listed, Error> {
+    async fn walk(&self, walk: Walk) -> Result<Listed, Error> {
         let started = Instant::now();
-        let (since, until) = self.times(filter).await?;
-        let mut after = filter.begin();
-        let state = filter.state.map(State::as_str);
-        let newest_first = !filter.oldest_first;
+        let mut rest = self.begin(self.filter.state.map(State::as_str)).await?;
         let mut listed = Listed::default();
         let mut window = FIRST_WINDOW;
         loop {
-            let n_found = i64::try_from(listed.messages.len()).unwrap_or(i64::MAX);
-            let n_wanted = filter.limit - n_found;
-            let page = params![until, since, newest_first, after, n_wanted, window];
-            let params = [params![state], &filter.params(), page].concat();
-            let rows: Vec<Row> = self.guarded((include_str!("list.sql"), &params)).await?;
+            let params = [self.params(&rest), vec![param(&window)]].concat();
+            let rows: Vec<Row> = self.store.guarded((LIST_ANY, &params)).await?;
             let n_looked_at: i64 = rows[0].get("n_looked_at");
-            let last_id: Option<i64> = rows[0].get("last_id");
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
             listed.messages.extend(rows.iter().filter(is_match).map(ListedMessage::from_row));
-            if i64::try_from(listed.messages.len()).unwrap_or(i64::MAX) >= filter.limit {
+            rest.n_wanted = self.n_missing(&listed.messages);
+            if rest.n_wanted <= 0 {
                 listed.next = listed.messages.last().map(|last| last.id);
                 return Ok(listed);
             }
-            match last_id {
-                Some(last_id) if n_looked_at == window => after = last_id,
+            match rows[0].get("last_id") {
+                Some(last_id) if n_looked_at == window => rest.after = last_id,
                 _ => return Ok(listed),
             }
             if started.elapsed() >= walk.duration {
-                listed.next = Some(after);
-                listed.ended_early = true;
-                return Ok(listed);
+                return Ok(Listed { next: Some(rest.after), ended_early: true, ..listed });
             }
             window = (window * 4).min(walk.largest_window);
         }
     }
-}
 
-impl Filter {
-    /// The parameters from `$2` on, which all statements of a list share.
-    fn params(&self) -> [Param<'_>; 5] {
-        [
-            &self.destination,
-            &self.message_type,
-            &self.message_group,
-            &self.correlation_id,
-            &self.code,
-        ]
-        .map(param)
-    }
-
-    /// The id to begin after.
-    fn begin(&self) -> i64 {
-        self.after.unwrap_or(if self.oldest_first { i64::MIN } else { i64::MAX })
+    /// How many more messages the page has room for.
+    fn n_missing(&self, found: &[ListedMessage]) -> i64 {
+        self.filter.limit.saturating_sub_unsigned(found.len() as u64)
     }
 }
 

@@ -11,7 +11,7 @@
 --   $9 boolean   whether the newest come first
 --   $10 bigint   id to continue after
 --   $11 bigint   most rows to return
---   $12 bigint   most rows to read
+--   $12 bigint   most rows to read. It stays the last, because list_dead.sql and list_unfinished.sql have all the others too.
 -- Returns the messages in order, without payloads and headers. Each row also has the number of rows read and the last id among them. If
 -- nothing matches, one row without an id has those two.
 -- Uses message_pkey. Walks it on purpose, but no further than $12 says: no index serves every filter.
@@ -49,12 +49,14 @@ edge AS MATERIALIZED (
                   END
               ))
           AND ($2::text IS NULL OR destination = $2)
+          -- begin filters
           AND ($3::text IS NULL OR message_type = $3)
           AND ($4::text IS NULL OR message_group = $4)
           AND ($5::text IS NULL OR correlation_id = $5)
           AND ($6::text IS NULL OR last_error_code = $6)
           AND ($7::bigint IS NULL OR created_at <= timestamptz 'epoch' + $7 * interval '1 millisecond')
           AND ($8::bigint IS NULL OR created_at >= timestamptz 'epoch' + $8 * interval '1 millisecond')
+          -- end filters
     ) AS matching_ids
     FROM looked_at
 ),

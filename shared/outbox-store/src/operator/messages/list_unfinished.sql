@@ -1,16 +1,7 @@
 -- outbox.list_unfinished
 -- List the messages that match out of those that are neither dispatched nor dead, in order of id.
---   $1 text      state: pending or claimed; of the pending ones due, retrying or scheduled; unfinished for all
---   $2 text      destination, or NULL for any
---   $3 text      message type, or NULL for any
---   $4 text      message group, or NULL for any
---   $5 text      correlation id, or NULL for any
---   $6 text      last error code, or NULL for any
---   $7 bigint    latest time of enqueueing, in milliseconds since 1970, or NULL for any
---   $8 bigint    earliest, or NULL for any
---   $9 boolean   whether the newest come first
---   $10 bigint   id to continue after
---   $11 bigint   most rows to return
+--   $1 text  state: pending or claimed; of the pending ones due, retrying or scheduled; unfinished for all
+--   $2 and the rest as in list.sql, except its last
 -- Returns the messages as list.sql does.
 -- Uses message_fresh_idx, message_age_idx and message_pkey. Reads the whole backlog's entries, of one destination if it is
 -- given. The sum keeps the planner from walking the primary key from $10 on instead.
@@ -27,12 +18,7 @@ WITH unfinished AS MATERIALIZED (
               END
           )
       AND ($2::text IS NULL OR (destination >= $2 AND destination <= $2))
-      AND ($3::text IS NULL OR message_type = $3)
-      AND ($4::text IS NULL OR message_group = $4)
-      AND ($5::text IS NULL OR correlation_id = $5)
-      AND ($6::text IS NULL OR last_error_code = $6)
-      AND ($7::bigint IS NULL OR created_at <= timestamptz 'epoch' + $7 * interval '1 millisecond')
-      AND ($8::bigint IS NULL OR created_at >= timestamptz 'epoch' + $8 * interval '1 millisecond')
+      -- include filters of list.sql
       AND CASE WHEN $9::boolean THEN id + 0 < $10::bigint ELSE id + 0 > $10 END
     UNION ALL
     SELECT id
@@ -47,12 +33,7 @@ WITH unfinished AS MATERIALIZED (
               END
           )
       AND ($2::text IS NULL OR (destination >= $2 AND destination <= $2))
-      AND ($3::text IS NULL OR message_type = $3)
-      AND ($4::text IS NULL OR message_group = $4)
-      AND ($5::text IS NULL OR correlation_id = $5)
-      AND ($6::text IS NULL OR last_error_code = $6)
-      AND ($7::bigint IS NULL OR created_at <= timestamptz 'epoch' + $7 * interval '1 millisecond')
-      AND ($8::bigint IS NULL OR created_at >= timestamptz 'epoch' + $8 * interval '1 millisecond')
+      -- include filters of list.sql
       AND CASE WHEN $9::boolean THEN id + 0 < $10::bigint ELSE id + 0 > $10 END
 ),
 found AS MATERIALIZED (
