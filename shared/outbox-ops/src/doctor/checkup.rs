@@ -2,8 +2,10 @@
 //! works.
 
 use outbox_store::{Fact, Login};
+use serde::Deserialize;
 
 use super::finding::Finding;
+use crate::json::variant;
 use crate::repairs::cached_ids;
 
 const SETTINGS: &str = "settings";
@@ -13,6 +15,32 @@ const SETTINGS: &str = "settings";
 const VACUUM_IS_LATE: u64 = 500_000_000;
 /// At this age, the server will soon stop accepting writes.
 const NO_WRITES_SOON: u64 = 1_500_000_000;
+
+/// The kinds of fact. The header of `checkup.sql` describes them, and a test checks that none of its kinds is missing here.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Aspect {
+    Setting,
+    Trigger,
+    Rule,
+    Autovacuum,
+    Cache,
+    ShutOut,
+    LoginShutOut,
+    TooMany,
+    Tls,
+    Login,
+    Age,
+}
+
+/// The server's settings that `checkup.sql` reads.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Setting {
+    SynchronousCommit,
+    Autovacuum,
+    TrackCounts,
+}
 
 /// Turns the facts into findings. If no setting is harmful, one finding says so.
 pub(super) fn judge(facts: &[Fact], schema: &str, role: Login) -> Vec<Finding> {
@@ -26,9 +54,10 @@ pub(super) fn judge(facts: &[Fact], schema: &str, role: Login) -> Vec<Finding> {
 
 fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
     let Fact { aspect, name, value } = fact;
-    match aspect.as_str() {
-        "setting" => setting(fact),
-        "trigger" => Some(Finding::note(
+    let Some(aspect) = variant(aspect) else { return Some(unjudged(fact)) };
+    match aspect {
+        Aspect::Setting => setting(fact),
+        Aspect::Trigger => Some(Finding::note(
             "triggers",
             format!(
                 "trigger {name} is not part of the outbox. It runs on every claim and mark, and \
@@ -36,36 +65,36 @@ fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
                  {schema}.message`"
             ),
         )),
-        "rule" => Some(Finding::problem(
+        Aspect::Rule => Some(Finding::problem(
             "rules",
             format!(
                 "rule {name} rewrites the outbox's statements. Run `DROP RULE {name} ON \
                  {schema}.message`"
             ),
         )),
-        "autovacuum" => Some(Finding::problem(
+        Aspect::Autovacuum => Some(Finding::problem(
             "autovacuum",
             format!(
                 "disabled on table {name}, so the table keeps growing. Run `ALTER TABLE \
                  {schema}.{name} RESET (autovacuum_enabled)`"
             ),
         )),
-        "cache" => {
+        Aspect::Cache => {
             let (text, statement) = cached_ids(value, schema);
             Some(Finding::problem("ids", format!("{text}. Run `{statement}`")))
         }
-        "shut_out" => Some(Finding::note("policies", shut_out(name, value, schema))),
-        "login_shut_out" => Some(Finding::problem("policies", shut_out(name, value, schema))),
-        "too_many" if role != Login::Relay => None,
-        "too_many" => Some(Finding::note(
+        Aspect::ShutOut => Some(Finding::note("policies", shut_out(name, value, schema))),
+        Aspect::LoginShutOut => Some(Finding::problem("policies", shut_out(name, value, schema))),
+        Aspect::TooMany if role != Login::Relay => None,
+        Aspect::TooMany => Some(Finding::note(
             "rights",
             format!(
                 "this login has {name} on {value}, which the relay doesn't need. Find the grant \
                  with `\\dp {schema}.{value}`, and revoke it"
             ),
         )),
-        "tls" => Some(Finding::ok("connection", tls(name, value))),
-        "login" => Some(Finding::note(
+        Aspect::Tls => Some(Finding::ok("connection", tls(name, value))),
+        Aspect::Login => Some(Finding::note(
             "login",
             format!(
                 "{name} has {value} rights, far more than the {} needs. Create a separate \
@@ -74,8 +103,7 @@ fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
                 role.group()
             ),
         )),
-        "age" => value.parse().map_or_else(|_| Some(unjudged(fact)), |n| age(name, n)),
-        _ => Some(unjudged(fact)),
+        Aspect::Age => value.parse().map_or_else(|_| Some(unjudged(fact)), |n| age(name, n)),
     }
 }
 
@@ -107,13 +135,13 @@ fn tls(protocol: &str, cipher: &str) -> String {
 /// Each of these settings does harm when it is off.
 fn setting(fact: &Fact) -> Option<Finding> {
     let name = fact.name.as_str();
-    let (level, harm) = match name {
-        "synchronous_commit" => {
+    let Some(setting) = variant(name) else { return Some(unjudged(fact)) };
+    let (level, harm) = match setting {
+        Setting::SynchronousCommit => {
             ("ROLE ...", "a server crash can lose committed messages and marks")
         }
-        "autovacuum" => ("SYSTEM", "the message table keeps growing and claims get slower"),
-        "track_counts" => ("SYSTEM", "autovacuum does not know what to vacuum"),
-        _ => return Some(unjudged(fact)),
+        Setting::Autovacuum => ("SYSTEM", "the message table keeps growing and claims get slower"),
+        Setting::TrackCounts => ("SYSTEM", "autovacuum does not know what to vacuum"),
     };
     let advice = format!("{name} is off, so {harm}. Run `ALTER {level} SET {name} = 'on'`");
     (fact.value == "off").then(|| Finding::problem(SETTINGS, advice))
@@ -140,6 +168,26 @@ mod tests {
         let [aspect, name, value] = [aspect, name, value].map(str::to_owned);
         let finding = judge(&[Fact { aspect, name, value }], "outbox", Login::Relay).swap_remove(0);
         (finding.severity, finding.advice)
+    }
+
+    #[test]
+    fn every_aspect_and_setting_of_the_query_is_known_here() {
+        let checkup = outbox_store::queries::ALL.iter().find(|it| it.name == "checkup").unwrap();
+        let strings = |line: &'static str| line.split('\'').skip(1).step_by(2);
+        // A branch begins with its aspect, or with a CASE that chooses one. The names of privileges are in capitals.
+        let aspects = checkup.sql.lines().filter(|line| line.starts_with("SELECT ")).map(|line| {
+            let n_aspects = if line.starts_with("SELECT '") { 1 } else { usize::MAX };
+            strings(line).take(n_aspects).filter(|it| it.contains(char::is_lowercase))
+        });
+        let aspects: Vec<_> = aspects.flatten().collect();
+        let settings = checkup.sql.lines().find(|line| line.contains("s.name IN (")).unwrap();
+        assert!(aspects.len() > checkup.sql.matches("UNION ALL").count(), "{aspects:?}");
+        for aspect in aspects {
+            assert!(variant::<Aspect>(aspect).is_some(), "Aspect lacks {aspect}");
+        }
+        for setting in strings(settings) {
+            assert!(variant::<Setting>(setting).is_some(), "Setting lacks {setting}");
+        }
     }
 
     #[test]
