@@ -40,6 +40,16 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
 }
 
 #[test]
+fn each_query_of_a_list_has_all_filters() {
+    for (name, n_places) in [("list", 1), ("list_dead", 1), ("list_unfinished", 2)] {
+        let sql = statement::named(name).render(&Schema::default());
+        for filter in ["message_type = $3", "created_at >= timestamptz 'epoch' + $8"] {
+            assert_eq!(sql.matches(filter).count(), n_places, "{name}: {filter}");
+        }
+    }
+}
+
+#[test]
 fn every_call_of_bounds_is_marked_with_its_destinations() {
     let mut n_calls = 0;
     for query in statement::all() {

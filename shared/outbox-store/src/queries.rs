@@ -4,7 +4,7 @@
 
 use tokio_postgres::types::Type;
 
-use crate::operator::messages::list::{LIST_DEAD, LIST_UNFINISHED};
+use crate::operator::messages::list::{LIST_COPIES, LIST_DEAD, LIST_UNFINISHED};
 use crate::relay::unordered::{CLAIM_UNORDERED, CLAIMABLE_UNORDERED, NEXT_WAKE_UNORDERED};
 use crate::schema::name::Schema;
 
@@ -66,6 +66,7 @@ impl Query {
         schema.statement(match self.name {
             "claim_unordered" => &CLAIM_UNORDERED,
             "claimable_unordered" => &CLAIMABLE_UNORDERED,
+            "list_copies" => &LIST_COPIES,
             "list_dead" => &LIST_DEAD,
             "list_unfinished" => &LIST_UNFINISHED,
             "next_wake_unordered" => &NEXT_WAKE_UNORDERED,

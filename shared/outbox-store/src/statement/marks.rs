@@ -36,10 +36,12 @@ pub(crate) fn with_variant(file: &str, variant: &str) -> String {
     statement
 }
 
-/// The file with a spot of the source in place of each line that includes it.
-pub(crate) fn with_included(file: &str, name: &str, source: &str) -> String {
-    let spot = Spot::find(source, name).expect("the source has both marks");
-    let mark = format!("-- include {name} ");
-    let lines = file.lines().map(|line| if line.contains(&mark) { spot.inside } else { line });
+/// The file with the source's spot in place of each line that includes one.
+pub(crate) fn with_included(file: &str, source: &str) -> String {
+    let lines = file.lines().map(|line| {
+        let mark = line.trim_start().strip_prefix("-- include ");
+        let Some((name, _)) = mark.and_then(|it| it.split_once(" of ")) else { return line };
+        Spot::find(source, name).expect("the source has both marks").inside.trim_end()
+    });
     lines.collect::<Vec<_>>().join("\n")
 }

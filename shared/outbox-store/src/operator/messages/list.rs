@@ -21,10 +21,12 @@ use crate::statement::{FromRow, Param, param, sql};
 use crate::store::Store;
 
 const LIST_ANY: &str = include_str!("list.sql");
+pub(crate) static LIST_COPIES: LazyLock<String> =
+    LazyLock::new(|| with_included(include_str!("list_copies.sql"), LIST_ANY));
 pub(crate) static LIST_DEAD: LazyLock<String> =
-    LazyLock::new(|| with_included(include_str!("list_dead.sql"), "filters", LIST_ANY));
+    LazyLock::new(|| with_included(include_str!("list_dead.sql"), LIST_ANY));
 pub(crate) static LIST_UNFINISHED: LazyLock<String> =
-    LazyLock::new(|| with_included(include_str!("list_unfinished.sql"), "filters", LIST_ANY));
+    LazyLock::new(|| with_included(include_str!("list_unfinished.sql"), LIST_ANY));
 
 /// Rows of the first window, which is nearly always enough.
 const FIRST_WINDOW: i64 = 2_000;
@@ -165,7 +167,7 @@ impl Store {
 
     /// The messages with that message id: one for each destination that it was enqueued to.
     pub async fn list_copies(&self, message_id: Uuid) -> Result<Listed, Error> {
-        let messages = self.query(sql!("list_copies.sql", message_id)).await?;
+        let messages = self.query((&LIST_COPIES, &[param(&message_id)])).await?;
         Ok(Listed { messages, ..Listed::default() })
     }
 

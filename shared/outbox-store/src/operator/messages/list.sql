@@ -67,6 +67,7 @@ found AS MATERIALIZED (
     ORDER BY CASE WHEN $9 THEN -id ELSE id END
     LIMIT $11::bigint
 )
+-- begin columns
 SELECT s.id, s.message_id, s.destination, s.message_type, s.message_group, s.status, s.attempts,
        (extract(epoch FROM s.created_at) * 1000)::bigint AS created_ms,
        (extract(epoch FROM CASE s.available_at
@@ -77,6 +78,7 @@ SELECT s.id, s.message_id, s.destination, s.message_type, s.message_group, s.sta
        (extract(epoch FROM s.dispatched_at) * 1000)::bigint AS dispatched_ms,
        (extract(epoch FROM s.dead_at) * 1000)::bigint AS dead_ms,
        s.dead_reason, s.last_error_code, s.correlation_id,
+-- end columns
        (extract(epoch FROM now()) * 1000)::bigint AS now_ms,
        edge.n_looked_at, edge.last_id
 FROM edge
