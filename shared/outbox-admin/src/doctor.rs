@@ -30,9 +30,6 @@ impl Doctor {
     }
 
     /// The same for any kind of login, including a consumer's.
-    ///
-    /// # Errors
-    /// As [`Doctor::examine`].
     pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, Error> {
         outbox_ops::Doctor::examine_as(store, role).await.map_err(Error::of)
     }

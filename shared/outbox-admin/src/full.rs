@@ -101,9 +101,6 @@ impl FullCommand {
     }
 
     /// Reads a command.
-    ///
-    /// # Errors
-    /// As [`Command::from_json`].
     pub fn from_json(mut value: Value) -> Result<Self, Error> {
         let names: &[&str] = match value["command"].as_str() {
             // Once it is read, an empty list looks like no list, and the other filters would select everything.
@@ -169,9 +166,6 @@ impl FullCommand {
     }
 
     /// Carries it out; see [`crate::execute`].
-    ///
-    /// # Errors
-    /// As [`crate::execute`].
     pub async fn execute(
         &self,
         store: &Store,

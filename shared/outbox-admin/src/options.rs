@@ -157,9 +157,6 @@ impl Operation {
     }
 
     /// The same, together with its reach.
-    ///
-    /// # Errors
-    /// As [`Operation::check`].
     pub fn check_with(&self, action: Action, reach: &Reach) -> Result<(), Error> {
         self.with(reach).check(action).map_err(Error::of)
     }

@@ -89,9 +89,6 @@ impl Lookup {
     }
 
     /// Runs it.
-    ///
-    /// # Errors
-    /// As [`crate::execute`].
     pub async fn execute(self, store: &Store) -> Result<Value, Error> {
         let request = match self {
             Self::TailStart => Request::TailStart,

@@ -68,8 +68,7 @@ struct StoredPurgeReport<'a> {
 /// nobody. That takes a few seconds on a busy machine.
 const PREVIEWED: i64 = 1_000_000;
 
-/// The rows in one window of a preview.
-const LOOKED_AT: u32 = 100_000;
+const PREVIEW_WINDOW: u32 = 100_000;
 
 impl Purge<'_> {
     /// Purges batch after batch, until nothing is left or the time is up. It calls `progress` with
@@ -105,7 +104,7 @@ impl Purge<'_> {
         let mut run = PurgeRun::new(self, limits);
         let end = Box::pin(run.until_drained(deployed, progress)).await;
         run.report.duration_ms = milliseconds(run.started.elapsed());
-        self.write_down(&run.report, end.as_ref().err(), deployed.is_some(), limits).await;
+        self.record(&run.report, end.as_ref().err(), deployed.is_some(), limits).await;
         match end {
             Ok(()) => Ok(run.report),
             Err(failure) => Err(PurgeError { report: run.report, failure }),
@@ -120,7 +119,7 @@ impl Purge<'_> {
         let mut after = BEFORE_FIRST_ID;
         let mut is_bounded = false;
         loop {
-            let window = self.store.purge_window(self.retention, after, LOOKED_AT).await?;
+            let window = self.store.purge_window(self.retention, after, PREVIEW_WINDOW).await?;
             let Some(last_id) = window.last_id else { break };
             if window.first_id.is_some() {
                 for of in self.store.purge_preview(self.retention, after, last_id).await? {
@@ -144,7 +143,7 @@ impl Purge<'_> {
 
     /// Records the run for `outbox status`. If that fails or there is no time left, it only logs a
     /// warning.
-    async fn write_down(
+    async fn record(
         &self,
         report: &PurgeReport,
         failure: Option<&PurgeFailure>,

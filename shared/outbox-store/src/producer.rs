@@ -48,7 +48,7 @@ pub async fn receive<C: GenericClient>(
     DEFAULT.receive(client, consumer, message_id).await
 }
 
-/// The application's calls for a schema of any name.
+/// The application's calls for a schema of any name. An error aborts the caller's transaction, like any failed statement.
 #[derive(Clone, Debug)]
 pub struct Producer {
     schema: Schema,
@@ -90,9 +90,6 @@ impl Producer {
 
     /// The ids of the messages that are already in the outbox, so that enqueueing them inserts
     /// nothing. It may miss those that another transaction is enqueueing.
-    ///
-    /// # Errors
-    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
     pub async fn enqueued_before<C: GenericClient>(
         &self,
         client: &C,
@@ -110,9 +107,6 @@ impl Producer {
     }
 
     /// For each message, whether its message id names a message of another type.
-    ///
-    /// # Errors
-    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
     #[doc(hidden)]
     pub async fn other_types<C: GenericClient>(
         &self,
@@ -131,9 +125,6 @@ impl Producer {
 
     /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial` says that the transaction has other
     /// messages too.
-    ///
-    /// # Errors
-    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
     #[doc(hidden)]
     pub async fn lock_groups<C: GenericClient>(
         &self,
@@ -145,9 +136,6 @@ impl Producer {
     }
 
     /// Sets `created_at` of messages that this transaction has enqueued. Each pair is an id and a time.
-    ///
-    /// # Errors
-    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
     #[doc(hidden)]
     pub async fn backdate<C: GenericClient>(
         &self,
@@ -162,9 +150,6 @@ impl Producer {
     }
 
     /// The id of the caller's transaction, as `pg_xact_status` takes it.
-    ///
-    /// # Errors
-    /// [`Error::Database`]; the transaction is aborted, as after any failed statement.
     #[doc(hidden)]
     pub async fn transaction_id<C: GenericClient>(&self, client: &C) -> Result<String, Error> {
         Ok(client.query_typed_one(include_str!("transaction_id.sql"), &[]).await?.get("id"))

@@ -38,10 +38,7 @@ impl TimeLimits {
         self.end_by.map_or(Duration::MAX, left)
     }
 
-    /// Abandons a statement when the time runs out. The statement may still have succeeded.
-    ///
-    /// # Errors
-    /// [`Error::Timeout`] if the time runs out, or the statement's own error.
+    /// Abandons a statement with [`Error::Timeout`] when the time runs out. The statement may still have succeeded.
     pub async fn in_time<T>(
         self,
         statement: impl Future<Output = Result<T, Error>>,

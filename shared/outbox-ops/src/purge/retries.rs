@@ -30,10 +30,7 @@ impl PurgeRetries {
         self.pause = PAUSE;
     }
 
-    /// Waits before the next try.
-    ///
-    /// # Errors
-    /// Returns the failure if there is no time for another try.
+    /// Waits before the next try, or returns the failure if there is no time for one.
     pub(super) async fn wait_after(&mut self, failure: Error) -> Result<(), Error> {
         let now = Instant::now();
         let failing_since = *self.failing_since.get_or_insert(now);

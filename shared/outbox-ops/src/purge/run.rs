@@ -42,7 +42,7 @@ pub(super) struct PurgeRun<'a> {
     /// In the archive, and not deleted yet.
     archived: Vec<ArchivedRow>,
     /// Whether any message of the latest object was deleted.
-    got_further: bool,
+    has_deleted_some: bool,
     /// The id of that object's last message.
     object_end: i64,
     /// When reading the latest object began, and how long the last finished one took from reading
@@ -74,7 +74,7 @@ impl<'a> PurgeRun<'a> {
             left_some: false,
             report: PurgeReport::default(),
             archived: Vec::new(),
-            got_further: true,
+            has_deleted_some: true,
             object_end: BEFORE_FIRST_ID,
             object_began: Instant::now(),
             object_took: Duration::ZERO,
@@ -137,18 +137,18 @@ impl<'a> PurgeRun<'a> {
     async fn step(&mut self) -> Result<PurgeStep, PurgeFailure> {
         let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
         if self.archived.is_empty() {
-            if !self.got_further {
+            if !self.has_deleted_some {
                 // Every message of the object was locked or changed. The next purge tries them
                 // again.
                 self.after = self.object_end;
                 self.left_some = true;
-                self.got_further = true;
+                self.has_deleted_some = true;
             }
             self.object_began = Instant::now();
             let first_id = match self.find().await? {
                 PurgeWindow { first_id: Some(first_id), .. } => first_id,
                 PurgeWindow { last_id, is_last, .. } => {
-                    return Ok(self.go_on_behind(last_id, is_last));
+                    return Ok(self.skip_window(last_id, is_last));
                 }
             };
             self.archive(archive, first_id).await?;
@@ -169,7 +169,7 @@ impl<'a> PurgeRun<'a> {
         if self.is_among_kept {
             // Searching is cheaper than deleting, so it can pass more rows at once.
             let PurgeWindow { first_id, last_id, is_last } = self.find().await?;
-            let Some(first_id) = first_id else { return Ok(self.go_on_behind(last_id, is_last)) };
+            let Some(first_id) = first_id else { return Ok(self.skip_window(last_id, is_last)) };
             self.after = first_id.saturating_sub(1);
         }
         let n_rows = self.batch_size.get();
@@ -186,7 +186,7 @@ impl<'a> PurgeRun<'a> {
     }
 
     /// Moves past a window that has nothing to purge.
-    fn go_on_behind(&mut self, last_id: Option<i64>, is_last: bool) -> PurgeStep {
+    fn skip_window(&mut self, last_id: Option<i64>, is_last: bool) -> PurgeStep {
         self.after = last_id.unwrap_or(self.after);
         match is_last {
             true if self.left_some => PurgeStep::Stuck,
@@ -240,7 +240,7 @@ impl<'a> PurgeRun<'a> {
             self.report.archived += n_lines as u64;
         }
         self.archived = rows;
-        self.got_further = false;
+        self.has_deleted_some = false;
         Ok(())
     }
 
@@ -253,7 +253,7 @@ impl<'a> PurgeRun<'a> {
         self.batch_size.took(began.elapsed());
         self.archived.drain(..n_rows);
         self.report.purged += n_deleted;
-        self.got_further |= n_deleted > 0;
+        self.has_deleted_some |= n_deleted > 0;
         Ok(())
     }
 }

@@ -153,9 +153,6 @@ impl Bench {
 
     /// How much the server has written so far. Returns `None` if it refuses the query, as some
     /// managed servers do.
-    ///
-    /// # Errors
-    /// [`Error::Database`], if the connection is lost.
     pub async fn written(&self) -> Result<Option<Written>, Error> {
         match self.schema.query(&self.client, sql!("bench/bench_written.sql")).await {
             Ok(written) => Ok(Some(written)),

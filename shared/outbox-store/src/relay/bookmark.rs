@@ -67,7 +67,7 @@ impl Store {
     /// or where the database takes no writes.
     ///
     /// # Errors
-    /// See [`Error`]. The bookmark stays valid after any of them.
+    /// The bookmark stays valid after any error.
     pub async fn move_bookmark(&self, is_stale: bool) -> Result<bool, Error> {
         self.has_no_bookmark.store(false, Ordering::Relaxed);
         let is_needed: bool = self.guarded(sql!("prepare_bookmark.sql", is_stale)).await?;
@@ -83,7 +83,7 @@ impl Store {
     /// the messages that wait, and with those sent under the oldest snapshot.
     ///
     /// # Errors
-    /// See [`Error`]. After a timeout, [`Store::check_part_of_table`] still works.
+    /// After a timeout, [`Store::check_part_of_table`] still works.
     pub async fn check_table(&self) -> Result<TableCheck, Error> {
         if Bookmark::of(&self.query::<Vec<Row>>(STATE).await?) != Bookmark::InUse {
             return Ok(TableCheck::default());

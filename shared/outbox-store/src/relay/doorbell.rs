@@ -174,7 +174,7 @@ impl Listener {
     /// Has producers ring. Returns whether that holds for all of them: if so, a query that starts now sees every message that won't ring.
     ///
     /// # Errors
-    /// See [`Error`]. Close the session then.
+    /// Close the session after any error.
     pub async fn arm(&self) -> Result<bool, Error> {
         let row =
             in_time(async { Ok(self.session.client.query_one(&self.arm, &[&self.table]).await?) });

@@ -30,14 +30,11 @@ impl Store {
         self.redrive_within(redrive, TimeLimits::default()).await
     }
 
-    /// The same with time limits. It starts no batch too late, and abandons one that is still
-    /// running at the end.
+    /// [`Store::redrive`] with time limits. It starts no batch too late, and abandons one that is
+    /// still running at the end.
     ///
     /// # Errors
     /// As [`Store::redrive`], and with [`Error::OutOfTime`] or [`Error::Timeout`] if the time did not suffice.
-    ///
-    /// # Cancellation
-    /// As [`Store::redrive`].
     pub async fn redrive_within(
         &self,
         redrive: &Redrive,
@@ -46,16 +43,10 @@ impl Store {
         Ok(self.redrive_with(redrive, &Reach::default(), limits).await?.done)
     }
 
-    /// The same, but it can also select pending messages, and move messages to another destination.
+    /// Like [`Store::redrive_within`], but it can also select pending messages, and move messages to another destination.
     /// A message is not moved if that destination already has its message id. Pending messages keep
     /// their times, whatever the rate. They also keep their group's order: if one is not moved,
     /// neither are those behind it.
-    ///
-    /// # Errors
-    /// As [`Store::redrive_within`].
-    ///
-    /// # Cancellation
-    /// As [`Store::redrive`].
     pub async fn redrive_with(
         &self,
         redrive: &Redrive,
@@ -70,9 +61,6 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::redrive_within`]. After [`Error::OutOfTime`], call it again with the same arguments.
-    ///
-    /// # Cancellation
-    /// As [`Store::redrive`].
     pub async fn redrive_step(
         &self,
         redrive: &Redrive,
@@ -98,14 +86,7 @@ impl Store {
         self.discard_within(discard, TimeLimits::default()).await
     }
 
-    /// The same with time limits. It starts no batch too late, and abandons one that is still
-    /// running at the end.
-    ///
-    /// # Errors
-    /// As [`Store::discard`], and with [`Error::OutOfTime`] or [`Error::Timeout`] if the time did not suffice.
-    ///
-    /// # Cancellation
-    /// As [`Store::discard`].
+    /// [`Store::discard`] with time limits, which work as in [`Store::redrive_within`].
     pub async fn discard_within(
         &self,
         discard: &Discard,
@@ -114,13 +95,7 @@ impl Store {
         self.discard_with(discard, &Reach::default(), limits).await
     }
 
-    /// The same, for pending messages too. [`Reach::to`] is ignored.
-    ///
-    /// # Errors
-    /// As [`Store::discard_within`].
-    ///
-    /// # Cancellation
-    /// As [`Store::discard`].
+    /// Like [`Store::discard_within`], for pending messages too. [`Reach::to`] is ignored.
     pub async fn discard_with(
         &self,
         discard: &Discard,
@@ -131,12 +106,6 @@ impl Store {
     }
 
     /// Does one step of [`Store::discard_with`], like [`Store::redrive_step`].
-    ///
-    /// # Errors
-    /// As [`Store::redrive_step`].
-    ///
-    /// # Cancellation
-    /// As [`Store::discard`].
     pub async fn discard_step(
         &self,
         discard: &Discard,

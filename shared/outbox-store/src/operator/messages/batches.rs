@@ -2,7 +2,7 @@
 //! long, and the audit is right wherever the operation stops.
 //!
 //! ```text
-//! begin: the database's time ──▶ next batch: look, lock nothing ──▶ redrive.sql or discard.sql: lock, look again, do
+//! begin: the database's time ──▶ next batch: find, lock nothing ──▶ redrive.sql or discard.sql: lock, recheck, change
 //!                                      ▲                                                       │
 //!                                      └────────────────── until nothing is left ──────────────┘
 //! ```
@@ -26,10 +26,10 @@ use crate::time_limits::TimeLimits;
 /// The most messages in one transaction, which is about 0.2 s of work for the server.
 const BATCH_SIZE: usize = 5_000;
 
-/// Pending messages to find at once. Each search reads all scheduled and retrying messages without a group, so it takes many.
-const PENDING_OF_A_LOOK: usize = 50_000;
+/// Pending messages to find at once. Each search reads all scheduled and retrying messages without a group, so it is large.
+const PENDING_AT_ONCE: usize = 50_000;
 
-/// A step looks for no more messages after this time, so that its caller can show progress.
+/// A step starts no further search after this time, so that its caller can show progress.
 const STEP: Duration = Duration::from_secs(2);
 
 /// Extends a redrive or a discard to pending messages or another destination. The default does neither.
@@ -202,7 +202,7 @@ impl<'a> Batches<'a> {
             if self.has_worked && self.step_until.is_some_and(|until| Instant::now() >= until) {
                 return Err(Error::OutOfTime);
             }
-            let (mut found, n_most) = self.limits.in_time(self.look(store)).await?;
+            let (mut found, n_most) = self.limits.in_time(self.search(store)).await?;
             self.next_id = found.get(n_most).map(|next| next.id);
             self.has_more = self.next_id.is_some();
             found.truncate(n_most);
@@ -220,12 +220,12 @@ impl<'a> Batches<'a> {
 
     /// Returns the next messages, and how many of them to take. It fetches one more, which shows
     /// whether any follow.
-    async fn look(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
+    async fn search(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
         let selection = self.selection;
         let after = &self.progress.after;
         if self.reach.pending {
-            let found = store.next_pending(selection, after, PENDING_OF_A_LOOK + 1).await?;
-            return Ok((found, PENDING_OF_A_LOOK));
+            let found = store.next_pending(selection, after, PENDING_AT_ONCE + 1).await?;
+            return Ok((found, PENDING_AT_ONCE));
         }
         let after = (after.destination.as_str(), after.id);
         if let Some(ids) = &selection.ids {

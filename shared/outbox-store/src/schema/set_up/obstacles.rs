@@ -12,9 +12,6 @@ use crate::schema::rights::Login;
 const NEW_LOGIN: &str = "public";
 
 /// What would stop this session from installing or upgrading the schema, each with its cure.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn obstacles_to_schema(client: &Client, schema: &Schema) -> Result<Vec<String>, Error> {
     let mut obstacles = Vec::new();
     if let Some(facts) = database_right(client, Access::CreateSchema(schema)).await?
@@ -34,9 +31,6 @@ pub async fn obstacles_to_schema(client: &Client, schema: &Schema) -> Result<Vec
 }
 
 /// What would stop this session from creating the functions' logins.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn obstacles_to_new_logins(client: &Client) -> Result<Vec<String>, Error> {
     let mut obstacles = Vec::new();
     for role in [Login::Relay, Login::Admin].map(Login::group) {
@@ -68,9 +62,6 @@ pub async fn obstacles_to_new_logins(client: &Client) -> Result<Vec<String>, Err
 }
 
 /// What would stop this session from giving an application's login its role.
-///
-/// # Errors
-/// See [`Error`].
 pub async fn obstacle_to_grant(
     client: &Client,
     name: &str,
