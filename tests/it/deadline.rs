@@ -1,4 +1,4 @@
-//! Functions near their deadline: they answer before it, whatever does not answer them. `Function::invoke` fails the test
+//! Functions near their deadline: they answer before it, whatever does not answer them. `RelayFunction::invoke` fails the test
 //! if they do not.
 
 use std::time::Duration;

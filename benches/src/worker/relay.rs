@@ -46,7 +46,7 @@ pub(super) async fn drain(args: &Args) -> anyhow::Result<Figures> {
 fn relay(args: &Args, enough: Arc<Enough>) -> anyhow::Result<Relay<Counted>> {
     let settings = super::settings(args)?;
     let store = super::store(&settings)?;
-    let outbox_runtime::settings::Relay { destinations, policy, .. } = settings.relay;
+    let outbox_runtime::settings::RelaySettings { destinations, policy, .. } = settings.relay;
     let publisher = Counted { publisher: AwsPublisher::new(&super::aws(&args.queue)), enough };
     let claimed_by = outbox_runtime::claimed_by(Program::Relay);
     Ok(Relay::new(store, publisher, destinations, policy, claimed_by))

@@ -22,7 +22,7 @@ use outbox_ops::{
     Diagnosis, Doctor, Event, Failure, Finding, ReceiverCheck, Reply, Request, Show, VerbError,
 };
 use outbox_runtime::settings::{Migration, wake_queue};
-use outbox_runtime::{Database, Invocation, Metrics, Program, Settings, logs};
+use outbox_runtime::{Database, FunctionMetrics, Invocation, Program, Settings, logs};
 use outbox_sources::{Connections, Outbox, wake};
 use outbox_store::{Login, Schema, Store, TimeLimits};
 use outbox_wake::WakeQueue;
@@ -47,7 +47,7 @@ async fn main() -> anyhow::Result<()> {
         None => None,
     };
 
-    let metrics = Metrics::new(&settings, Program::Admin);
+    let metrics = FunctionMetrics::new(&settings, Program::Admin);
     let migration = Migration::from_env(&settings.database);
     let sources = AdminSources::from_env(&settings, migration.as_ref());
     let function = AdminHandler {
@@ -75,7 +75,7 @@ struct AdminHandler {
     store: Store,
     queue: Option<WakeQueue>,
     receivers: ReceiverCheck,
-    metrics: Metrics,
+    metrics: FunctionMetrics,
 }
 
 /// One request, and what it is run with.
@@ -251,7 +251,12 @@ impl AdminHandler {
 }
 
 /// A failed wake does not fail the command, because the change is committed.
-async fn wake_relay(queue: &WakeQueue, source: Option<&str>, metrics: &Metrics, deadline: Instant) {
+async fn wake_relay(
+    queue: &WakeQueue,
+    source: Option<&str>,
+    metrics: &FunctionMetrics,
+    deadline: Instant,
+) {
     let time = deadline.saturating_duration_since(Instant::now() + REPLY_MARGIN);
     let body = wake::body(source);
     let sent = tokio::time::timeout(time, queue.send(&body, Duration::ZERO)).await;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use outbox_advice::{Command, FailureKind};
 use outbox_ops::{Failure, Migrate, MigrateReport, Migrated};
-use outbox_runtime::settings::{Migration, Role};
+use outbox_runtime::settings::{Migration, SourceRole};
 use outbox_runtime::{Connectors, Database, describe};
 use outbox_sources::Outbox;
 use outbox_store::{
@@ -63,7 +63,7 @@ impl MigrationJob<'_> {
         let migration = Migration::for_source(self.own, &outbox.source);
         let migration = migration.map_err(Failure::usage).inspect_err(log::failed)?;
         // `outbox.database` has the owner's login if the owner has read the list.
-        let own = outbox.source.database(self.own, Role::Admin);
+        let own = outbox.source.database(self.own, SourceRole::Admin);
         let own = own.map_err(Failure::usage).inspect_err(log::failed)?;
         let job = MigrationJob {
             migration: migration.as_ref(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use outbox_ops::{Failure, Reply};
 use outbox_runtime::Settings;
-use outbox_runtime::settings::{self, Migration, Role};
+use outbox_runtime::settings::{self, Migration, SourceRole};
 use outbox_sources::{Catalogue, Listing, Outbox};
 
 const NAME_A_SOURCE: &str =
@@ -23,14 +23,14 @@ impl AdminSources {
             settings::Sources::from_env()?,
             settings.database.clone(),
             &settings.schema,
-            Role::Admin,
+            SourceRole::Admin,
         );
         let as_owner = migration.zip(settings::Sources::from_env()).map(|(migration, sources)| {
             Catalogue::of_sources(
                 sources,
                 migration.database.clone(),
                 &settings.schema,
-                Role::Owner,
+                SourceRole::Owner,
             )
         });
         Some(Self { catalogue, as_owner })

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 /// Any JSON is accepted, and starts a purge unless it is `{"command": "doctor"}`.
-pub(crate) struct Event {
+pub(crate) struct PurgeEvent {
     pub(crate) is_doctor: bool,
     /// The source that the doctor checks.
     pub(crate) source: Option<String>,
@@ -14,7 +14,7 @@ pub(crate) struct Event {
     pub(crate) suggest_via: Option<String>,
 }
 
-impl<'de> Deserialize<'de> for Event {
+impl<'de> Deserialize<'de> for PurgeEvent {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
         let source = event["source"].as_str().map(str::to_owned);

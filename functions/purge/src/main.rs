@@ -9,21 +9,21 @@ use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
 use outbox_advice::{Failure, scope};
 use outbox_ops::purger::{self, Purger, Start};
 use outbox_ops::{Reply, catalogue};
-use outbox_runtime::settings::{Role, Sources};
+use outbox_runtime::settings::{SourceRole, Sources};
 use outbox_runtime::{
-    Invocation, Metrics, Program, Settings, aws_config, claimed_by, logs, new_stack,
+    FunctionMetrics, Invocation, Program, Settings, aws_config, claimed_by, logs, new_stack,
 };
 use outbox_sources::Catalogue;
 use outbox_store::{Store, TimeLimits};
 
-use crate::event::Event;
+use crate::event::PurgeEvent;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::from_env(Program::Purge)?;
     logs::init(&settings.logs, logs::Stream::Stdout);
-    let metrics = Metrics::new(&settings, Program::Purge);
-    let catalogue = Catalogue::new(Sources::from_env(), &settings, Role::Admin);
+    let metrics = FunctionMetrics::new(&settings, Program::Purge);
+    let catalogue = Catalogue::new(Sources::from_env(), &settings, SourceRole::Admin);
     let catalogue = &catalogue.map_err(|it| anyhow::anyhow!(it.message))?;
     let aws = if settings.purge.archive.is_some() { Some(aws_config().await) } else { None };
     let run_by = &claimed_by(Program::Purge);
@@ -35,7 +35,7 @@ async fn main() -> anyhow::Result<()> {
         start: Start::Deployed,
     };
 
-    let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<Event>| {
+    let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<PurgeEvent>| {
         let _invocation = Invocation::begin(&context.request_id);
         if event.is_doctor {
             let examine = async |store: &Store, settings: &Settings| {
@@ -60,7 +60,7 @@ async fn main() -> anyhow::Result<()> {
 async fn purge(
     purger: &Purger<'_>,
     limits: TimeLimits,
-    metrics: &Metrics,
+    metrics: &FunctionMetrics,
 ) -> Result<Reply, Failure> {
     let run = metrics.start();
     let (report, result) =

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
 use outbox_advice::scope;
-use outbox_function::{Event, Function};
+use outbox_function::{RelayEvent, RelayFunction};
 use outbox_ops::{Reply, catalogue};
 use outbox_runtime::{Invocation, Program, Settings, Traces, logs};
 use outbox_store::Store;
@@ -22,8 +22,8 @@ async fn main() -> anyhow::Result<()> {
     logs::init_function(&settings.logs, &traces);
     let aws = outbox_runtime::aws_config().await;
     let stop = CancellationToken::new();
-    let function =
-        Function::new(&settings, &aws, stop.clone()).map_err(|it| anyhow::anyhow!(it.message))?;
+    let function = RelayFunction::new(&settings, &aws, stop.clone())
+        .map_err(|it| anyhow::anyhow!(it.message))?;
 
     // A shutdown lets a run mark what it has sent and release the rest.
     let running = Arc::new(Mutex::new(()));
@@ -34,7 +34,7 @@ async fn main() -> anyhow::Result<()> {
     })
     .await;
 
-    let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<Event>| {
+    let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<RelayEvent>| {
         let deadline = outbox_runtime::deadline(context.deadline);
         let _invocation = Invocation::begin(&context.request_id);
         let answer = if event.is_doctor {

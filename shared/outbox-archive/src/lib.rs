@@ -16,6 +16,6 @@ pub use archive::Archive;
 pub use error::Error;
 pub use object::{Object, ObjectBuilder};
 #[doc(hidden)]
-pub use outbox_s3::{History, Listing, Version};
+pub use outbox_s3::{History, Version, VersionListing};
 #[doc(hidden)]
 pub use stored::{Contents, StoredObject};

@@ -1,6 +1,6 @@
 //! Lists and deletes the versions of objects, for an erasure. It also serves places of large bodies. Any release may change it.
 
-use outbox_s3::{History, Listing, Version, Wanted};
+use outbox_s3::{History, Version, VersionListing, WantedKeys};
 
 use crate::archive::Archive;
 
@@ -8,17 +8,17 @@ use crate::archive::Archive;
 #[doc(hidden)]
 impl Archive {
     /// All versions of the archive's objects.
-    pub async fn histories(&self) -> Result<Listing, String> {
+    pub async fn histories(&self) -> Result<VersionListing, String> {
         let filter = |key: &str| self.object(key.to_owned()).is_some();
-        self.listing(Wanted { prefix: &self.prefix(), delimiter: None, filter: &filter }).await
+        self.listing(WantedKeys { prefix: &self.prefix(), delimiter: None, filter: &filter }).await
     }
 
     /// All versions of the objects that are directly at this location, and whose keys pass the filter.
     pub async fn histories_of(
         &self,
         filter: impl Fn(&str) -> bool + Sync,
-    ) -> Result<Listing, String> {
-        self.listing(Wanted {
+    ) -> Result<VersionListing, String> {
+        self.listing(WantedKeys {
             prefix: &self.location.key(""),
             delimiter: Some("/"),
             filter: &filter,
@@ -29,11 +29,11 @@ impl Archive {
     /// All versions of one object.
     pub async fn history(&self, key: &str) -> Result<History, String> {
         let mut listing =
-            self.listing(Wanted { prefix: key, delimiter: None, filter: &|_| true }).await?;
+            self.listing(WantedKeys { prefix: key, delimiter: None, filter: &|_| true }).await?;
         Ok(listing.by_key.remove(key).unwrap_or_default())
     }
 
-    async fn listing(&self, wanted: Wanted<'_>) -> Result<Listing, String> {
+    async fn listing(&self, wanted: WantedKeys<'_>) -> Result<VersionListing, String> {
         let listing = Box::pin(self.objects.histories(self.location.bucket(), wanted)).await;
         listing.map_err(|cause| {
             // A wrong endpoint gives the same answer as a deleted bucket.

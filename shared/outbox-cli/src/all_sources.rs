@@ -12,7 +12,7 @@ mod visits;
 
 use outbox_ops::{Failure, Request, SourceNames, catalogue};
 use outbox_runtime::Program;
-use outbox_runtime::settings::{Role, run_interval};
+use outbox_runtime::settings::{SourceRole, run_interval};
 use outbox_sources::Catalogue;
 
 use crate::backend::{AdminFunction, Backend};
@@ -32,14 +32,14 @@ pub(crate) struct Direct {
 
 impl AllSources {
     /// Nothing is contacted yet.
-    pub(crate) async fn open(via: Option<&str>, login: Role) -> Result<Self, Failure> {
+    pub(crate) async fn open(via: Option<&str>, login: SourceRole) -> Result<Self, Failure> {
         match via {
             Some(name) => Ok(Self::Function(Box::new(AdminFunction::open(name).await?))),
             None => Self::direct(Context::quiet(Program::CommandLine)?, login),
         }
     }
 
-    pub(crate) fn direct(base: Context, login: Role) -> Result<Self, Failure> {
+    pub(crate) fn direct(base: Context, login: SourceRole) -> Result<Self, Failure> {
         let catalogue = base.catalogue(login).ok_or_else(Failure::no_sources)?;
         Ok(Self::Direct(Box::new(Direct { base, catalogue })))
     }

@@ -11,7 +11,7 @@ mod replay;
 use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
 use outbox_ops::{Effect, Failure, Reply, Request, VerbError};
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_store::{Progress, Store, TimeLimits};
 use serde::de::DeserializeOwned;
 
@@ -32,7 +32,7 @@ impl Backend {
         Box::pin(async move {
             match via {
                 Some(name) => Ok(AdminFunction::open(name).await?.on_source(chosen())),
-                None => Self::of(Context::open(Role::Admin).await?),
+                None => Self::of(Context::open(SourceRole::Admin).await?),
             }
         })
     }

@@ -6,7 +6,7 @@ use std::process;
 use std::sync::Arc;
 
 use outbox_ops::{Failure, VerbError};
-use outbox_runtime::settings::{LogFormat, Role, Source, Sources, run_interval};
+use outbox_runtime::settings::{LogFormat, SourceEntry, SourceRole, Sources, run_interval};
 use outbox_runtime::{Program, Settings, logs};
 use outbox_sources::{Catalogue, Outbox};
 use outbox_store::{ListedSource, Schema, Store};
@@ -21,7 +21,7 @@ pub(crate) struct Context {
     /// The role that has the rights for the verb; `None` if only the schema's owner has them.
     pub(crate) role: Option<&'static str>,
     /// Set if the settings are those of one source among many.
-    pub(crate) source: Option<Source>,
+    pub(crate) source: Option<SourceEntry>,
     /// Set with `source`. It lets a store refuse another source's outbox.
     pub(crate) listed: Option<Arc<dyn ListedSource>>,
 }
@@ -52,13 +52,13 @@ impl Context {
     }
 
     /// For an operator's verb on one outbox. See [`Context::on_one_outbox`].
-    pub(crate) async fn open(login: Role) -> Result<Self, Failure> {
+    pub(crate) async fn open(login: SourceRole) -> Result<Self, Failure> {
         Self::quiet(Program::CommandLine)?.on_one_outbox(login).await
     }
 
     /// Turns to the chosen source, or stays with the only outbox. It fails if there are sources and none is chosen, so that no
     /// verb works on the catalogue's database by mistake.
-    pub(crate) async fn on_one_outbox(self, login: Role) -> Result<Self, Failure> {
+    pub(crate) async fn on_one_outbox(self, login: SourceRole) -> Result<Self, Failure> {
         match (self.catalogue(login), chosen()) {
             (None, None) => Ok(self),
             (None, Some(_)) => Err(Failure::no_sources()),
@@ -71,7 +71,7 @@ impl Context {
     }
 
     /// The same for one source, with its database, schema, targets and archive.
-    pub(crate) fn on_source(&self, outbox: &Outbox, login: Role) -> Result<Self, Failure> {
+    pub(crate) fn on_source(&self, outbox: &Outbox, login: SourceRole) -> Result<Self, Failure> {
         Ok(Self {
             settings: outbox.source.settings(&self.settings, login).map_err(Failure::usage)?,
             schema: outbox.schema.clone(),
@@ -82,7 +82,7 @@ impl Context {
     }
 
     pub(crate) fn source_name(&self) -> Option<&str> {
-        self.source.as_ref().map(Source::name)
+        self.source.as_ref().map(SourceEntry::name)
     }
 
     /// The store; nothing is connected yet.
@@ -92,7 +92,7 @@ impl Context {
     }
 
     /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.
-    pub(crate) fn catalogue(&self, role: Role) -> Option<Catalogue> {
+    pub(crate) fn catalogue(&self, role: SourceRole) -> Option<Catalogue> {
         let sources = Sources::from_env().filter(|_| self.source.is_none())?;
         Some(Catalogue::of_sources(
             sources,

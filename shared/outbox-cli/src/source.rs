@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 pub(crate) use outbox_advice::scope::chosen_source as chosen;
 use outbox_advice::{Failure, scope};
-use outbox_runtime::settings::{Source, Sources, chosen_source};
+use outbox_runtime::settings::{SourceEntry, Sources, chosen_source};
 
 use crate::args::{MigrateArgs, Verb};
 
@@ -31,7 +31,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
     let is_only_for_wakes = flag.is_none() && has_one_database;
     let Some(name) = flag.or_else(chosen_source) else { return Ok(()) };
     // The value is not shown, because it may be a database URL.
-    if !Source::is_name(&name) {
+    if !SourceEntry::is_name(&name) {
         return Err(Failure::usage(
             "--source and OUTBOX_SOURCE take a name of 1 to 63 letters, digits, - and _",
         ));

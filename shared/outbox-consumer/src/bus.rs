@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use thiserror::Error;
 
 use crate::event::{SqsRecord, SystemAttributes};
-use crate::raw_json::Object;
+use crate::raw_json::RawObject;
 use crate::response::Counts;
 use crate::transport::is_detail;
 
@@ -37,7 +37,7 @@ impl<'de> Deserialize<'de> for BusEvents {
 }
 
 fn as_record(json: &RawValue) -> Option<SqsRecord> {
-    let event = Object::parse(json.get())?;
+    let event = RawObject::parse(json.get())?;
     // In a detail alone, an `id` is the payload's.
     let id = if is_detail(&event) {
         None

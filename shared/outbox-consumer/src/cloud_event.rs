@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use crate::raw_json::Object;
+use crate::raw_json::RawObject;
 use crate::transport::MESSAGE_ID;
 
 const CONTENT_TYPE: &str = "application/cloudevents+json";
@@ -35,7 +35,7 @@ const ATTRIBUTES: [(&str, &str); 4] = [
 /// A body that is a `CloudEvents` object, from the relay or from a producer.
 pub(crate) struct CloudEvent<'a> {
     body: &'a str,
-    object: Object<'a>,
+    object: RawObject<'a>,
 }
 
 impl<'a> CloudEvent<'a> {
@@ -43,7 +43,7 @@ impl<'a> CloudEvent<'a> {
         if !body.contains("\"specversion\"") {
             return None;
         }
-        let object = Object::parse(body)?;
+        let object = RawObject::parse(body)?;
         let is_event = object.text("specversion").is_some() && object.text("id").is_some();
         is_event.then_some(Self { body, object })
     }

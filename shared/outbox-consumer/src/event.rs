@@ -20,11 +20,11 @@ pub struct SqsEvent {
 impl<'de> Deserialize<'de> for SqsEvent {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
-        struct Event {
+        struct RawEvent {
             #[serde(rename = "Records")]
             records: Vec<SqsRecord>,
         }
-        let event = Event::deserialize(event).map_err(|_| {
+        let event = RawEvent::deserialize(event).map_err(|_| {
             D::Error::custom(
                 "not an SQS event: expected \"Records\", each with a \"messageId\" and a \
                  \"body\"; check the function's trigger",

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use serde_json::value::RawValue;
 
 use crate::failure::{HandlerError, Told};
-use crate::raw_json::Object;
+use crate::raw_json::RawObject;
 
 /// The attribute that marks a body as a pointer. Its value is the real body's size in bytes.
 pub(crate) const SIZE_ATTRIBUTE: &str = "ExtendedPayloadSize";
@@ -28,7 +28,7 @@ impl Pointer {
     /// Parses the format of AWS's extended clients: a class name and a location.
     pub(crate) fn read(body: &str, bytes: &str) -> Option<Self> {
         let (_class, place): (String, &RawValue) = serde_json::from_str(body).ok()?;
-        let place = Object::parse(place.get())?;
+        let place = RawObject::parse(place.get())?;
         let bytes = bytes.parse().ok().filter(|_| !bytes.starts_with('+'))?;
         Some(Self { bucket: place.text("s3BucketName")?, key: place.text("s3Key")?, bytes })
     }

@@ -8,12 +8,12 @@ use serde_json::value::RawValue;
 const SPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
 /// A JSON object. A struct with `Deserialize` would also accept an array.
-pub(crate) struct Object<'a> {
+pub(crate) struct RawObject<'a> {
     json: &'a str,
     members: BTreeMap<String, &'a RawValue>,
 }
 
-impl<'a> Object<'a> {
+impl<'a> RawObject<'a> {
     pub(crate) fn parse(json: &'a str) -> Option<Self> {
         Some(Self { json, members: serde_json::from_str(json).ok()? })
     }

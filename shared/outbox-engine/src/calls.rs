@@ -15,7 +15,7 @@ use crate::cutoff::{Times, within};
 use crate::destination::Deadlines;
 use crate::error::Error;
 use crate::progress::Observer;
-use crate::store::{Answer, RelayStore};
+use crate::store::{RelayStore, StoreResult};
 use crate::{mark, span};
 
 /// The clients and settings of a relay. No run changes them.
@@ -73,7 +73,7 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
 
     /// Records where the claim's large bodies will go, and returns the id for their keys. Nothing is remembered for the next claim,
     /// because the outbox may be restored or replaced at any time.
-    async fn record_places(&self, claim: &Claim) -> Answer<Option<Uuid>> {
+    async fn record_places(&self, claim: &Claim) -> StoreResult<Option<Uuid>> {
         let mut recorded = BTreeSet::new();
         let mut outbox = None;
         for message in &claim.messages {

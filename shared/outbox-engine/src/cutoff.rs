@@ -5,7 +5,7 @@ use std::time::Duration;
 use outbox::RunPolicy;
 use tokio::time::Instant;
 
-use crate::store::Answer;
+use crate::store::StoreResult;
 
 /// The margin before a lease's end is a tenth of the lease, up to this.
 const LONGEST_LEASE_MARGIN: Duration = Duration::from_secs(10);
@@ -101,8 +101,8 @@ pub(crate) fn earlier(time: Instant, limit: Option<Instant>) -> Instant {
 /// Gives a query up at that time. The store's own limit may be longer than the rest of the run.
 pub(crate) async fn within<T>(
     until: Option<Instant>,
-    answer: impl Future<Output = Answer<T>>,
-) -> Answer<T> {
+    answer: impl Future<Output = StoreResult<T>>,
+) -> StoreResult<T> {
     let Some(until) = until else { return answer.await };
     let allowed = until.saturating_duration_since(Instant::now());
     let in_time = tokio::time::timeout(allowed, answer).await;

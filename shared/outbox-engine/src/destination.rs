@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use crate::logs;
 
 pub(crate) use batch::Batch;
-pub(crate) use breaker::LocalBreaker;
 use breaker::RequestLimit;
+pub(crate) use breaker::RunBreaker;
 pub(crate) use bucket::{Bucket, UploadPermit};
 pub(crate) use expiry::{Deadlines, Expiry};
 pub(crate) use groups::{Groups, Level, NOT_SUSPECT};
@@ -36,7 +36,7 @@ pub(crate) struct DestinationState {
     pub(crate) has_unordered_groups: bool,
     /// Claimed messages, oldest claim first.
     pub(crate) queue: Vec<Batch>,
-    pub(crate) breaker: LocalBreaker,
+    pub(crate) breaker: RunBreaker,
     pub(crate) bucket: Bucket,
     pub(crate) expiry: Expiry,
 }
@@ -51,14 +51,14 @@ pub(crate) struct Inherited {
 }
 
 /// The entries of one request, and when it is given up.
-pub(crate) struct Request {
+pub(crate) struct OutgoingRequest {
     pub(crate) token: ClaimToken,
     pub(crate) until: Instant,
     pub(crate) entries: Vec<Entry>,
 }
 
 /// An entry whose large body must be in S3 before it is sent.
-pub(crate) struct Upload {
+pub(crate) struct BodyUpload {
     pub(crate) token: ClaimToken,
     pub(crate) until: Instant,
     pub(crate) entry: Entry,
@@ -78,7 +78,7 @@ impl DestinationState {
             groups: Groups::at(group_position),
             has_unordered_groups: false,
             queue: Vec::new(),
-            breaker: LocalBreaker::with_limit(request_limit.unwrap_or_default()),
+            breaker: RunBreaker::with_limit(request_limit.unwrap_or_default()),
             bucket,
             expiry: Expiry::default(),
         }
@@ -187,7 +187,7 @@ impl DestinationState {
 /// Emptying the queue.
 impl DestinationState {
     /// Starts a request if fewer than `limit` are in flight.
-    pub(crate) fn next_request(&mut self, limit: usize, now: Instant) -> Option<Request> {
+    pub(crate) fn next_request(&mut self, limit: usize, now: Instant) -> Option<OutgoingRequest> {
         if !self.breaker.has_free_request(limit) {
             return None;
         }
@@ -196,7 +196,7 @@ impl DestinationState {
             open.find_map(|batch| Some((batch.packer_at(now).next_request()?, batch)))?;
         batch.n_calls += 1;
         self.breaker.request_started();
-        Some(Request { token: batch.token, until: batch.cutoff.answer, entries })
+        Some(OutgoingRequest { token: batch.token, until: batch.cutoff.answer, entries })
     }
 
     /// Turns the outcomes of a request into marks. A group goes on only if all its messages were accepted.
@@ -229,7 +229,7 @@ impl DestinationState {
         entries.into_iter().zip(outcomes).map(mark).collect()
     }
 
-    pub(crate) fn next_upload(&mut self, now: Instant) -> Option<Upload> {
+    pub(crate) fn next_upload(&mut self, now: Instant) -> Option<BodyUpload> {
         if self.bucket.is_full() {
             return None;
         }
@@ -238,13 +238,13 @@ impl DestinationState {
             open.find_map(|batch| Some((batch.packer_at(now).next_to_store()?, batch)))?;
         batch.n_calls += 1;
         let permit = self.bucket.start(SystemTime::now());
-        Some(Upload { token: batch.token, until: batch.cutoff.upload, entry, permit })
+        Some(BodyUpload { token: batch.token, until: batch.cutoff.upload, entry, permit })
     }
 
     /// Ends an upload; `None` means that it was given up. A failure of S3 never costs the message an attempt.
     pub(crate) fn uploaded(
         &mut self,
-        Upload { token, entry, permit, .. }: Upload,
+        BodyUpload { token, entry, permit, .. }: BodyUpload,
         result: Option<Result<(), Failure>>,
         backoff: &Backoff,
     ) -> Option<(i64, Mark)> {

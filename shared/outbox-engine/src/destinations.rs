@@ -24,7 +24,7 @@ const REFUSED_BY_A_REGION: [&str; 2] = ["InvalidClientTokenId", "UnrecognizedCli
 pub(crate) type DestinationMemory = HashMap<String, Inherited>;
 
 #[derive(Default)]
-pub(crate) struct DestinationStates {
+pub(crate) struct RunDestinations {
     /// Every destination that had something due in this run. An index stays valid for the whole run.
     pub(crate) all: Vec<DestinationState>,
     indexes: HashMap<String, usize>,
@@ -35,7 +35,7 @@ pub(crate) struct DestinationStates {
     memory: DestinationMemory,
 }
 
-impl DestinationStates {
+impl RunDestinations {
     pub(crate) fn new(memory: DestinationMemory) -> Self {
         // The start is random, so that short runs don't always serve the same destinations.
         Self { memory, next: fastrand::usize(..), ..Self::default() }

@@ -11,7 +11,7 @@ use outbox_store::Ring;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::store::{Answer, Listen, RelayStore};
+use crate::store::{Listen, RelayStore, StoreResult};
 
 /// A session is replaced this often, so that it follows the host name. Until it has, messages wait for a poll.
 const LIFETIME: Duration = Duration::from_mins(1);
@@ -37,21 +37,21 @@ pub(crate) enum Hearing {
 }
 
 #[derive(Default)]
-pub(crate) struct Doorbell {
-    state: Mutex<State>,
+pub(crate) struct DoorbellWatch {
+    state: Mutex<Heard>,
     changed: Notify,
     is_awaited: Notify,
 }
 
 #[derive(Default)]
-struct State {
+struct Heard {
     hearing: Hearing,
     rings: BTreeSet<Ring>,
     muted_until: Option<Instant>,
 }
 
 /// The run's side.
-impl Doorbell {
+impl DoorbellWatch {
     pub(crate) fn hearing(&self) -> Hearing {
         self.state().hearing
     }
@@ -76,13 +76,13 @@ impl Doorbell {
         self.changed.notified().await;
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, Heard> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The session's side.
-impl Doorbell {
+impl DoorbellWatch {
     /// Listens until `run` ends. It closes the session before it returns, because a function is frozen after that.
     pub(crate) async fn listen_during<T>(
         &self,
@@ -134,7 +134,7 @@ impl Doorbell {
     }
 
     /// Listens for one [`LIFETIME`]. The doorbell is armed again after each ring, which shows whether other producers stayed silent.
-    async fn listen(&self, session: &mut impl Listen) -> Answer<()> {
+    async fn listen(&self, session: &mut impl Listen) -> StoreResult<()> {
         let end = Instant::now() + LIFETIME;
         let mut pause = FIRST_PAUSE;
         while Instant::now() < end {
@@ -159,7 +159,7 @@ impl Doorbell {
     }
 
     /// Returns whether it rang in time.
-    async fn wait_for_ring(&self, session: &mut impl Listen, until: Instant) -> Answer<bool> {
+    async fn wait_for_ring(&self, session: &mut impl Listen, until: Instant) -> StoreResult<bool> {
         let Ok(rings) = timeout_at(until, session.rings()).await else { return Ok(false) };
         let rings = rings?;
         self.state().rings.extend(rings);

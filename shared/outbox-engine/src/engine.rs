@@ -15,11 +15,11 @@ use tracing::Instrument;
 use crate::batch_size::BatchSize;
 use crate::calls::Calls;
 use crate::cutoff::{Times, within};
-use crate::destinations::{DestinationMemory, DestinationStates};
-use crate::doorbell::Doorbell;
+use crate::destinations::{DestinationMemory, RunDestinations};
+use crate::doorbell::DoorbellWatch;
 use crate::error::Error;
 use crate::report::{FinishedRun, FullReport};
-use crate::run::Run;
+use crate::run::RunLoop;
 use crate::sender::Sender;
 use crate::span;
 use crate::store::RelayStore;
@@ -137,7 +137,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         }
 
         let memory = std::mem::take(&mut *self.memory());
-        let mut destinations = DestinationStates::new(memory.destinations);
+        let mut destinations = RunDestinations::new(memory.destinations);
         // The run cancels this token when it fails, which must not stop the caller.
         let stop = stop.child_token();
         let mut batch_size = BatchSize::new(self.calls.policy.batch_size);
@@ -149,8 +149,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         }
         let sender =
             Sender::new(&self.calls, times, &stop, &mut destinations, &mut batch_size, report);
-        let doorbell = Doorbell::default();
-        let run = Run::new(&self.calls, &self.checker, &doorbell, times, sender).drain();
+        let doorbell = DoorbellWatch::default();
+        let run = RunLoop::new(&self.calls, &self.checker, &doorbell, times, sender).drain();
         let ended = if Instant::now() < times.linger_until {
             Box::pin(doorbell.listen_during(&self.calls.store, run)).await
         } else {

@@ -56,6 +56,6 @@ mod tests;
 
 pub use error::Error;
 #[doc(hidden)]
-pub use progress::Progress;
+pub use progress::RunProgress;
 pub use relay::Relay;
 pub use report::{FinishedRun, FullReport, RunReport};

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::cutoff::{Cutoff, before, earlier, within};
 use crate::error::Error;
 use crate::span;
-use crate::store::{Answer, RelayStore};
+use crate::store::{RelayStore, StoreResult};
 
 /// The pause between tries doubles from the first to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -24,7 +24,7 @@ const LONGEST_TRY: Duration = Duration::from_secs(6);
 const FIRST_TRY: Duration = Duration::from_millis(500);
 
 /// The result of [`write()`]. The tally counts what was written, even if the rest failed.
-pub(crate) struct Written {
+pub(crate) struct WrittenMarks {
     pub(crate) tally: Tally,
     pub(crate) error: Option<Error>,
 }
@@ -35,14 +35,14 @@ pub(crate) async fn write(
     token: ClaimToken,
     marks: Vec<(i64, Mark)>,
     cutoff: Cutoff,
-) -> Written {
+) -> WrittenMarks {
     let span = span::mark(token, marks.len());
     let mut tally = Tally::default();
     let mut unwritten = Unwritten::default();
     unwritten.next.extend(marks);
     let first = write_with_retries(store, token, cutoff, &mut unwritten, &mut tally);
     let Err(source) = span::traced(span, first).await else {
-        return Written { tally, error: None };
+        return WrittenMarks { tally, error: None };
     };
 
     let mut releases = unwritten.releases();
@@ -52,7 +52,7 @@ pub(crate) async fn write(
         _ = write_with_retries(store, token, cutoff, &mut releases, &mut tally).await;
     }
     let n_messages = n_given_up + releases.len();
-    Written { tally, error: (n_messages > 0).then_some(Error::Mark { n_messages, source }) }
+    WrittenMarks { tally, error: (n_messages > 0).then_some(Error::Mark { n_messages, source }) }
 }
 
 /// Marks that are still to be written.
@@ -83,7 +83,7 @@ async fn write_with_retries(
     cutoff: Cutoff,
     unwritten: &mut Unwritten,
     tally: &mut Tally,
-) -> Answer<()> {
+) -> StoreResult<()> {
     // A frozen process may wake too late. The token guards the mark, so it is still worth a try.
     let until = cutoff.mark.max(Instant::now() + FIRST_TRY);
     let until = earlier(until, cutoff.end);

@@ -5,7 +5,7 @@ use outbox_store::{DueDestination, Tally};
 /// One step of a run. The counts add up to those of the run's report.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
-pub enum Progress<'a> {
+pub enum RunProgress<'a> {
     /// These are all the destinations with due messages, including those outside the settings.
     Scanned(&'a [DueDestination]),
     /// This many messages were claimed.
@@ -14,9 +14,9 @@ pub enum Progress<'a> {
     Marked(Tally),
     /// This many messages lost their place in a FIFO group.
     Overtaken(u64),
-    /// This many messages died of old age. No [`Progress::Marked`] counts them.
+    /// This many messages died of old age. No [`RunProgress::Marked`] counts them.
     Expired(u64),
 }
 
 /// The run calls it between its steps, so it must return at once.
-pub(crate) type Observer = Box<dyn Fn(Progress<'_>) + Send + Sync>;
+pub(crate) type Observer = Box<dyn Fn(RunProgress<'_>) + Send + Sync>;

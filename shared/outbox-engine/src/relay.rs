@@ -11,7 +11,7 @@ use crate::calls::Calls;
 use crate::cutoff::Times;
 use crate::engine::Engine;
 use crate::error::Error;
-use crate::progress::{Observer, Progress};
+use crate::progress::{Observer, RunProgress};
 use crate::report::{FinishedRun, FullReport, RunReport};
 
 /// The engine: built once, run many times. Several may run at once, in one process or in many.
@@ -37,7 +37,10 @@ impl<P: Publish> Relay<P> {
     /// Calls `observer` at each step of a run. It must return at once.
     #[doc(hidden)]
     #[must_use]
-    pub fn observed_by(mut self, observer: impl Fn(Progress<'_>) + Send + Sync + 'static) -> Self {
+    pub fn observed_by(
+        mut self,
+        observer: impl Fn(RunProgress<'_>) + Send + Sync + 'static,
+    ) -> Self {
         self.engine.calls.observer = Box::new(observer);
         self
     }

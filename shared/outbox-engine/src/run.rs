@@ -17,24 +17,24 @@ use tokio::time::Instant;
 use crate::calls::{Calls, Leased};
 use crate::cutoff::{Times, within};
 use crate::destination::{DestinationState, Level, NOT_SUSPECT};
-use crate::doorbell::Doorbell;
+use crate::doorbell::DoorbellWatch;
 use crate::error::Error;
 use crate::pace::{Leftovers, Next, Pace, Sending, Situation};
-use crate::progress::Progress;
+use crate::progress::RunProgress;
 use crate::retries::Retries;
 use crate::sender::Sender;
-use crate::store::{Answer, RelayStore};
+use crate::store::{RelayStore, StoreResult};
 use crate::table_check::TableChecker;
 
 use bookmark::BookmarkPace;
 use scan::LastScan;
 use suspects::Suspects;
 
-pub(crate) struct Run<'a, P, S> {
+pub(crate) struct RunLoop<'a, P, S> {
     calls: &'a Calls<P, S>,
     times: Times,
     sender: Sender<'a, P, S>,
-    doorbell: &'a Doorbell,
+    doorbell: &'a DoorbellWatch,
     pace: Pace,
     retries: Retries,
     suspects: Suspects,
@@ -72,11 +72,11 @@ enum Step {
     Done,
 }
 
-impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
+impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     pub(crate) fn new(
         calls: &'a Calls<P, S>,
         checker: &'a TableChecker,
-        doorbell: &'a Doorbell,
+        doorbell: &'a DoorbellWatch,
         times: Times,
         sender: Sender<'a, P, S>,
     ) -> Self {
@@ -271,12 +271,12 @@ impl<'a, P: Publish, S: RelayStore> Run<'a, P, S> {
             self.retries.succeeded();
             self.sender.report.counts.claimed += claim.messages.len() as u64;
             self.sender.report.counts.drained = false;
-            (self.calls.observer)(Progress::Claimed(claim.messages.len() as u64));
+            (self.calls.observer)(RunProgress::Claimed(claim.messages.len() as u64));
         }
         Ok(leased)
     }
 
-    async fn query<T>(&mut self, query: impl Future<Output = Answer<T>>) -> Result<T, Error> {
+    async fn query<T>(&mut self, query: impl Future<Output = StoreResult<T>>) -> Result<T, Error> {
         self.while_sending(within(self.times.claim_until, query)).await.map_err(Error::Claim)
     }
 

@@ -1,6 +1,6 @@
 //! The sender empties the destinations' queues: it uploads large bodies, sends requests and writes marks.
 //!
-//! [`Sender::start_calls`] starts every call that may start. Each call ends in an [`Event`], and [`Sender::advance`]
+//! [`Sender::start_calls`] starts every call that may start. Each call ends in an [`CallEnd`], and [`Sender::advance`]
 //! handles one event at a time. No call waits for another, so a destination that hangs delays only its own messages.
 
 mod open_claim;
@@ -20,12 +20,12 @@ use tokio_util::sync::CancellationToken;
 use crate::batch_size::BatchSize;
 use crate::calls::{Calls, Leased};
 use crate::cutoff::Times;
-use crate::destination::{Batch, LocalBreaker, Request, Upload};
-use crate::destinations::DestinationStates;
+use crate::destination::{Batch, BodyUpload, OutgoingRequest, RunBreaker};
+use crate::destinations::RunDestinations;
 use crate::error::Error;
-use crate::mark::{self, Written};
+use crate::mark::{self, WrittenMarks};
 use crate::overtaken;
-use crate::progress::Progress;
+use crate::progress::RunProgress;
 use crate::report::FullReport;
 use crate::store::RelayStore;
 use crate::table_check::Checked;
@@ -36,7 +36,7 @@ use open_claim::{FreedGroups, OpenClaim};
 const MAX_BATCHES_HELD: usize = 8;
 
 pub(crate) struct Sender<'a, P, S> {
-    pub(crate) destinations: &'a mut DestinationStates,
+    pub(crate) destinations: &'a mut RunDestinations,
     pub(crate) report: &'a mut FullReport,
     pub(crate) batch_size: &'a mut BatchSize,
     /// Whether a claim ended or a breaker changed since the last scan began. More may be claimable then.
@@ -48,7 +48,7 @@ pub(crate) struct Sender<'a, P, S> {
     pub(crate) stop: &'a CancellationToken,
     calls: &'a Calls<P, S>,
     times: Times,
-    running: FuturesUnordered<BoxFuture<'a, Event>>,
+    running: FuturesUnordered<BoxFuture<'a, CallEnd>>,
     claims: HashMap<ClaimToken, OpenClaim>,
     /// Destinations whose queue is not empty. The first gets the next request.
     turns: VecDeque<usize>,
@@ -61,7 +61,7 @@ pub(crate) struct Sender<'a, P, S> {
 }
 
 /// The end of a call. `to` is a destination's index.
-enum Event {
+enum CallEnd {
     Answered {
         to: usize,
         token: ClaimToken,
@@ -71,13 +71,13 @@ enum Event {
     },
     Uploaded {
         to: usize,
-        upload: Box<Upload>,
+        upload: Box<BodyUpload>,
         result: Option<Result<(), Failure>>,
     },
     Marked {
         token: ClaimToken,
         freed: FreedGroups,
-        written: Written,
+        written: WrittenMarks,
     },
     BreakersWritten,
 }
@@ -87,7 +87,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         calls: &'a Calls<P, S>,
         times: Times,
         stop: &'a CancellationToken,
-        destinations: &'a mut DestinationStates,
+        destinations: &'a mut RunDestinations,
         batch_size: &'a mut BatchSize,
         report: &'a mut FullReport,
     ) -> Self {
@@ -135,7 +135,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         if has_memory {
             policy.concurrency
         } else {
-            policy.concurrency.min(LocalBreaker::FIRST_LIMIT)
+            policy.concurrency.min(RunBreaker::FIRST_LIMIT)
         }
     }
 
@@ -246,10 +246,10 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         self.start_calls();
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, event: CallEnd) {
         let policy = &self.calls.policy;
         match event {
-            Event::Answered { to, token, entries, outcomes, was_retried } => {
+            CallEnd::Answered { to, token, entries, outcomes, was_retried } => {
                 self.n_requests -= 1;
                 self.n_request_bytes -= entries.iter().map(|it| it.bytes).sum::<usize>();
                 let state = &mut self.destinations.all[to];
@@ -258,18 +258,18 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 }
                 let n_overtaken = overtaken::log_and_count(&state.settings, &entries, &outcomes);
                 self.report.overtaken += n_overtaken;
-                (self.calls.observer)(Progress::Overtaken(n_overtaken));
+                (self.calls.observer)(RunProgress::Overtaken(n_overtaken));
                 let marks = state.answered(token, entries, outcomes, policy);
                 self.collect(to, token, marks);
             }
-            Event::Uploaded { to, upload, result } => {
+            CallEnd::Uploaded { to, upload, result } => {
                 let token = upload.token;
                 let mark = self.destinations.all[to].uploaded(*upload, result, &policy.backoff);
                 self.collect(to, token, Vec::from_iter(mark));
             }
-            Event::Marked { token, freed, written: Written { tally, error } } => {
+            CallEnd::Marked { token, freed, written: WrittenMarks { tally, error } } => {
                 self.report.add(tally);
-                (self.calls.observer)(Progress::Marked(tally));
+                (self.calls.observer)(RunProgress::Marked(tally));
                 if let Some(error) = error {
                     self.fail(error);
                 }
@@ -282,7 +282,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                     self.is_scan_stale = true;
                 }
             }
-            Event::BreakersWritten => {
+            CallEnd::BreakersWritten => {
                 self.destinations.breakers_written();
                 self.is_scan_stale = true;
             }
@@ -314,7 +314,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                         let call = calls.upload(&settings, &mut upload.entry, upload.until);
                         stop.run_until_cancelled(call).await.flatten()
                     };
-                    Event::Uploaded { to, upload: Box::new(upload), result }
+                    CallEnd::Uploaded { to, upload: Box::new(upload), result }
                 }));
             }
         }
@@ -334,7 +334,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             // Large requests that hang must not block the other destinations, so each may still have one.
             let limit = if self.n_requests < limit { limit_each(limit) } else { 1 };
             let state = &mut self.destinations.all[to];
-            let Some(Request { token, until, entries }) = state.next_request(limit, now) else {
+            let Some(OutgoingRequest { token, until, entries }) = state.next_request(limit, now)
+            else {
                 n_passed += 1;
                 continue;
             };
@@ -345,7 +346,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             self.running.push(Box::pin(async move {
                 let (outcomes, was_retried) =
                     watch_retries(std::pin::pin!(calls.send(&settings, &entries, until))).await;
-                Event::Answered { to, token, entries, outcomes, was_retried }
+                CallEnd::Answered { to, token, entries, outcomes, was_retried }
             }));
         }
     }
@@ -373,7 +374,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             self.running.push(Box::pin(async move {
                 let written = mark::write(store, token, marks, cutoff).await;
                 mark::release_probes(store, token, &unused_probes, Some(cutoff.mark)).await;
-                Event::Marked { token, freed, written }
+                CallEnd::Marked { token, freed, written }
             }));
             self.mark_started_at = now;
             self.breakers_are_due = true;
@@ -391,7 +392,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         let until = self.times.query_until;
         self.running.push(Box::pin(async move {
             mark::write_breakers(store, &recovered, &failed, until).await;
-            Event::BreakersWritten
+            CallEnd::BreakersWritten
         }));
     }
 

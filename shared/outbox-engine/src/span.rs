@@ -6,7 +6,7 @@ use outbox_store::Claim;
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span, info_span};
 
-use crate::store::Answer;
+use crate::store::StoreResult;
 
 pub(crate) fn run() -> Span {
     info_span!("outbox run", otel.status_code = Empty, { attribute::ERROR_TYPE } = Empty)
@@ -44,7 +44,10 @@ fn signed(n: usize) -> i64 {
 }
 
 /// Runs the query in the span, and records its error there.
-pub(crate) async fn traced<T>(span: Span, query: impl Future<Output = Answer<T>>) -> Answer<T> {
+pub(crate) async fn traced<T>(
+    span: Span,
+    query: impl Future<Output = StoreResult<T>>,
+) -> StoreResult<T> {
     query.instrument(span.clone()).await.inspect_err(|error| record_error(&span, error))
 }
 

@@ -13,81 +13,87 @@ use uuid::Uuid;
 
 use crate::report::FullReport;
 
-pub(crate) type Answer<T> = Result<T, Error>;
+pub(crate) type StoreResult<T> = Result<T, Error>;
 
 /// Each method is documented at the method of [`Store`] with the same name.
 pub(crate) trait RelayStore: Send + Sync {
     type Listener: Listen;
 
-    fn open_doorbell(&self) -> impl Future<Output = Answer<Option<Self::Listener>>> + Send;
+    fn open_doorbell(&self) -> impl Future<Output = StoreResult<Option<Self::Listener>>> + Send;
 
     /// See [`Store::adopt_unless_recent`].
-    fn check_version(&self) -> impl Future<Output = Answer<()>> + Send;
+    fn check_version(&self) -> impl Future<Output = StoreResult<()>> + Send;
 
-    fn record_bodies(&self, address: &str) -> impl Future<Output = Answer<Uuid>> + Send;
+    fn record_bodies(&self, address: &str) -> impl Future<Output = StoreResult<Uuid>> + Send;
 
-    fn move_bookmark(&self, is_stale: bool) -> impl Future<Output = Answer<bool>> + Send;
+    fn move_bookmark(&self, is_stale: bool) -> impl Future<Output = StoreResult<bool>> + Send;
 
-    fn drop_bookmark(&self) -> impl Future<Output = Answer<bool>> + Send;
+    fn drop_bookmark(&self) -> impl Future<Output = StoreResult<bool>> + Send;
 
-    fn check_table(&self) -> impl Future<Output = Answer<TableCheck>> + Send;
+    fn check_table(&self) -> impl Future<Output = StoreResult<TableCheck>> + Send;
 
-    fn check_part_of_table(&self, first_id: i64)
-    -> impl Future<Output = Answer<TableCheck>> + Send;
+    fn check_part_of_table(
+        &self,
+        first_id: i64,
+    ) -> impl Future<Output = StoreResult<TableCheck>> + Send;
 
     fn is_woken(&self) -> bool;
 
-    fn is_idle(&self) -> impl Future<Output = Answer<bool>> + Send;
+    fn is_idle(&self) -> impl Future<Output = StoreResult<bool>> + Send;
 
-    fn scan(&self) -> impl Future<Output = Answer<(Vec<DueDestination>, Bookmark)>> + Send;
+    fn scan(&self) -> impl Future<Output = StoreResult<(Vec<DueDestination>, Bookmark)>> + Send;
 
     fn groups(
         &self,
         from: &[GroupsFrom],
         n_groups: u32,
-    ) -> impl Future<Output = Answer<Vec<Visited>>> + Send;
+    ) -> impl Future<Output = StoreResult<Vec<Visited>>> + Send;
 
     fn claim(
         &self,
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> impl Future<Output = Answer<(Claim, Ages)>> + Send;
+    ) -> impl Future<Output = StoreResult<(Claim, Ages)>> + Send;
 
     fn expire(
         &self,
         max_ages: &[(String, Duration)],
         candidates: Candidates<'_>,
-    ) -> impl Future<Output = Answer<Vec<(i64, String)>>> + Send;
+    ) -> impl Future<Output = StoreResult<Vec<(i64, String)>>> + Send;
 
-    fn isolate(&self, token: ClaimToken, id: i64) -> impl Future<Output = Answer<()>> + Send;
+    fn isolate(&self, token: ClaimToken, id: i64) -> impl Future<Output = StoreResult<()>> + Send;
 
-    fn mark(&self, token: ClaimToken, marks: &Marks) -> impl Future<Output = Answer<Tally>> + Send;
+    fn mark(
+        &self,
+        token: ClaimToken,
+        marks: &Marks,
+    ) -> impl Future<Output = StoreResult<Tally>> + Send;
 
-    fn unlocked(&self, marks: &Marks) -> impl Future<Output = Answer<HashSet<i64>>> + Send;
+    fn unlocked(&self, marks: &Marks) -> impl Future<Output = StoreResult<HashSet<i64>>> + Send;
 
     fn recovered(
         &self,
         destinations: &[String],
-    ) -> impl Future<Output = Answer<Vec<String>>> + Send;
+    ) -> impl Future<Output = StoreResult<Vec<String>>> + Send;
 
     fn requests_failed(
         &self,
         failed: &[FailedRequests],
-    ) -> impl Future<Output = Answer<Vec<String>>> + Send;
+    ) -> impl Future<Output = StoreResult<Vec<String>>> + Send;
 
     fn probe_unused(
         &self,
         token: ClaimToken,
         destinations: &[String],
-    ) -> impl Future<Output = Answer<()>> + Send;
+    ) -> impl Future<Output = StoreResult<()>> + Send;
 
     fn record_run(
         &self,
         run: &EndedRun<'_, FullReport>,
-    ) -> impl Future<Output = Answer<bool>> + Send;
+    ) -> impl Future<Output = StoreResult<bool>> + Send;
 
-    fn record_targets(&self, all: &Destinations) -> impl Future<Output = Answer<bool>> + Send;
+    fn record_targets(&self, all: &Destinations) -> impl Future<Output = StoreResult<bool>> + Send;
 
     /// See [`Error::is_lock_timeout`]. It is part of this trait because only a real server can produce that error.
     fn is_lock_timeout(&self, error: &Error) -> bool;
@@ -95,25 +101,25 @@ pub(crate) trait RelayStore: Send + Sync {
 
 /// Each method is documented at the method of [`Listener`] with the same name.
 pub(crate) trait Listen: Send {
-    fn arm(&mut self) -> impl Future<Output = Answer<bool>> + Send;
+    fn arm(&mut self) -> impl Future<Output = StoreResult<bool>> + Send;
 
-    fn disarm(&mut self) -> impl Future<Output = Answer<()>> + Send;
+    fn disarm(&mut self) -> impl Future<Output = StoreResult<()>> + Send;
 
-    fn rings(&mut self) -> impl Future<Output = Answer<Vec<Ring>>> + Send;
+    fn rings(&mut self) -> impl Future<Output = StoreResult<Vec<Ring>>> + Send;
 
     fn close(self) -> impl Future<Output = ()> + Send;
 }
 
 impl Listen for Listener {
-    async fn arm(&mut self) -> Answer<bool> {
+    async fn arm(&mut self) -> StoreResult<bool> {
         Listener::arm(self).await
     }
 
-    async fn disarm(&mut self) -> Answer<()> {
+    async fn disarm(&mut self) -> StoreResult<()> {
         Listener::disarm(self).await
     }
 
-    async fn rings(&mut self) -> Answer<Vec<Ring>> {
+    async fn rings(&mut self) -> StoreResult<Vec<Ring>> {
         Listener::rings(self).await
     }
 
@@ -125,31 +131,31 @@ impl Listen for Listener {
 impl RelayStore for Store {
     type Listener = Listener;
 
-    async fn open_doorbell(&self) -> Answer<Option<Listener>> {
+    async fn open_doorbell(&self) -> StoreResult<Option<Listener>> {
         Store::open_doorbell(self).await
     }
 
-    async fn check_version(&self) -> Answer<()> {
+    async fn check_version(&self) -> StoreResult<()> {
         self.adopt_unless_recent().await
     }
 
-    async fn record_bodies(&self, address: &str) -> Answer<Uuid> {
+    async fn record_bodies(&self, address: &str) -> StoreResult<Uuid> {
         Store::record_bodies(self, address).await
     }
 
-    async fn move_bookmark(&self, is_stale: bool) -> Answer<bool> {
+    async fn move_bookmark(&self, is_stale: bool) -> StoreResult<bool> {
         Store::move_bookmark(self, is_stale).await
     }
 
-    async fn drop_bookmark(&self) -> Answer<bool> {
+    async fn drop_bookmark(&self) -> StoreResult<bool> {
         Store::drop_bookmark(self).await
     }
 
-    async fn check_table(&self) -> Answer<TableCheck> {
+    async fn check_table(&self) -> StoreResult<TableCheck> {
         Store::check_table(self).await
     }
 
-    async fn check_part_of_table(&self, first_id: i64) -> Answer<TableCheck> {
+    async fn check_part_of_table(&self, first_id: i64) -> StoreResult<TableCheck> {
         Store::check_part_of_table(self, first_id).await
     }
 
@@ -157,15 +163,15 @@ impl RelayStore for Store {
         Store::is_woken(self)
     }
 
-    async fn is_idle(&self) -> Answer<bool> {
+    async fn is_idle(&self) -> StoreResult<bool> {
         Store::is_idle(self).await
     }
 
-    async fn scan(&self) -> Answer<(Vec<DueDestination>, Bookmark)> {
+    async fn scan(&self) -> StoreResult<(Vec<DueDestination>, Bookmark)> {
         Store::scan(self).await
     }
 
-    async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> Answer<Vec<Visited>> {
+    async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> StoreResult<Vec<Visited>> {
         Store::groups(self, from, n_groups).await
     }
 
@@ -174,7 +180,7 @@ impl RelayStore for Store {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> Answer<(Claim, Ages)> {
+    ) -> StoreResult<(Claim, Ages)> {
         // During a long run, a source's schema or database may become another source's.
         if self.source_name().is_some() {
             self.adopt_unless_recent().await?;
@@ -186,39 +192,39 @@ impl RelayStore for Store {
         &self,
         max_ages: &[(String, Duration)],
         candidates: Candidates<'_>,
-    ) -> Answer<Vec<(i64, String)>> {
+    ) -> StoreResult<Vec<(i64, String)>> {
         Store::expire(self, max_ages, candidates).await
     }
 
-    async fn isolate(&self, token: ClaimToken, id: i64) -> Answer<()> {
+    async fn isolate(&self, token: ClaimToken, id: i64) -> StoreResult<()> {
         Store::isolate(self, token, id).await
     }
 
-    async fn mark(&self, token: ClaimToken, marks: &Marks) -> Answer<Tally> {
+    async fn mark(&self, token: ClaimToken, marks: &Marks) -> StoreResult<Tally> {
         Store::mark(self, token, marks).await
     }
 
-    async fn unlocked(&self, marks: &Marks) -> Answer<HashSet<i64>> {
+    async fn unlocked(&self, marks: &Marks) -> StoreResult<HashSet<i64>> {
         Store::unlocked(self, marks).await
     }
 
-    async fn recovered(&self, destinations: &[String]) -> Answer<Vec<String>> {
+    async fn recovered(&self, destinations: &[String]) -> StoreResult<Vec<String>> {
         Store::recovered(self, destinations).await
     }
 
-    async fn requests_failed(&self, failed: &[FailedRequests]) -> Answer<Vec<String>> {
+    async fn requests_failed(&self, failed: &[FailedRequests]) -> StoreResult<Vec<String>> {
         Store::requests_failed(self, failed).await
     }
 
-    async fn probe_unused(&self, token: ClaimToken, destinations: &[String]) -> Answer<()> {
+    async fn probe_unused(&self, token: ClaimToken, destinations: &[String]) -> StoreResult<()> {
         Store::probe_unused(self, token, destinations).await
     }
 
-    async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> Answer<bool> {
+    async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> StoreResult<bool> {
         Store::record_run_with(self, run, &run.report.by_destination).await
     }
 
-    async fn record_targets(&self, all: &Destinations) -> Answer<bool> {
+    async fn record_targets(&self, all: &Destinations) -> StoreResult<bool> {
         Store::record_targets(self, all).await
     }
 

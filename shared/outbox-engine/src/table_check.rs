@@ -9,7 +9,7 @@ use outbox_store::TableCheck;
 use tokio::time::Instant;
 
 use crate::cutoff::within;
-use crate::store::{Answer, RelayStore};
+use crate::store::{RelayStore, StoreResult};
 
 /// The pause after a check is this many times as long as the check, within these limits.
 const PAUSE_FACTOR: u32 = 30;
@@ -77,7 +77,7 @@ impl TableChecker {
         })
     }
 
-    async fn check_and_drop(&self, store: &impl RelayStore) -> Answer<Checked> {
+    async fn check_and_drop(&self, store: &impl RelayStore) -> StoreResult<Checked> {
         match self.read_table(store).await {
             Ok(check) if check.n_missed > 0 => tracing::error!(
                 error.r#type = "wrong_bookmark",
@@ -97,7 +97,7 @@ impl TableChecker {
         Ok(Checked::Dropped)
     }
 
-    async fn read_table(&self, store: &impl RelayStore) -> Answer<TableCheck> {
+    async fn read_table(&self, store: &impl RelayStore) -> StoreResult<TableCheck> {
         let Some(mut first_id) = self.schedule().next_part else {
             return store.check_table().await;
         };

@@ -28,7 +28,7 @@ use outbox_store::{Breaker, DueDestination};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::destinations::DestinationStates;
+use crate::destinations::RunDestinations;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -55,13 +55,13 @@ fn due(destination: &str) -> DueDestination {
     }
 }
 
-fn scan(states: &mut DestinationStates, due: &[DueDestination]) {
+fn scan(states: &mut RunDestinations, due: &[DueDestination]) {
     let known = due.iter().map(|due| destination(&due.destination)).collect();
     states.scanned(due, &known, Instant::now());
 }
 
-fn scanned(due: &[DueDestination]) -> DestinationStates {
-    let mut states = DestinationStates::default();
+fn scanned(due: &[DueDestination]) -> RunDestinations {
+    let mut states = RunDestinations::default();
     scan(&mut states, due);
     states
 }

@@ -13,7 +13,7 @@ use outbox_sources::UNNAMED;
 use outbox_sources::wake::source_in;
 use serde::{Deserialize, Serialize};
 
-use crate::event::{DelayedWake, Event, OwnWake, Wake};
+use crate::event::{DelayedWake, OwnWake, RelayEvent, Wake};
 use crate::rules::Wakes;
 
 /// What the relay sends to itself.
@@ -53,12 +53,12 @@ impl Body {
 
 impl Received {
     /// Any body wakes a single outbox.
-    pub(crate) fn for_single(event: &Event, now_ms: u64, served_until_ms: u64) -> Self {
+    pub(crate) fn for_single(event: &RelayEvent, now_ms: u64, served_until_ms: u64) -> Self {
         let wakes = Wakes::sort(&event.wakes, now_ms, served_until_ms);
         Self { wakes: [(UNNAMED.to_owned(), wakes)].into(), slices: Vec::new() }
     }
 
-    pub(crate) fn for_sources(event: &Event, now_ms: u64) -> Self {
+    pub(crate) fn for_sources(event: &RelayEvent, now_ms: u64) -> Self {
         let mut by_source: BTreeMap<String, (Vec<Wake>, u8)> = BTreeMap::new();
         let mut slices = Vec::new();
         for (&wake, text) in event.wakes.iter().zip(&event.bodies) {

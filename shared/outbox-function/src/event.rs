@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts a helper's run.
 #[derive(Clone, Debug)]
-pub struct Event {
+pub struct RelayEvent {
     pub(crate) is_helper: bool,
     /// `{"command": "doctor"}` asks for checks instead of a run.
     pub is_doctor: bool,
@@ -50,7 +50,7 @@ pub(crate) struct DelayedWake {
     pub(crate) n_futile: u8,
 }
 
-impl Event {
+impl RelayEvent {
     /// Whether only the timer asked for this run: directly, by its probe, or by the wake that it sends when the database fails.
     pub(crate) fn is_of_timer(&self) -> bool {
         let own = [OwnWake::Probe {}, OwnWake::Delayed(DelayedWake::default())].map(Wake::Own);
@@ -70,7 +70,7 @@ fn n_deliveries(record: &Value) -> Option<u32> {
     record["attributes"]["ApproximateReceiveCount"].as_str()?.parse().ok()
 }
 
-impl<'de> Deserialize<'de> for Event {
+impl<'de> Deserialize<'de> for RelayEvent {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
         // Any value but `false` means a helper. That is the safe reading, because a helper invokes no others.
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn any_event_is_accepted_and_only_outbox_helper_marks_a_helper() {
         let is_helper =
-            |text: &str| serde_json::from_str::<Event>(text).expect("any event").is_helper;
+            |text: &str| serde_json::from_str::<RelayEvent>(text).expect("any event").is_helper;
         for ordinary in [
             "null",
             "7",

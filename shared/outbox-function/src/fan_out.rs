@@ -10,7 +10,8 @@ use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::types::InvocationType;
-use outbox_runtime::{SdkConfig, settings};
+use outbox_runtime::SdkConfig;
+use outbox_runtime::settings::FanOut;
 use outbox_store::Store;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -22,20 +23,20 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 const TIME_SHARE: u32 = 4;
 
 /// Invokes helpers.
-pub(crate) struct FanOut {
+pub(crate) struct ExtraRelays {
     client: Client,
     /// The name and version of this function.
     function: String,
-    settings: settings::FanOut,
+    settings: FanOut,
     /// The destinations whose messages count.
     destinations: Vec<String>,
 }
 
-impl FanOut {
+impl ExtraRelays {
     /// `None` outside Lambda, where there is no function to invoke.
     pub(crate) fn new(
         aws: &SdkConfig,
-        settings: settings::FanOut,
+        settings: FanOut,
         destinations: Vec<String>,
     ) -> Option<Self> {
         let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME").ok()?;
@@ -53,7 +54,7 @@ impl FanOut {
 
     /// How many helpers the backlog needs. Returns 0 if it can't be counted in time.
     pub(crate) async fn wanted(&self, store: &Store, deadline: Instant) -> u32 {
-        let settings::FanOut { threshold, max_helpers } = self.settings;
+        let FanOut { threshold, max_helpers } = self.settings;
         let most = i64::from(threshold) * (i64::from(max_helpers) + 1);
         let counted = store.claimable(&self.destinations, most, i64::from(threshold));
         let code = match tokio::time::timeout(time_limit(deadline), counted).await {
@@ -116,7 +117,7 @@ fn time_limit(deadline: Instant) -> Duration {
 }
 
 /// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it, gets a helper.
-fn helpers_for(n_due: u64, settings: settings::FanOut) -> u32 {
+fn helpers_for(n_due: u64, settings: FanOut) -> u32 {
     let further = n_due.saturating_sub(1) / u64::from(settings.threshold.max(1));
     u32::try_from(further).unwrap_or(u32::MAX).min(settings.max_helpers)
 }
@@ -127,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_helper_comes_for_each_further_threshold_and_never_more_than_allowed() {
-        let settings = settings::FanOut { threshold: 1_000, max_helpers: 3 };
+        let settings = FanOut { threshold: 1_000, max_helpers: 3 };
         let helpers = [0, 1_000, 1_001, 2_000, 2_001, 3_500, 9_000, u64::MAX]
             .map(|n| helpers_for(n, settings));
         assert_eq!(helpers, [0, 0, 1, 1, 2, 3, 3, 3]);

@@ -8,24 +8,24 @@ use std::time::{Duration, Instant};
 use outbox_advice::Failure;
 use outbox_engine::FullReport;
 use outbox_publish::AwsPublisher;
-use outbox_runtime::settings::{self, Role, Sources, wake_queue};
-use outbox_runtime::{Metrics, Program, SdkConfig, Settings, claimed_by, new_stack};
-use outbox_sources::scheduler::{Limits, Retries};
-use outbox_sources::{Catalogue, Driver, Trouble, Visitor, about_source};
+use outbox_runtime::settings::{self, SourceRole, Sources, wake_queue};
+use outbox_runtime::{FunctionMetrics, Program, SdkConfig, Settings, claimed_by, new_stack};
+use outbox_sources::scheduler::{Limits, WakeRetries};
+use outbox_sources::{Catalogue, Driver, TroubledSource, Visitor, about_source};
 use outbox_wake::WakeQueue;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::bodies::Received;
-use crate::event::Event;
-use crate::fan_out::FanOut;
+use crate::event::RelayEvent;
+use crate::fan_out::ExtraRelays;
 use crate::metrics::measured;
 use crate::visits::{Instance, Visits};
 use crate::wake_ups::{WakeUps, now_ms};
 use crate::{probe, rules};
 
 /// A source is woken again as often as SQS would deliver a single outbox's wake. After that, the timer takes over.
-const RETRIES: Retries = Retries {
+const RETRIES: WakeRetries = WakeRetries {
     first: Duration::from_secs(3),
     longest: Duration::from_mins(1),
     most: 15,
@@ -39,12 +39,12 @@ const MOST_SKIPPED: u64 = 3;
 const MOST_NAMED: usize = 20;
 
 /// The relay function, for as long as its instance lives.
-pub struct Function {
+pub struct RelayFunction {
     instance: Instance,
     is_enabled: bool,
     /// The names of the configured destinations.
     destinations: Vec<String>,
-    metrics: Metrics,
+    metrics: FunctionMetrics,
     /// Every message that a single outbox got before this time has been sent, or has a delayed wake.
     served_until_ms: Cell<u64>,
     n_skipped: Cell<u64>,
@@ -69,7 +69,7 @@ struct SourcesReport {
     failed_sources: Vec<String>,
 }
 
-impl Function {
+impl RelayFunction {
     /// It connects to nothing, so a database that is down fails invocations and never the start.
     ///
     /// # Errors
@@ -79,14 +79,15 @@ impl Function {
         aws: &SdkConfig,
         stop: CancellationToken,
     ) -> Result<Self, Failure> {
-        let settings::Relay { destinations, policy, enabled, fan_out, .. } = settings.relay.clone();
-        let metrics = Metrics::new(settings, Program::Relay);
-        let catalogue = Catalogue::new(Sources::from_env(), settings, Role::Relay)?;
+        let settings::RelaySettings { destinations, policy, enabled, fan_out, .. } =
+            settings.relay.clone();
+        let metrics = FunctionMetrics::new(settings, Program::Relay);
+        let catalogue = Catalogue::new(Sources::from_env(), settings, SourceRole::Relay)?;
         let wake_ups =
             wake_queue().map(|url| WakeUps::new(WakeQueue::new(aws, url), metrics.clone()));
         // A single outbox fails its invocation instead, so SQS delivers its wakes again.
         let sends_retries = wake_ups.is_some() && !catalogue.is_single();
-        let retries = if sends_retries { RETRIES } else { Retries::default() };
+        let retries = if sends_retries { RETRIES } else { WakeRetries::default() };
         let limits = Limits::of_relay(catalogue.connections.n_slots, policy.concurrency, retries);
         let publisher = AwsPublisher::new(aws);
         let mut visitor = Visitor::new(
@@ -101,7 +102,8 @@ impl Function {
                 catalogue,
                 driver: Driver::new(Limits { puts_off_slow: sends_retries, ..limits }),
                 listing: RefCell::default(),
-                fan_out: fan_out.and_then(|it| FanOut::new(aws, it, visitor.destination_names())),
+                fan_out: fan_out
+                    .and_then(|it| ExtraRelays::new(aws, it, visitor.destination_names())),
                 visitor,
                 wake_ups,
                 policy,
@@ -124,7 +126,7 @@ impl Function {
     ///
     /// # Errors
     /// Why it failed, which is logged already.
-    pub async fn invoke(&self, event: &Event, deadline: Instant) -> Result<Report, Failure> {
+    pub async fn invoke(&self, event: &RelayEvent, deadline: Instant) -> Result<Report, Failure> {
         let started_ms = now_ms();
         let is_single = self.catalogue().is_single();
         let is_woken = !event.wakes.is_empty() && (self.instance.wake_ups.is_some() || !is_single);
@@ -174,7 +176,7 @@ impl Function {
     }
 
     /// Decides what the wakes need. It does not use the database, which may be paused.
-    fn receive(&self, event: &Event) -> Received {
+    fn receive(&self, event: &RelayEvent) -> Received {
         if !self.catalogue().is_single() {
             return Received::for_sources(event, now_ms());
         }
@@ -194,7 +196,7 @@ impl Function {
     async fn finish(
         &self,
         visits: &Visits<'_>,
-        event: &Event,
+        event: &RelayEvent,
         result: Result<(), Failure>,
     ) -> Result<(), Failure> {
         let mut result = result.and_then(|()| self.check_wakes(event));
@@ -209,7 +211,7 @@ impl Function {
     }
 
     /// A failed send is no error if failing the invocation would not help. The timer takes over then.
-    fn check_wakes(&self, event: &Event) -> Result<(), Failure> {
+    fn check_wakes(&self, event: &RelayEvent) -> Result<(), Failure> {
         let Some(wake_ups) = &self.instance.wake_ups else { return Ok(()) };
         let n_deliveries = (!event.wakes.is_empty()).then_some(event.n_deliveries);
         match &*wake_ups.error.borrow() {
@@ -252,7 +254,7 @@ impl Function {
         let Some(sources) = &report.sources else { return };
         let failed = self.instance.driver.with(|it, now| it.health().unvisited(None, now));
         let health = visits.totals.borrow().health(&self.catalogue().last(), &failed);
-        for Trouble { source, cause, value } in health.worst {
+        for TroubledSource { source, cause, value } in health.worst {
             if is_timer || cause != "invalid" {
                 about_source(&source, || tracing::warn!(cause, value, "source needs attention"));
             }

@@ -23,5 +23,5 @@ mod rules;
 mod visits;
 mod wake_ups;
 
-pub use event::Event;
-pub use function::{Function, Report};
+pub use event::RelayEvent;
+pub use function::{RelayFunction, Report};

@@ -4,12 +4,12 @@
 //! metric of their own, because `CloudWatch` charges for each.
 
 use outbox_engine::FullReport;
-use outbox_runtime::{DestinationMetrics, RunMetrics};
+use outbox_runtime::{DestinationMetrics, RelayMetrics};
 use outbox_store::DueDestination;
 
 /// The metrics of a run. A configured destination with nothing due has the age 0. If the run could not query the backlog,
 /// all figures about it are left out.
-pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RunMetrics {
+pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RelayMetrics {
     let report = &full.counts;
     let is_known = report.oldest_due_seconds.is_some();
     let due = || report.destinations.iter();
@@ -20,7 +20,7 @@ pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RunMetrics
     });
     let paused = || due().filter(|due| due.paused);
     let unpaused = || due().filter(|due| !due.paused);
-    RunMetrics {
+    RelayMetrics {
         claimed: report.claimed,
         published: report.dispatched,
         retried: report.retried,

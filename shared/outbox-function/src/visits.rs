@@ -8,16 +8,17 @@ use outbox::RunPolicy;
 use outbox_advice::Failure;
 use outbox_publish::AwsPublisher;
 use outbox_runtime::describe;
-use outbox_sources::scheduler::{Cause, Name, Outcome, Visit, Wake, Woken};
+use outbox_sources::scheduler::{LaterWake, Name, Visit, VisitCause, VisitOutcome, Woken};
 use outbox_sources::{
-    Catalogue, Driver, Host, Listing, Terms, Totals, Turn, UNNAMED, Visitor, about_source,
+    Catalogue, Driver, Host, Listing, Totals, UNNAMED, VisitReport, VisitTerms, Visitor,
+    about_source,
 };
 use outbox_store::Store;
 use tokio_util::sync::CancellationToken;
 
 use crate::bodies::{Body, Received};
 use crate::event::{DelayedWake, OwnWake};
-use crate::fan_out::FanOut;
+use crate::fan_out::ExtraRelays;
 use crate::rules;
 use crate::wake_ups::{SLICE, WakeUps, now_ms};
 
@@ -52,7 +53,7 @@ pub(crate) struct Instance {
     pub(crate) listing: RefCell<Arc<Listing>>,
     pub(crate) visitor: Visitor<AwsPublisher>,
     pub(crate) wake_ups: Option<WakeUps>,
-    pub(crate) fan_out: Option<FanOut>,
+    pub(crate) fan_out: Option<ExtraRelays>,
     pub(crate) policy: RunPolicy,
     pub(crate) stop: CancellationToken,
 }
@@ -239,21 +240,21 @@ impl<'a> Visits<'a> {
         &self,
         source: &str,
         store: &Store,
-        turn: &Turn,
-    ) -> Result<Outcome, outbox_store::Error> {
+        turn: &VisitReport,
+    ) -> Result<VisitOutcome, outbox_store::Error> {
         let Some(wake_ups) = &self.instance.wake_ups else { return Ok(turn.outcome.clone()) };
         let arrived = self.received.wakes.get(source).and_then(|wakes| wakes.arrived);
         let n_futile = rules::n_futile(arrived, turn.has_sent());
         let key = arrived.map(|wake| wake.key);
         let mut next = self.instance.visitor.next_wake(store, &turn.report, key, n_futile).await?;
         if let Some(next) = &mut next
-            && turn.outcome == Outcome::More
+            && turn.outcome == VisitOutcome::More
             && next.delay <= Duration::from_secs(1)
         {
             next.delay = Duration::ZERO;
         }
         wake_ups.send_next(source, store, next, n_futile).await?;
-        Ok(if wake_ups.works() { Outcome::DONE } else { turn.outcome.clone() })
+        Ok(if wake_ups.works() { VisitOutcome::DONE } else { turn.outcome.clone() })
     }
 
     /// Only a wake that will come again, and that has not been put off too often.
@@ -278,29 +279,30 @@ impl<'a> Visits<'a> {
 }
 
 impl Host for Visits<'_> {
-    async fn visit(&self, visit: &Visit) -> Outcome {
+    async fn visit(&self, visit: &Visit) -> VisitOutcome {
         let Instance { catalogue, driver, visitor, policy, stop, .. } = self.instance;
-        let Ok(outbox) = catalogue.last().find(&visit.source) else { return Outcome::Skipped };
-        if !outbox.is_single() && visit.cause != Cause::Wake && self.is_too_late_to_sweep() {
+        let Ok(outbox) = catalogue.last().find(&visit.source) else { return VisitOutcome::Skipped };
+        if !outbox.is_single() && visit.cause != VisitCause::Wake && self.is_too_late_to_sweep() {
             self.late
                 .borrow_mut()
-                .extend((visit.cause == Cause::Sweep).then(|| visit.source.clone()));
-            return Outcome::Skipped;
+                .extend((visit.cause == VisitCause::Sweep).then(|| visit.source.clone()));
+            return VisitOutcome::Skipped;
         }
         let reserve = if outbox.is_single() { Duration::ZERO } else { TIME_TO_FINISH };
-        let terms = Terms {
+        let terms = VisitTerms {
             visit,
             driver,
             connections: &catalogue.connections,
-            connect_within: (visit.cause == Cause::Wake)
+            connect_within: (visit.cause == VisitCause::Wake)
                 .then(|| outbox.database.connect_timeout() / CONNECT_DIVISOR),
-            skips_slow: visit.cause == Cause::Wake && self.may_put_off(&visit.source),
+            skips_slow: visit.cause == VisitCause::Wake && self.may_put_off(&visit.source),
             is_woken: !self.is_timer,
             linger: if self.is_timer { policy.linger } else { Duration::ZERO },
             deadline: Some(self.deadline.checked_sub(reserve).unwrap_or(self.deadline)),
             stop,
         };
-        let plan = async |store: &Store, turn: &Turn| self.plan(&visit.source, store, turn).await;
+        let plan =
+            async |store: &Store, turn: &VisitReport| self.plan(&visit.source, store, turn).await;
         let turn = visitor.visit(&outbox, terms, plan).await;
         self.totals.borrow_mut().add(&visit.source, &turn);
         turn.outcome
@@ -312,7 +314,7 @@ impl Host for Visits<'_> {
         }
     }
 
-    async fn wake_later(&self, Wake { source, after, n_failures }: &Wake) {
+    async fn wake_later(&self, LaterWake { source, after, n_failures }: &LaterWake) {
         let Instance { wake_ups: Some(wake_ups), driver, .. } = self.instance else { return };
         if driver.with(|scheduler, now| scheduler.is_put_off(source, now)) {
             tracing::warn!("the visit was slow, so this source's next wakes are put off");

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
 
-use outbox_runtime::Metrics;
+use outbox_runtime::FunctionMetrics;
 use outbox_sources::scheduler::Name;
 use outbox_store::{NextWake, Store};
 use outbox_wake::{WakeError, WakeQueue};
@@ -23,13 +23,13 @@ const SLICES_WITHIN: Duration = Duration::from_secs(50);
 
 pub(crate) struct WakeUps {
     queue: WakeQueue,
-    metrics: Metrics,
+    metrics: FunctionMetrics,
     /// The first send of this invocation that failed.
     pub(crate) error: RefCell<Option<WakeError>>,
 }
 
 impl WakeUps {
-    pub(crate) fn new(queue: WakeQueue, metrics: Metrics) -> Self {
+    pub(crate) fn new(queue: WakeQueue, metrics: FunctionMetrics) -> Self {
         Self { queue, metrics, error: RefCell::default() }
     }
 

@@ -25,10 +25,11 @@
 mod metrics;
 pub mod settings;
 
-pub use metrics::{DestinationMetrics, Metrics, Run, RunMetrics};
+pub use metrics::{Metrics, Run, RunMetrics};
 pub use outbox_runtime::{
-    AnyEvent, Asked, Cause, Credentials, CredentialsError, Error, Invocation, Login, METRICS,
-    Metric, SdkConfig, Text, Traces, Unit, aws_config, aws_config_in, claimed_by, connect,
-    connect_directly, deadline, describe, explain, logs, plain_text, pool, pool_with, sign_in,
+    AnyEvent, Asked, Cause, Credentials, CredentialsError, DestinationMetrics, Error, Invocation,
+    Login, METRICS, Metric, SdkConfig, Text, Traces, Unit, aws_config, aws_config_in, claimed_by,
+    connect, connect_directly, deadline, describe, explain, logs, plain_text, pool, pool_with,
+    sign_in,
 };
 pub use settings::{Database, Program, Settings, SettingsError};

@@ -1,15 +1,17 @@
 //! The released metrics, written to standard output in `CloudWatch`'s embedded format.
 
+use outbox_runtime::DestinationMetrics;
+
 use crate::settings::{Program, Settings};
 
 /// Where a function writes its metrics.
 #[derive(Clone, Debug)]
-pub struct Metrics(outbox_runtime::Metrics);
+pub struct Metrics(outbox_runtime::FunctionMetrics);
 
 /// A run under way. If it is dropped before it is ended, it is reported as failed.
 #[must_use = "a run that is dropped has failed"]
 #[derive(Debug)]
-pub struct Run<'a>(outbox_runtime::Run<'a>);
+pub struct Run<'a>(outbox_runtime::MeasuredRun<'a>);
 
 /// What a run of the relay did.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -37,19 +39,13 @@ pub struct RunMetrics {
     pub destinations: Vec<DestinationMetrics>,
 }
 
-/// What a run found at one destination.
-#[derive(Clone, Debug, PartialEq)]
-pub struct DestinationMetrics {
-    /// Its logical name.
-    pub name: String,
-    /// Age of its oldest due message, in seconds; 0 if none is due, `None` if unknown.
-    pub oldest_due_seconds: Option<f64>,
-}
-
 impl Metrics {
     /// Writes under the function's name, which the alarms use.
     pub fn new(settings: &Settings, program: Program) -> Self {
-        Self(outbox_runtime::Metrics::in_namespace(settings.metrics_namespace.clone(), program))
+        Self(outbox_runtime::FunctionMetrics::in_namespace(
+            settings.metrics_namespace.clone(),
+            program,
+        ))
     }
 
     /// Starts the clock of a run.
@@ -87,12 +83,8 @@ impl Run<'_> {
 
 impl RunMetrics {
     #[allow(clippy::needless_update, reason = "a metric that is added later gets its default")]
-    fn current(&self) -> outbox_runtime::RunMetrics {
-        let destinations = self.destinations.iter().map(|of| outbox_runtime::DestinationMetrics {
-            name: of.name.clone(),
-            oldest_due_seconds: of.oldest_due_seconds,
-        });
-        outbox_runtime::RunMetrics {
+    fn current(&self) -> outbox_runtime::RelayMetrics {
+        outbox_runtime::RelayMetrics {
             claimed: self.claimed,
             published: self.published,
             retried: self.retried,
@@ -105,8 +97,8 @@ impl RunMetrics {
             // The alarms read these two. This API knows no pauses, so everything counts.
             unpaused_seconds: self.oldest_due_seconds,
             unpaused_breakers: self.open_breakers.unwrap_or_default(),
-            destinations: destinations.collect(),
-            ..outbox_runtime::RunMetrics::default()
+            destinations: self.destinations.clone(),
+            ..outbox_runtime::RelayMetrics::default()
         }
     }
 }

@@ -288,10 +288,10 @@ impl Reply {
     /// The progress in the reply to a step, if work is left. See [`Request::step_from`].
     pub fn progress(&self) -> serde_json::Result<Option<Progress>> {
         #[derive(Deserialize)]
-        struct Step {
+        struct StepReply {
             progress: Option<Progress>,
         }
-        Ok(self.read::<Step>()?.progress)
+        Ok(self.read::<StepReply>()?.progress)
     }
 }
 

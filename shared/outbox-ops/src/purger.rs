@@ -10,7 +10,7 @@ use outbox_advice::Failure;
 use outbox_archive::Archive;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::{SdkConfig, settings};
-use outbox_sources::scheduler::{Cause, Limits, Outcome, Visit};
+use outbox_sources::scheduler::{Limits, Visit, VisitCause, VisitOutcome};
 use outbox_sources::{Catalogue, Driver, Host, Outbox, about_source};
 use outbox_store::{Error, Store, TimeLimits};
 use tokio::sync::OnceCell;
@@ -39,7 +39,7 @@ pub struct Purger<'a> {
     /// The outboxes of its last list are purged.
     pub catalogue: &'a Catalogue,
     /// Each source gets a folder of its name in the archive.
-    pub settings: &'a settings::Purge,
+    pub settings: &'a settings::PurgeSettings,
     /// If this is `None` and an outbox has an archive, the purge signs in.
     pub aws: Option<&'a SdkConfig>,
     /// The name that operators see in `outbox.run`.
@@ -90,7 +90,7 @@ struct PurgeVisits<'a, D, P> {
 ///
 /// # Panics
 /// If there is one and `aws` is `None`, because the purge would then delete without a copy.
-pub fn archive(settings: &settings::Purge, aws: Option<&SdkConfig>) -> Option<Archive> {
+pub fn archive(settings: &settings::PurgeSettings, aws: Option<&SdkConfig>) -> Option<Archive> {
     settings.archive.clone().map(|it| Archive::new(aws.expect("an archive needs AWS"), it))
 }
 
@@ -182,7 +182,7 @@ impl Purger<'_> {
 }
 
 impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for PurgeVisits<'_, D, P> {
-    async fn visit(&self, visit: &Visit) -> Outcome {
+    async fn visit(&self, visit: &Visit) -> VisitOutcome {
         let catalogue = self.purger.catalogue;
         let outbox = catalogue.last().find(&visit.source).expect("the list stays the same");
         if self.turn_limits(&outbox).is_none() {
@@ -190,11 +190,11 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for PurgeV
         }
         let slot = match catalogue.connections.enter(&outbox).await {
             Ok(slot) => slot,
-            Err(failure) => return Outcome::NotConnected(failure),
+            Err(failure) => return VisitOutcome::NotConnected(failure),
         };
         let outcome = Box::pin(self.take_turn(visit, &outbox, &slot.store)).await;
         slot.leave(outcome.as_ref().err()).await;
-        outcome.unwrap_or_else(Outcome::Failed)
+        outcome.unwrap_or_else(VisitOutcome::Failed)
     }
 
     fn failed(&self, source: &str, failure: Failure, _: bool) {
@@ -208,7 +208,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         visit: &Visit,
         outbox: &Outbox,
         store: &Store,
-    ) -> Result<Outcome, Failure> {
+    ) -> Result<VisitOutcome, Failure> {
         let Purger { settings, run_by, start, .. } = *self.purger;
         let explain = |error: Error| outbox.database.failure(&error, ROLE);
         let source = (!outbox.is_single()).then(|| outbox.name());
@@ -217,13 +217,13 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
             archive: settings.archive.as_ref().map(ToString::to_string),
             source: source.map(str::to_owned),
         });
-        if visit.cause == Cause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
+        if visit.cause == VisitCause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
             // A restart may have changed the settings.
             if let Some(deployed) = &deployed {
                 store.adopt().await.map_err(explain)?;
                 deployed.record(store).await.map_err(explain)?;
             }
-            return Ok(Outcome::DONE);
+            return Ok(VisitOutcome::DONE);
         }
         let terms = match start {
             Start::Deployed => PurgeTerms::of(settings),
@@ -256,7 +256,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
             PurgeFailure::Archive(error) => Failure::new(error.code(), error.to_string()),
         })?;
         let goes_on = has_more(report.drained, report.purged) && !outbox.is_single();
-        Ok(if goes_on { Outcome::More } else { Outcome::DONE })
+        Ok(if goes_on { VisitOutcome::More } else { VisitOutcome::DONE })
     }
 
     async fn aws(&self) -> Result<&SdkConfig, Failure> {
@@ -278,9 +278,9 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         (time >= SHORTEST_TURN).then_some(TimeLimits { end_by, ..turn })
     }
 
-    fn skip(&self, visit: &Visit) -> Outcome {
-        self.ended.borrow_mut().n_unvisited += usize::from(visit.cause == Cause::Sweep);
-        Outcome::Skipped
+    fn skip(&self, visit: &Visit) -> VisitOutcome {
+        self.ended.borrow_mut().n_unvisited += usize::from(visit.cause == VisitCause::Sweep);
+        VisitOutcome::Skipped
     }
 }
 

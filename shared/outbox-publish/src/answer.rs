@@ -12,11 +12,11 @@ pub(crate) fn entry_id(index: usize) -> String {
 }
 
 /// The outcomes read so far.
-pub(crate) struct Answer {
+pub(crate) struct BatchResponse {
     outcomes: Vec<Option<Outcome>>,
 }
 
-impl Answer {
+impl BatchResponse {
     pub(crate) fn to(entries: usize) -> Self {
         Self { outcomes: vec![None; entries] }
     }

@@ -142,7 +142,7 @@ pub(crate) async fn topic(
         Some(confirmed) => ask_subscriptions(client, config, confirmed).await,
         None => None,
     };
-    let count = |is_one: fn(&Delivery) -> bool| {
+    let count = |is_one: fn(&SubscriptionForm) -> bool| {
         asked.as_ref().map(|asked| asked.iter().filter(|delivery| is_one(delivery)).count())
     };
     let properties = Properties {
@@ -161,7 +161,7 @@ pub(crate) fn is_confirmed(subscription: &Subscription) -> bool {
 }
 
 /// What a subscription gets of a message.
-struct Delivery {
+struct SubscriptionForm {
     is_queue: bool,
     is_raw: bool,
     filters_by_body: bool,
@@ -176,7 +176,7 @@ async fn ask_subscriptions(
     client: &aws_sdk_sns::Client,
     config: impl Fn() -> aws_sdk_sns::config::Builder,
     mut confirmed: Vec<Subscription>,
-) -> Option<Vec<Delivery>> {
+) -> Option<Vec<SubscriptionForm>> {
     confirmed.sort_by_key(|subscription| !is_queue(subscription));
     let asked = confirmed.into_iter().take(MAX_ASKED_SUBSCRIPTIONS).map(async |subscription| {
         let is_queue = is_queue(&subscription);
@@ -184,7 +184,7 @@ async fn ask_subscriptions(
         let call = call.set_subscription_arn(subscription.subscription_arn).customize();
         let told = call.config_override(config()).send().await.ok()?.attributes?;
         let is = |name: &str, value: &str| told.get(name).is_some_and(|told| told == value);
-        Some(Delivery {
+        Some(SubscriptionForm {
             is_queue,
             is_raw: is("RawMessageDelivery", "true"),
             // The scope stays set after its policy is removed.

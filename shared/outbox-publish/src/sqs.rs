@@ -13,11 +13,11 @@ use aws_sdk_sqs::types::{
 use outbox::{Attribute, AttributeType, Entry, Outcome};
 
 use crate::address;
-use crate::answer::{Answer, entry_id};
+use crate::answer::{BatchResponse, entry_id};
 use crate::request_error::RequestError;
 use crate::span::record_request_id;
 
-type SystemAttributes = HashMap<MessageSystemAttributeNameForSends, MessageSystemAttributeValue>;
+type TraceAttributes = HashMap<MessageSystemAttributeNameForSends, MessageSystemAttributeValue>;
 
 /// Sends the entries to the queue with one call.
 pub(crate) async fn send(
@@ -36,7 +36,7 @@ pub(crate) async fn send(
     record_request_id(output.request_id());
     let output = output?;
 
-    let mut answer = Answer::to(request.len());
+    let mut answer = BatchResponse::to(request.len());
     for entry in output.successful {
         answer.accepted(&entry.id, &entry.message_id);
     }
@@ -61,7 +61,7 @@ fn wire_entry((index, entry): (usize, &Entry)) -> Result<SendMessageBatchRequest
 
 /// The only system attribute is the trace header, where a consumer's tracing finds the producer's
 /// trace.
-fn system_attributes(entry: &Entry) -> Result<Option<SystemAttributes>, BuildError> {
+fn system_attributes(entry: &Entry) -> Result<Option<TraceAttributes>, BuildError> {
     let Some(header) = &entry.trace_header else { return Ok(None) };
     let value = MessageSystemAttributeValue::builder()
         .data_type(AttributeType::String.as_str())

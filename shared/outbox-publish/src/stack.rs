@@ -19,14 +19,14 @@ pub struct StackQueues {
 
 /// What decides who may send to a topic or queue.
 #[derive(Debug)]
-pub struct Access {
+pub struct AccessRules {
     /// Its policy, as JSON.
     pub policy: Option<String>,
     /// The id, alias or ARN of its KMS key.
     pub key: Option<String>,
 }
 
-impl Access {
+impl AccessRules {
     fn from_attributes(get: impl Fn(&str) -> Option<String>) -> Self {
         let non_empty = |name| get(name).filter(|value| !value.is_empty());
         Self { policy: non_empty("Policy"), key: non_empty("KmsMasterKeyId") }
@@ -101,11 +101,11 @@ impl StackQueues {
     }
 
     /// `None` if the topic doesn't exist.
-    pub async fn topic_access(&self, arn: &str) -> Result<Option<Access>, String> {
+    pub async fn topic_access(&self, arn: &str) -> Result<Option<AccessRules>, String> {
         match Box::pin(self.sns.get_topic_attributes().topic_arn(arn).send()).await {
-            Ok(topic) => {
-                Ok(Some(Access::from_attributes(|name| topic.attributes()?.get(name).cloned())))
-            }
+            Ok(topic) => Ok(Some(AccessRules::from_attributes(|name| {
+                topic.attributes()?.get(name).cloned()
+            }))),
             Err(error) => match error.as_service_error() {
                 Some(GetTopicAttributesError::NotFoundException(_)) => Ok(None),
                 _ => Err(aws_failure("sns:GetTopicAttributes", &error)),
@@ -114,10 +114,10 @@ impl StackQueues {
     }
 
     /// `None` if the queue doesn't exist.
-    pub async fn queue_access(&self, url: &str) -> Result<Option<Access>, String> {
+    pub async fn queue_access(&self, url: &str) -> Result<Option<AccessRules>, String> {
         let call = self.sqs.get_queue_attributes().queue_url(url);
         match Box::pin(call.attribute_names(QueueAttributeName::All).send()).await {
-            Ok(queue) => Ok(Some(Access::from_attributes(|name| {
+            Ok(queue) => Ok(Some(AccessRules::from_attributes(|name| {
                 queue.attributes()?.get(&QueueAttributeName::from(name)).cloned()
             }))),
             Err(error) => match error.as_service_error() {

@@ -13,21 +13,21 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use self::fields::Found;
+use self::fields::FoundValue;
 use self::parse::{Alternative, Term};
 use crate::parts::{Parts, SET_BY_AWS};
 use crate::verdict::{Field, Miss, Place, Verdict};
 
 /// A filter policy or an event pattern.
 #[derive(Clone, Debug)]
-pub(crate) struct Filter {
+pub(crate) struct ReceiverFilter {
     place: Place,
     pub(crate) text: String,
     /// One of these must match. `None` if we can't read the filter.
     alternatives: Option<Vec<Alternative>>,
 }
 
-impl Filter {
+impl ReceiverFilter {
     pub(crate) fn new(place: Place, text: &str) -> Self {
         Self { place, text: text.to_owned(), alternatives: parse::alternatives(text) }
     }
@@ -95,7 +95,7 @@ impl Filter {
     }
 
     /// The values that satisfy a term. There are none if the term is satisfied by the field's absence.
-    fn matching_values<'a>(&self, term: &Term, root: &'a Value) -> Result<Vec<Found<'a>>, Verdict> {
+    fn matching_values<'a>(&self, term: &Term, root: &'a Value) -> Result<Vec<FoundValue<'a>>, Verdict> {
         let miss = |kind: fn(Field) -> Miss| Verdict::Misses(vec![kind(self.field(term))]);
         let may_be_absent = term.conditions.iter().any(condition::wants_absence);
         // Filters see only leaves, so an object counts as absent.

@@ -7,7 +7,7 @@
 //!   -> Receiver        receiver.rs  one receiver's state and filters
 //! Receivers::check
 //!   -> Parts           parts.rs     a message as the JSON that filters see
-//!   -> Filter::judge   filter.rs    our own matcher, without I/O
+//!   -> ReceiverFilter  filter.rs    our own matcher, without I/O
 //!   -> Rules::confirm  read/bus.rs  AWS's test of a rule, which overrules our matcher
 //!   -> Reception       verdict.rs   the answers
 //! ```
@@ -30,11 +30,11 @@ pub use verdict::{Answer, Field, Inactive, Miss, Place, Reach, Reception, Verdic
 
 use crate::parts::Parts;
 use crate::read::bus::Rules;
-use crate::read::{Deadline, Listing, custom_bus, topic};
+use crate::read::{Deadline, ListedItems, custom_bus, topic};
 
 /// The receivers of one topic or bus.
 pub struct Receivers {
-    listing: Listing<Receiver>,
+    listing: ListedItems<Receiver>,
     region: String,
     /// Only a Classic bus needs further calls for a message.
     rules: Option<Box<Rules>>,

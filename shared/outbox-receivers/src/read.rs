@@ -33,19 +33,19 @@ fn account_in(arn: &str) -> Option<&str> {
 }
 
 /// A list, and why it may be incomplete.
-pub(crate) struct Listing<T> {
+pub(crate) struct ListedItems<T> {
     pub(crate) items: Vec<T>,
     pub(crate) gap: Option<String>,
 }
 
-impl<T> Listing<T> {
+impl<T> ListedItems<T> {
     /// Reads the settings of each item.
-    async fn describe<F>(self, describe: impl Fn(T) -> F) -> Listing<Receiver>
+    async fn describe<F>(self, describe: impl Fn(T) -> F) -> ListedItems<Receiver>
     where
         F: Future<Output = Receiver>,
     {
         let calls: Vec<_> = self.items.into_iter().map(describe).collect();
-        Listing {
+        ListedItems {
             items: stream::iter(calls).buffered(CALLS_AT_ONCE).collect().await,
             gap: self.gap,
         }
@@ -82,7 +82,7 @@ impl Deadline {
     }
 
     /// Reads a list. `page` takes a page's token, and returns its items and the next token.
-    async fn list<T, E, F>(self, action: &str, page: impl Fn(Option<String>) -> F) -> Listing<T>
+    async fn list<T, E, F>(self, action: &str, page: impl Fn(Option<String>) -> F) -> ListedItems<T>
     where
         E: ProvideErrorMetadata,
         F: Future<Output = Result<(Option<Vec<T>>, Option<String>), E>>,
@@ -94,16 +94,16 @@ impl Deadline {
                     items.extend(more.into_iter().flatten());
                     token = next.filter(|next| !next.is_empty());
                 }
-                Err(reason) => return Listing { items, gap: Some(reason) },
+                Err(reason) => return ListedItems { items, gap: Some(reason) },
             }
             if items.len() > MAX_RECEIVERS {
                 items.truncate(MAX_RECEIVERS);
                 break;
             }
             if token.is_none() {
-                return Listing { items, gap: None };
+                return ListedItems { items, gap: None };
             }
         }
-        Listing { gap: Some(format!("only the first {} receivers were read", items.len())), items }
+        ListedItems { gap: Some(format!("only the first {} receivers were read", items.len())), items }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::filter::Filter;
+use crate::filter::ReceiverFilter;
 use crate::parts::Parts;
 use crate::verdict::{Inactive, Verdict};
 
@@ -22,7 +22,7 @@ pub struct Receiver {
     /// How a Custom Event Bus delivers to it.
     pub delivery: Option<Delivery>,
     /// A message must match all of these.
-    pub(crate) filters: Vec<Filter>,
+    pub(crate) filters: Vec<ReceiverFilter>,
 }
 
 /// The delivery settings of a Custom Event Bus's subscriber.

@@ -10,9 +10,9 @@ use crate::settings::Program;
 const DAY: Duration = Duration::from_hours(24);
 
 /// The current invocation. A container runs one at a time, so every log line belongs to it.
-static CURRENT: Mutex<State> = Mutex::new(State { in_hand: None, is_cold: true });
+static CURRENT: Mutex<Container> = Mutex::new(Container { in_hand: None, is_cold: true });
 
-struct State {
+struct Container {
     in_hand: Option<Arc<Current>>,
     is_cold: bool,
 }
@@ -53,7 +53,7 @@ pub(crate) fn current() -> Option<Arc<Current>> {
     state().in_hand.clone()
 }
 
-fn state() -> MutexGuard<'static, State> {
+fn state() -> MutexGuard<'static, Container> {
     CURRENT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

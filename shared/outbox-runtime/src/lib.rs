@@ -4,7 +4,7 @@
 //!
 //! A program reads its [`Settings`] once, starts its logs with [`logs::init`], and builds a [`pool`]. The pool connects only
 //! when it is used, so a database that is down doesn't fail a cold start. [`aws_config()`] finds the region, endpoints and
-//! credentials. When the store fails, [`describe()`] returns a code and one sentence. A function reports its runs as [`Metrics`].
+//! credentials. When the store fails, [`describe()`] returns a code and one sentence. A function reports its runs as [`FunctionMetrics`].
 //!
 //! ```no_run
 //! use outbox_runtime::{Program, Settings, logs};
@@ -45,6 +45,6 @@ pub use invocation::{AnyEvent, Invocation, claimed_by, deadline};
 pub use settings::{Database, Program, Settings, SettingsError};
 pub use telemetry::logs;
 pub use telemetry::metrics::{
-    ALL as METRICS, DestinationMetrics, Metric, Metrics, Run, RunMetrics, Unit,
+    ALL as METRICS, DestinationMetrics, FunctionMetrics, MeasuredRun, Metric, RelayMetrics, Unit,
 };
 pub use telemetry::traces::Traces;

@@ -31,10 +31,10 @@ use tracing::level_filters::LevelFilter;
 pub use database::Database;
 pub use migration::Migration;
 pub use reader::SettingsError;
-pub use relay::{FanOut, Relay, read_text};
-pub use service::Service;
+pub use relay::{FanOut, RelaySettings, read_text};
+pub use service::ServiceSettings;
 pub use setting::{Allowed, Setting, WhenUnset};
-pub use source::{Role, Source};
+pub use source::{SourceEntry, SourceRole};
 pub use sources::{SourceList, Sources, chosen_source};
 pub(crate) use stack::stack_created_at;
 pub use table::SECTIONS;
@@ -60,9 +60,9 @@ pub struct Settings {
     /// The schema of the outbox tables and functions.
     pub schema: String,
     /// Settings of the relay.
-    pub relay: Relay,
+    pub relay: RelaySettings,
     /// Settings of the purge.
-    pub purge: Purge,
+    pub purge: PurgeSettings,
     /// What is logged, and how.
     pub logs: Logs,
     /// The namespace of a function's metrics; none if they are switched off.
@@ -100,7 +100,7 @@ impl Program {
 
 /// Settings of the purge.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Purge {
+pub struct PurgeSettings {
     /// How long a dispatched message is kept.
     pub retention: Duration,
     /// Most messages of one statement.
@@ -156,7 +156,7 @@ impl Settings {
         let settings = Self {
             database: Database::read(&mut reader, program),
             schema: schema(&mut reader),
-            relay: Relay::read(&mut reader, program),
+            relay: RelaySettings::read(&mut reader, program),
             purge: purge(&mut reader),
             logs: logs(&mut reader),
             metrics_namespace: metrics_namespace(&mut reader),
@@ -186,8 +186,8 @@ fn schema(reader: &mut Reader) -> String {
     schema
 }
 
-fn purge(reader: &mut Reader) -> Purge {
-    Purge {
+fn purge(reader: &mut Reader) -> PurgeSettings {
+    PurgeSettings {
         retention: Duration::from_hours(reader.whole(&table::RETENTION).into()),
         batch_size: reader.whole(&table::PURGE_BATCH_SIZE),
         archive: archive(reader),

@@ -28,7 +28,7 @@ pub use bytes::Bytes;
 #[doc(hidden)]
 pub use existing::Fetched;
 #[doc(hidden)]
-pub use versions::{History, Listing, Version, Wanted};
+pub use versions::{History, Version, VersionListing, WantedKeys};
 
 /// An upload failed, or its result is unknown.
 pub type PutError = SdkError<PutObjectError, HttpResponse>;

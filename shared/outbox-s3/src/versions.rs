@@ -27,7 +27,7 @@ pub struct History {
 
 /// The result of a listing.
 #[derive(Debug, Default)]
-pub struct Listing {
+pub struct VersionListing {
     /// The wanted keys.
     pub by_key: BTreeMap<String, History>,
     /// Why old versions may be missing from it, such as `AccessDenied`.
@@ -36,7 +36,7 @@ pub struct Listing {
 
 /// Which keys to list.
 #[derive(Clone, Copy)]
-pub struct Wanted<'a> {
+pub struct WantedKeys<'a> {
     /// How they begin.
     pub prefix: &'a str,
     /// With `/`, the folders under the prefix are skipped.
@@ -45,8 +45,8 @@ pub struct Wanted<'a> {
     pub filter: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
-impl Listing {
-    fn history(&mut self, key: Option<String>, wanted: Wanted<'_>) -> Option<&mut History> {
+impl VersionListing {
+    fn history(&mut self, key: Option<String>, wanted: WantedKeys<'_>) -> Option<&mut History> {
         Some(self.by_key.entry(key.filter(|key| (wanted.filter)(key))?).or_default())
     }
 }
@@ -54,22 +54,30 @@ impl Listing {
 #[doc(hidden)]
 impl Objects {
     /// Lists all versions. If that is refused, it lists the current objects.
-    pub async fn histories(&self, bucket: &str, wanted: Wanted<'_>) -> Result<Listing, String> {
+    pub async fn histories(
+        &self,
+        bucket: &str,
+        wanted: WantedKeys<'_>,
+    ) -> Result<VersionListing, String> {
         match self.all_versions(bucket, wanted).await {
             Err(code) if matches!(&*code, "AccessDenied" | "NotImplemented") => {
                 let listing = self.current_versions(bucket, wanted).await?;
                 let why_partial =
                     self.may_keep_versions(bucket, ATTEMPT_TIMEOUT).await.then_some(code);
-                Ok(Listing { why_partial, ..listing })
+                Ok(VersionListing { why_partial, ..listing })
             }
             listed => listed,
         }
     }
 
-    async fn all_versions(&self, bucket: &str, wanted: Wanted<'_>) -> Result<Listing, String> {
+    async fn all_versions(
+        &self,
+        bucket: &str,
+        wanted: WantedKeys<'_>,
+    ) -> Result<VersionListing, String> {
         let list = self.client.list_object_versions().bucket(bucket).prefix(wanted.prefix);
         let mut list = list.set_delimiter(wanted.delimiter.map(str::to_owned));
-        let mut listing = Listing::default();
+        let mut listing = VersionListing::default();
         loop {
             let page = list.clone().send().await.map_err(|error| cause(&error))?;
             for it in page.versions.into_iter().flatten() {
@@ -102,11 +110,15 @@ impl Objects {
         }
     }
 
-    async fn current_versions(&self, bucket: &str, wanted: Wanted<'_>) -> Result<Listing, String> {
+    async fn current_versions(
+        &self,
+        bucket: &str,
+        wanted: WantedKeys<'_>,
+    ) -> Result<VersionListing, String> {
         let list = self.client.list_objects_v2().bucket(bucket).prefix(wanted.prefix);
         let mut pages =
             list.set_delimiter(wanted.delimiter.map(str::to_owned)).into_paginator().send();
-        let mut listing = Listing::default();
+        let mut listing = VersionListing::default();
         while let Some(page) = pages.try_next().await.map_err(|error| cause(&error))? {
             for it in page.contents.into_iter().flatten() {
                 if let Some(history) = listing.history(it.key, wanted) {

@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// What the relay answers to a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum RelayState {
     /// It has not reached a writable database yet.
     Starting,
     /// It can write to a database.
@@ -41,7 +41,7 @@ pub enum State {
     Stuck,
 }
 
-impl State {
+impl RelayState {
     const ALL: [Self; 5] =
         [Self::Starting, Self::Running, Self::CannotWrite, Self::Disabled, Self::Stuck];
 
@@ -83,7 +83,7 @@ impl State {
 ///
 /// # Errors
 /// If none answers.
-pub fn probe(port: u16) -> Result<State, Failure> {
+pub fn probe(port: u16) -> Result<RelayState, Failure> {
     let no_relay = |why: &str| {
         Failure::problem(format!("no relay answers on port {port} ({why})"))
             .and(&format!("check that it runs with --health-port {port}"))
@@ -92,7 +92,7 @@ pub fn probe(port: u16) -> Result<State, Failure> {
         io::ErrorKind::WouldBlock => no_relay("timed out"),
         kind => no_relay(&kind.to_string()),
     })?;
-    let state = State::ALL.into_iter().find(|state| state.word() == word);
+    let state = RelayState::ALL.into_iter().find(|state| state.word() == word);
     state.ok_or_else(|| no_relay("unexpected answer"))
 }
 
@@ -129,56 +129,52 @@ fn loopback(port: u16) -> SocketAddr {
 pub(crate) struct Heartbeat {
     is_enabled: bool,
     stuck_after: Duration,
-    progress: Arc<Mutex<Progress>>,
+    vitals: Arc<Mutex<Vitals>>,
 }
 
-struct Progress {
+struct Vitals {
     last_beat: Instant,
     writable: Writable,
 }
 
 impl Heartbeat {
     pub(crate) fn new(is_enabled: bool, lease: Duration) -> Self {
-        let progress = Progress { last_beat: Instant::now(), writable: Writable::default() };
-        Self {
-            is_enabled,
-            stuck_after: STUCK_AFTER + lease,
-            progress: Arc::new(Mutex::new(progress)),
-        }
+        let vitals = Vitals { last_beat: Instant::now(), writable: Writable::default() };
+        Self { is_enabled, stuck_after: STUCK_AFTER + lease, vitals: Arc::new(Mutex::new(vitals)) }
     }
 
     /// Records that every visit from before that time has ended, whether or not it failed.
     pub(crate) fn beat(&self, now: Instant) {
-        self.progress().last_beat = now;
+        self.vitals().last_beat = now;
     }
 
     /// Records what a visit has shown about its database.
     pub(crate) fn visited(&self, source: &Name, evidence: Evidence) {
-        self.progress().writable.note(source, evidence, Instant::now());
+        self.vitals().writable.note(source, evidence, Instant::now());
     }
 
     /// Forgets the sources that have left the list.
     pub(crate) fn keep_only(&self, is_listed: impl Fn(&str) -> bool) {
-        self.progress().writable.keep_only(is_listed);
+        self.vitals().writable.keep_only(is_listed);
     }
 
-    pub(crate) fn state(&self, now: Instant) -> State {
-        let progress = self.progress();
+    pub(crate) fn state(&self, now: Instant) -> RelayState {
+        let vitals = self.vitals();
         if !self.is_enabled {
-            State::Disabled
-        } else if now > progress.last_beat + self.stuck_after {
-            State::Stuck
-        } else if progress.writable.is_any(now) {
-            State::Running
-        } else if progress.writable.has_ever_written {
-            State::CannotWrite
+            RelayState::Disabled
+        } else if now > vitals.last_beat + self.stuck_after {
+            RelayState::Stuck
+        } else if vitals.writable.is_any(now) {
+            RelayState::Running
+        } else if vitals.writable.has_ever_written {
+            RelayState::CannotWrite
         } else {
-            State::Starting
+            RelayState::Starting
         }
     }
 
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    fn vitals(&self) -> MutexGuard<'_, Vitals> {
+        self.vitals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -192,12 +188,12 @@ mod tests {
         let minute = |n| start + Duration::from_mins(n);
         let heartbeat = Heartbeat::new(true, Duration::from_hours(1));
         heartbeat.beat(start);
-        assert_eq!(heartbeat.state(minute(65)), State::Starting);
-        assert_eq!(heartbeat.state(minute(66)), State::Stuck);
+        assert_eq!(heartbeat.state(minute(65)), RelayState::Starting);
+        assert_eq!(heartbeat.state(minute(66)), RelayState::Stuck);
 
         heartbeat.visited(&"a".into(), Evidence::Wrote);
-        assert_eq!(heartbeat.state(minute(66)), State::Stuck);
+        assert_eq!(heartbeat.state(minute(66)), RelayState::Stuck);
         heartbeat.beat(minute(66));
-        assert_eq!(heartbeat.state(minute(67)), State::Running);
+        assert_eq!(heartbeat.state(minute(67)), RelayState::Running);
     }
 }

@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::health::Heartbeat;
-use crate::metrics::Metrics;
+use crate::metrics::PrometheusMetrics;
 use crate::own_thread;
 
 /// The limit leaves file descriptors for the relay's own connections. Further clients wait.
@@ -34,14 +34,14 @@ const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 #[derive(Clone)]
 struct Pages {
     heartbeat: Heartbeat,
-    metrics: Arc<Metrics>,
+    metrics: Arc<PrometheusMetrics>,
 }
 
 /// Answers until the process ends.
 pub(crate) fn listen(
     address: SocketAddr,
     heartbeat: Heartbeat,
-    metrics: Arc<Metrics>,
+    metrics: Arc<PrometheusMetrics>,
 ) -> Result<(), Failure> {
     let cannot = |error| Failure::usage(format!("cannot listen on --listen {address}: {error}"));
     let listener = std::net::TcpListener::bind(address).map_err(cannot)?;

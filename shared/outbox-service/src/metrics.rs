@@ -9,13 +9,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use outbox::Destinations;
-use outbox_engine::Progress;
+use outbox_engine::RunProgress;
 use outbox_sources::Health;
 use outbox_store::DueDestination;
 use prometheus_client::encoding::prometheus_text;
 
 use crate::publisher::Answered;
-use table::{Labels, Table};
+use table::{Labels, MetricTable};
 pub use table::{ServiceMetric, service_metrics};
 
 /// The `destination` of all messages whose destination is not in the settings.
@@ -25,22 +25,22 @@ const OUTCOMES: [&str; 2] = ["accepted", "failed"];
 
 const NO_LABELS: &Labels = &Vec::new();
 
-pub(crate) struct Metrics {
-    table: Table,
-    backlog: Mutex<Backlog>,
+pub(crate) struct PrometheusMetrics {
+    table: MetricTable,
+    backlog: Mutex<KnownBacklog>,
 }
 
 /// Scans are more frequent than scrapes, so a scan only stores its result, and the scrape sets the gauges from it.
 #[derive(Default)]
-struct Backlog {
+struct KnownBacklog {
     configured: BTreeSet<String>,
     /// `None` before the first scan and while no outbox is served, because an old result could look healthy.
     due: Option<Vec<DueDestination>>,
 }
 
-impl Metrics {
+impl PrometheusMetrics {
     pub(crate) fn new() -> Self {
-        let table = Table::new();
+        let table = MetricTable::new();
         table.start_time.set(unix_time());
         table
             .build
@@ -65,20 +65,20 @@ impl Metrics {
         backlog.configured = names;
     }
 
-    pub(crate) fn progress(&self, progress: Progress<'_>) {
+    pub(crate) fn progress(&self, progress: RunProgress<'_>) {
         let table = &self.table;
         match progress {
-            Progress::Scanned(due) => self.backlog().due = Some(due.to_vec()),
-            Progress::Claimed(n_messages) => _ = table.claimed.inc_by(n_messages),
-            Progress::Marked(tally) => {
+            RunProgress::Scanned(due) => self.backlog().due = Some(due.to_vec()),
+            RunProgress::Claimed(n_messages) => _ = table.claimed.inc_by(n_messages),
+            RunProgress::Marked(tally) => {
                 table.published.inc_by(tally.dispatched);
                 table.retried.inc_by(tally.retried);
                 table.dead.inc_by(tally.dead);
                 table.lost_leases.inc_by(tally.fenced);
                 table.released.inc_by(tally.released);
             }
-            Progress::Overtaken(n_messages) => _ = table.overtaken.inc_by(n_messages),
-            Progress::Expired(n_messages) => {
+            RunProgress::Overtaken(n_messages) => _ = table.overtaken.inc_by(n_messages),
+            RunProgress::Expired(n_messages) => {
                 table.expired.inc_by(n_messages);
                 table.dead.inc_by(n_messages);
             }
@@ -149,7 +149,7 @@ impl Metrics {
         text
     }
 
-    fn set_backlog_gauges(&self, backlog: &Backlog) {
+    fn set_backlog_gauges(&self, backlog: &KnownBacklog) {
         let table = &self.table;
         let by_destination = [
             &table.backlog_age,
@@ -163,7 +163,7 @@ impl Metrics {
         for family in by_destination {
             family.clear();
         }
-        let Backlog { configured, due: Some(due) } = backlog else { return };
+        let KnownBacklog { configured, due: Some(due) } = backlog else { return };
         for name in configured.iter().map(String::as_str).chain([UNKNOWN]) {
             for family in by_destination {
                 family.get_or_create(&destination_label(name)).set(0.0);
@@ -189,7 +189,7 @@ impl Metrics {
         }
     }
 
-    fn backlog(&self) -> MutexGuard<'_, Backlog> {
+    fn backlog(&self) -> MutexGuard<'_, KnownBacklog> {
         self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

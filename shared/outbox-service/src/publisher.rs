@@ -21,19 +21,19 @@ pub struct Answered<'a> {
 
 /// A publisher that reports each request, for a progress bar or for metrics.
 #[derive(Clone)]
-pub struct Counted {
+pub struct CountingPublisher {
     publisher: AwsPublisher,
     count: Arc<dyn Fn(&Answered<'_>) + Send + Sync>,
 }
 
-impl Counted {
+impl CountingPublisher {
     /// It calls `count` after each request.
     pub fn new(aws: &SdkConfig, count: impl Fn(&Answered<'_>) + Send + Sync + 'static) -> Self {
         Self { publisher: AwsPublisher::new(aws), count: Arc::new(count) }
     }
 }
 
-impl Publish for Counted {
+impl Publish for CountingPublisher {
     async fn publish(&self, destination: &Destination, request: &[Entry]) -> Vec<Outcome> {
         let started = Instant::now();
         let outcomes = self.publisher.publish(destination, request).await;

@@ -16,7 +16,7 @@ use outbox_runtime::settings;
 use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{LastRun, Store, TimeLimits};
 
-use crate::metrics::Metrics;
+use crate::metrics::PrometheusMetrics;
 use crate::own_thread;
 
 const EVERY: Duration = Duration::from_hours(1);
@@ -36,12 +36,12 @@ pub(crate) fn start(
     settings: Settings,
     catalogue: Catalogue,
     name: String,
-    metrics: Arc<Metrics>,
+    metrics: Arc<PrometheusMetrics>,
 ) -> Result<(), Failure> {
-    let schedule = Schedule {
+    let schedule = PurgeSchedule {
         catalogue,
         settings: settings.purge,
-        turns: Turns { name, grace: GRACE.mul_f64(1.0 + 2.0 * fastrand::f64()) },
+        replica: Replica { name, grace: GRACE.mul_f64(1.0 + 2.0 * fastrand::f64()) },
         metrics,
     };
     own_thread::spawn(async move || {
@@ -59,17 +59,17 @@ pub(crate) fn start(
     })
 }
 
-struct Schedule {
+struct PurgeSchedule {
     catalogue: Catalogue,
-    settings: settings::Purge,
-    turns: Turns,
-    metrics: Arc<Metrics>,
+    settings: settings::PurgeSettings,
+    replica: Replica,
+    metrics: Arc<PrometheusMetrics>,
 }
 
-impl Schedule {
+impl PurgeSchedule {
     /// Returns how long to wait before the next check. It fails only if no purge could begin.
     async fn purge_what_is_due(&self, is_start: bool) -> Result<Duration, Failure> {
-        let Self { catalogue, settings, turns, metrics } = self;
+        let Self { catalogue, settings, replica, metrics } = self;
         catalogue.read_for_sweep().await?;
         let aws = match settings.archive {
             Some(_) => Some(sign_in(Some("OUTBOX_ARCHIVE")).await?),
@@ -78,7 +78,7 @@ impl Schedule {
         let not_due = RefCell::new(Vec::new());
         let is_due = async |store: &Store| {
             let Some(last) = store.last_runs().await?.purge else { return Ok(true) };
-            let wait = turns.wait_after(&last, is_start);
+            let wait = replica.wait_after(&last, is_start);
             not_due.borrow_mut().extend((!wait.is_zero()).then_some((wait, last)));
             Ok(wait.is_zero())
         };
@@ -86,7 +86,7 @@ impl Schedule {
             catalogue,
             settings,
             aws: aws.as_ref(),
-            run_by: &turns.name,
+            run_by: &replica.name,
             start: Start::Deployed,
         };
         // Each turn of a source records its own run.
@@ -127,13 +127,13 @@ impl Schedule {
 }
 
 /// Decides when it is this replica's turn.
-struct Turns {
+struct Replica {
     name: String,
     /// Random, so that the replicas don't take over together.
     grace: Duration,
 }
 
-impl Turns {
+impl Replica {
     fn wait_after(&self, last: &LastRun, is_start: bool) -> Duration {
         let has_failed = last.error_code.is_some();
         let purged = last.report["purged"].as_u64().unwrap_or_default();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     fn minutes_after(last: &LastRun, is_start: bool) -> u64 {
-        Turns { name: "me".to_owned(), grace: GRACE }.wait_after(last, is_start).as_secs() / 60
+        Replica { name: "me".to_owned(), grace: GRACE }.wait_after(last, is_start).as_secs() / 60
     }
 
     #[test]

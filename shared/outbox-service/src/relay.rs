@@ -10,14 +10,17 @@ use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy};
 use outbox_advice::Failure;
-use outbox_engine::Progress;
+use outbox_engine::RunProgress;
 use outbox_ops::address;
 use outbox_runtime::SdkConfig;
 use outbox_runtime::aws_access::own_fault;
 use outbox_runtime::settings::wake_queue;
-use outbox_sources::scheduler::{Cause, Limits, Name, Outcome, Retries, Visit, Wake, Woken};
+use outbox_sources::scheduler::{
+    LaterWake, Limits, Name, Visit, VisitCause, VisitOutcome, WakeRetries, Woken,
+};
 use outbox_sources::{
-    Catalogue, Driver, EMPTY_CATALOGUE, Host, Outbox, Terms, Totals, Turn, UNNAMED, Visitor, wake,
+    Catalogue, Driver, EMPTY_CATALOGUE, Host, Outbox, Totals, UNNAMED, VisitReport, VisitTerms,
+    Visitor, wake,
 };
 use outbox_store::Store;
 use outbox_wake::WakeQueue;
@@ -27,8 +30,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::health::{Evidence, Heartbeat};
-use crate::metrics::Metrics;
-use crate::publisher::Counted;
+use crate::metrics::PrometheusMetrics;
+use crate::publisher::CountingPublisher;
 use crate::reload::Watched;
 
 /// A single outbox's run is stopped after this, so that there is a report a minute.
@@ -37,7 +40,7 @@ const RUN: Duration = Duration::from_mins(1);
 /// A run after a failed one is shorter. Its row shows the probes and `outbox status` that the relay works again.
 const RUN_AFTER_TROUBLE: Duration = Duration::from_secs(5);
 
-const RETRIES: Retries = Retries {
+const RETRIES: WakeRetries = WakeRetries {
     first: Duration::from_secs(1),
     longest: Duration::from_secs(30),
     most: usize::MAX,
@@ -55,23 +58,23 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Destinations that a log line names.
 const MOST_NAMED: usize = 20;
 
-pub(crate) struct Parts {
+pub(crate) struct RelayParts {
     pub(crate) catalogue: Catalogue,
     pub(crate) aws: SdkConfig,
-    pub(crate) publisher: Counted,
+    pub(crate) publisher: CountingPublisher,
     pub(crate) policy: RunPolicy,
     pub(crate) name: String,
     pub(crate) file: Watched,
     pub(crate) heartbeat: Heartbeat,
-    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<PrometheusMetrics>,
 }
 
-struct Relay {
-    parts: Parts,
+struct ServiceHost {
+    parts: RelayParts,
     driver: Driver,
     destinations: RefCell<watch::Receiver<Destinations>>,
     /// Replaced when the destinations change. A visit under way finishes with the old one.
-    visitor: RefCell<Rc<Visitor<Counted>>>,
+    visitor: RefCell<Rc<Visitor<CountingPublisher>>>,
     totals: RefCell<Totals>,
     sweep_now: Notify,
     /// Whether a wake for an unknown source was logged since the last sweep.
@@ -83,7 +86,7 @@ struct Relay {
     stop: CancellationToken,
 }
 
-impl Parts {
+impl RelayParts {
     pub(crate) async fn serve(
         self,
         hangups: Signal,
@@ -93,7 +96,7 @@ impl Parts {
             Limits::of_relay(self.catalogue.connections.n_slots, self.policy.concurrency, RETRIES);
         let mut destinations = self.file.destinations.clone();
         let visitor = self.visitor(&destinations.borrow_and_update());
-        let relay = Relay {
+        let relay = ServiceHost {
             parts: self,
             driver: Driver::new(limits),
             destinations: RefCell::new(destinations),
@@ -127,7 +130,7 @@ impl Parts {
         self.catalogue.sources.as_ref().map(|sources| sources.sweep_every)
     }
 
-    fn visitor(&self, destinations: &Destinations) -> Rc<Visitor<Counted>> {
+    fn visitor(&self, destinations: &Destinations) -> Rc<Visitor<CountingPublisher>> {
         self.metrics.configured(destinations);
         let (publisher, policy) = (self.publisher.clone(), self.policy.clone());
         let mut visitor = Visitor::new(publisher, destinations.clone(), policy, self.name.clone());
@@ -135,7 +138,7 @@ impl Parts {
         let (metrics, is_single) = (Arc::clone(&self.metrics), self.catalogue.is_single());
         visitor.observer = Arc::new(move |progress| {
             // A scan sees only one outbox, so the gauges of many come from the totals.
-            if is_single || !matches!(progress, Progress::Scanned(_)) {
+            if is_single || !matches!(progress, RunProgress::Scanned(_)) {
                 metrics.progress(progress);
             }
         });
@@ -144,9 +147,9 @@ impl Parts {
 }
 
 /// What the scheduler is told.
-impl Relay {
+impl ServiceHost {
     async fn sweep(&self) {
-        let Parts { catalogue, metrics, .. } = &self.parts;
+        let RelayParts { catalogue, metrics, .. } = &self.parts;
         let Some(every) = self.parts.sweep_every() else {
             self.driver.with(|scheduler, now| scheduler.list(catalogue.last().addresses(), now));
             return self.wake(&UNNAMED.into(), 0);
@@ -227,13 +230,13 @@ impl Relay {
     }
 
     fn report_sources(&self, sweep_every: Duration) {
-        let Parts { catalogue, metrics, .. } = &self.parts;
+        let RelayParts { catalogue, metrics, .. } = &self.parts;
         let (listing, totals) = (catalogue.last(), self.totals.borrow());
         let limit = Some(sweep_every + OVERDUE_AFTER);
         let unvisited = self.driver.with(|it, now| it.health().unvisited(limit, now));
         metrics.sources(&totals.health(&listing, &unvisited));
         if totals.n_visits > 0 && unvisited.len() < listing.outboxes.len() {
-            metrics.progress(Progress::Scanned(&totals.of_sources().counts.destinations));
+            metrics.progress(RunProgress::Scanned(&totals.of_sources().counts.destinations));
         } else {
             metrics.forget_backlog();
         }
@@ -260,9 +263,9 @@ impl Relay {
 }
 
 /// The visits.
-impl Relay {
+impl ServiceHost {
     /// The run is stopped and not given a deadline. That would cut off a claim, whose messages would then wait for their lease.
-    async fn run_for_a_minute(&self, outbox: &Arc<Outbox>, visit: &Visit) -> Turn {
+    async fn run_for_a_minute(&self, outbox: &Arc<Outbox>, visit: &Visit) -> VisitReport {
         let stop = self.stop.child_token();
         if self.totals.borrow().n_visits == 0 {
             // The first run ends before it claims anything. Its row shows the relay to `outbox status` at once.
@@ -288,28 +291,29 @@ impl Relay {
         outbox: &Arc<Outbox>,
         visit: &Visit,
         stop: &CancellationToken,
-    ) -> Turn {
+    ) -> VisitReport {
         let visitor = Rc::clone(&self.visitor.borrow());
-        let terms = Terms {
+        let terms = VisitTerms {
             visit,
             driver: &self.driver,
             connections: &self.parts.catalogue.connections,
             connect_within: None,
             skips_slow: false,
-            is_woken: !outbox.is_single() && visit.cause != Cause::Sweep,
+            is_woken: !outbox.is_single() && visit.cause != VisitCause::Sweep,
             linger: RUN,
             deadline: None,
             stop,
         };
-        let plan = async |store: &Store, turn: &Turn| {
-            let Some(every) = self.parts.sweep_every().filter(|_| turn.outcome != Outcome::More)
+        let plan = async |store: &Store, turn: &VisitReport| {
+            let Some(every) =
+                self.parts.sweep_every().filter(|_| turn.outcome != VisitOutcome::More)
             else {
-                return Ok(Outcome::More);
+                return Ok(VisitOutcome::More);
             };
             // The sweeps see to due messages that this visit could not send, and to whatever is due after the next sweep.
             let n_futile = if turn.has_sent() { 0 } else { u8::MAX };
             let next = visitor.next_wake(store, &turn.report, None, n_futile).await?;
-            Ok(Outcome::Done {
+            Ok(VisitOutcome::Done {
                 due_in: next.map(|it| it.delay).filter(|delay| *delay <= 2 * every),
             })
         };
@@ -317,17 +321,17 @@ impl Relay {
     }
 }
 
-impl Host for Relay {
-    async fn visit(&self, visit: &Visit) -> Outcome {
-        let Parts { catalogue, heartbeat, metrics, .. } = &self.parts;
+impl Host for ServiceHost {
+    async fn visit(&self, visit: &Visit) -> VisitOutcome {
+        let RelayParts { catalogue, heartbeat, metrics, .. } = &self.parts;
         let outbox = catalogue.last().find(&visit.source).ok();
         let Some(outbox) = outbox.filter(|_| !self.stop.is_cancelled()) else {
-            return Outcome::Skipped;
+            return VisitOutcome::Skipped;
         };
         let mut turn = if outbox.is_single() {
             self.follow_destinations();
             let turn = self.run_for_a_minute(&outbox, visit).await;
-            let has_failed = turn.outcome != Outcome::More;
+            let has_failed = turn.outcome != VisitOutcome::More;
             if has_failed {
                 metrics.forget_backlog();
             }
@@ -341,7 +345,7 @@ impl Host for Relay {
             if !failure.is_transient {
                 self.give_up(failure.clone());
             }
-            turn.outcome = Outcome::Failed(failure);
+            turn.outcome = VisitOutcome::Failed(failure);
         }
         let evidence = Evidence::of(&turn);
         self.had_trouble.set(evidence != Some(Evidence::Wrote));
@@ -361,7 +365,7 @@ impl Host for Relay {
         }
     }
 
-    async fn wake_later(&self, wake: &Wake) {
+    async fn wake_later(&self, wake: &LaterWake) {
         if let Some(failure) =
             self.total_failure().filter(|it| it.is_transient && &*wake.source == UNNAMED)
         {

@@ -14,7 +14,7 @@ use outbox_runtime::SdkConfig;
 use outbox_runtime::settings::read_text;
 use tokio::sync::watch;
 
-use crate::metrics::Metrics;
+use crate::metrics::PrometheusMetrics;
 use outbox_runtime::aws_access::{check_region, needing_region};
 
 const READ_EVERY: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub(crate) fn watch(
     path: Option<PathBuf>,
     of_settings: &Destinations,
     aws: SdkConfig,
-    metrics: Arc<Metrics>,
+    metrics: Arc<PrometheusMetrics>,
 ) -> Result<Watched, Failure> {
     // A pipe can be read only once.
     let Some(path) = path.filter(|path| path.is_file()) else {
@@ -69,7 +69,7 @@ struct File {
     /// They say whether the file is for one outbox or for many.
     of_settings: Destinations,
     aws: SdkConfig,
-    metrics: Arc<Metrics>,
+    metrics: Arc<PrometheusMetrics>,
     /// The text of the last valid destinations.
     in_force: String,
     /// What was wrong at the last check, and whether that is logged.

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use outbox_advice::Failure;
 use outbox_runtime::Settings;
 use outbox_runtime::aws_access::sign_in_for;
-use outbox_runtime::settings::{self, Role, Source, Sources};
+use outbox_runtime::settings::{self, SourceEntry, SourceRole, Sources};
 use outbox_sources::Catalogue;
 use outbox_store::ListedSource;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::health::{self, Heartbeat};
-use crate::metrics::Metrics;
-use crate::publisher::Counted;
-use crate::relay::{Parts, listed};
+use crate::metrics::PrometheusMetrics;
+use crate::publisher::CountingPublisher;
+use crate::relay::{RelayParts, listed};
 use crate::{http, purge, reload};
 
 /// How to run the service.
@@ -23,7 +23,7 @@ pub struct Service<'a> {
     /// With `source`, they are already that source's own.
     pub settings: &'a Settings,
     /// Set to serve one source as if it were a single outbox.
-    pub source: Option<&'a Source>,
+    pub source: Option<&'a SourceEntry>,
     /// Set with `source`.
     pub listed: Option<Arc<dyn ListedSource>>,
     /// The name on claimed rows and runs.
@@ -43,15 +43,15 @@ impl Service<'_> {
         let Self { settings, source, name, .. } = self;
         let relay = &settings.relay;
         let hangup = hangups()?;
-        let settings::Service { destinations_file, purge_database, .. } =
-            settings::Service::from_env()?;
+        let settings::ServiceSettings { destinations_file, purge_database, .. } =
+            settings::ServiceSettings::from_env()?;
         let sources = Sources::from_env().filter(|_| source.is_none());
         let catalogue_of = |sources: Option<Sources>, settings: &Settings, role| match sources {
             Some(_) => Catalogue::new(sources, settings, role),
             None => Catalogue::single(settings, role, self.listed.clone()),
         };
         let heartbeat = Heartbeat::new(relay.enabled, relay.policy.lease);
-        let metrics = Arc::new(Metrics::new());
+        let metrics = Arc::new(PrometheusMetrics::new());
         if let Some(port) = self.health_port {
             health::listen(port, heartbeat.clone())?;
         }
@@ -60,7 +60,7 @@ impl Service<'_> {
         }
         let purge_database = match (purge_database, source) {
             (Some(base), Some(source)) => {
-                Some(source.database(&base, Role::Admin).map_err(Failure::usage)?)
+                Some(source.database(&base, SourceRole::Admin).map_err(Failure::usage)?)
             }
             (database, _) => database,
         };
@@ -72,7 +72,7 @@ impl Service<'_> {
             if let Some(sources) = &mut sources {
                 sources.n_at_once = 1; // The relay's connections come first.
             }
-            let catalogue = catalogue_of(sources, &own, Role::Admin)?;
+            let catalogue = catalogue_of(sources, &own, SourceRole::Admin)?;
             purge::start(own, catalogue, name.clone(), Arc::clone(&metrics))?;
         }
         if !relay.enabled {
@@ -81,12 +81,12 @@ impl Service<'_> {
             return Ok(());
         }
 
-        let catalogue = catalogue_of(sources, settings, Role::Relay)?;
+        let catalogue = catalogue_of(sources, settings, SourceRole::Relay)?;
         // Fetching AWS credentials can hang.
         let signed_in = Box::pin(stop.run_until_cancelled(sign_in_for(&relay.destinations))).await;
         let Some(aws) = signed_in.transpose()? else { return Ok(()) };
         let counting = Arc::clone(&metrics);
-        let publisher = Counted::new(&aws, move |request| counting.answered(request));
+        let publisher = CountingPublisher::new(&aws, move |request| counting.answered(request));
         let file = reload::watch(
             destinations_file,
             &relay.destinations,
@@ -96,7 +96,7 @@ impl Service<'_> {
         // The settings come from many places, so the log says which ones count.
         tracing::info!(
             database = %settings.database,
-            source = source.map(Source::name),
+            source = source.map(SourceEntry::name),
             schema = %settings.schema,
             destinations = listed(&file.destinations.borrow()),
             poll_ms = u64::try_from(relay.policy.poll.as_millis()).unwrap_or(u64::MAX),
@@ -104,7 +104,8 @@ impl Service<'_> {
             "relay started"
         );
         let policy = relay.policy.clone();
-        let parts = Parts { catalogue, aws, publisher, policy, name, file, heartbeat, metrics };
+        let parts =
+            RelayParts { catalogue, aws, publisher, policy, name, file, heartbeat, metrics };
         Box::pin(parts.serve(hangup, stop)).await
     }
 }

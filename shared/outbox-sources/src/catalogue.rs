@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use outbox_advice::Failure;
-use outbox_runtime::settings::{Role, Source, Sources};
+use outbox_runtime::settings::{SourceEntry, SourceRole, Sources};
 use outbox_runtime::{Database, Settings, logs};
 use outbox_store::{ListedSource, Schema, Store};
 
 use crate::connections::Connections;
 use crate::listing::{Listing, Outbox, Resembles, UNNAMED};
-use crate::reader::Reader;
+use crate::reader::ListReader;
 use crate::rivals::Rivals;
 
 /// The code of a list without a valid source.
@@ -41,16 +41,16 @@ pub struct Catalogue {
     /// The connections to the sources.
     pub connections: Connections,
     /// Which of a source's logins it uses.
-    pub role: Role,
+    pub role: SourceRole,
     /// `None` for a single outbox, whose list never changes.
     pub sources: Option<Sources>,
     rivals: Option<Arc<Rivals>>,
-    known: RefCell<Option<Known>>,
+    known: RefCell<Option<CachedListing>>,
 }
 
 /// The times are the wall clock's, because the monotonic one may stand still in a frozen function.
 #[derive(Clone)]
-struct Known {
+struct CachedListing {
     listing: Arc<Listing>,
     read_at: SystemTime,
     failed_at: Option<SystemTime>,
@@ -58,7 +58,7 @@ struct Known {
     waited_at: SystemTime,
 }
 
-impl Known {
+impl CachedListing {
     fn new(listing: Arc<Listing>, read_at: SystemTime) -> Self {
         Self { listing, read_at, failed_at: None, waited_at: read_at }
     }
@@ -66,7 +66,11 @@ impl Known {
 
 impl Catalogue {
     /// The sources of the settings, or their single outbox. It connects to nothing yet.
-    pub fn new(sources: Option<Sources>, settings: &Settings, role: Role) -> Result<Self, Failure> {
+    pub fn new(
+        sources: Option<Sources>,
+        settings: &Settings,
+        role: SourceRole,
+    ) -> Result<Self, Failure> {
         match sources {
             Some(sources) => {
                 Ok(Self::of_sources(sources, settings.database.clone(), &settings.schema, role))
@@ -76,9 +80,9 @@ impl Catalogue {
     }
 
     /// A query runs on `base`. The sources get `base` and `schema`, except for what they name themselves.
-    pub fn of_sources(sources: Sources, base: Database, schema: &str, role: Role) -> Self {
+    pub fn of_sources(sources: Sources, base: Database, schema: &str, role: SourceRole) -> Self {
         let connections = Connections::new(sources.n_at_once);
-        let reader = Reader { sources: sources.clone(), base, schema: schema.to_owned(), role };
+        let reader = ListReader { sources: sources.clone(), base, schema: schema.to_owned(), role };
         let rivals = Some(Arc::new(Rivals::new(reader)));
         Self { connections, role, sources: Some(sources), rivals, known: RefCell::default() }
     }
@@ -89,18 +93,19 @@ impl Catalogue {
     /// If the schema's name is invalid, or the certificate authorities can't be read.
     pub fn single(
         settings: &Settings,
-        role: Role,
+        role: SourceRole,
         listed: Option<Arc<dyn ListedSource>>,
     ) -> Result<Self, Failure> {
         let database = settings.database.clone();
         let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
-        let store = if settings.relay.has_doorbell && role == Role::Relay && listed.is_none() {
+        let store = if settings.relay.has_doorbell && role == SourceRole::Relay && listed.is_none()
+        {
             outbox_runtime::store_with_doorbell(&database, schema.clone())?
         } else {
             outbox_runtime::store(&database, schema.clone())?
         };
         let kept = Some(store.for_source(listed.clone()));
-        let (source, resembles) = (Source::default(), Resembles::default());
+        let (source, resembles) = (SourceEntry::default(), Resembles::default());
         let outbox = Arc::new(Outbox { source, database, schema, listed, resembles, kept });
         let listing =
             Listing { outboxes: [(UNNAMED.to_owned(), outbox)].into(), ..Listing::default() };
@@ -109,7 +114,7 @@ impl Catalogue {
             role,
             sources: None,
             rivals: None,
-            known: RefCell::new(Some(Known::new(Arc::new(listing), SystemTime::now()))),
+            known: RefCell::new(Some(CachedListing::new(Arc::new(listing), SystemTime::now()))),
         })
     }
 
@@ -136,7 +141,7 @@ impl Catalogue {
         };
         let entries = Box::pin(reader.entries(connect)).await?;
         let listing = Arc::new(reader.listing(entries, |outbox| Some(rivals.candidate(outbox))));
-        self.known.replace(Some(Known::new(Arc::clone(&listing), read_at)));
+        self.known.replace(Some(CachedListing::new(Arc::clone(&listing), read_at)));
         Ok(listing)
     }
 
@@ -174,7 +179,7 @@ impl Catalogue {
         mut names: impl Iterator<Item = &'a str>,
     ) -> Result<Arc<Listing>, Failure> {
         let known = self.known.borrow().clone();
-        let Some(Known { listing, read_at, failed_at, waited_at }) = known else {
+        let Some(CachedListing { listing, read_at, failed_at, waited_at }) = known else {
             return self.read().await;
         };
         let keep_for = if names.all(|name| listing.has(name)) { KEEP_FOR } else { SHORTEST_GAP };

@@ -13,18 +13,20 @@ use tokio::time::Instant;
 
 use crate::connections::Connections;
 use crate::listing::UNNAMED;
-use crate::scheduler::{Action, Budget, Limits, Name, Outcome, Scheduler, Time, Visit, Wake};
+use crate::scheduler::{
+    Budget, HostAction, LaterWake, Limits, Name, Scheduler, Time, Visit, VisitOutcome,
+};
 
 /// What a program does for the scheduler. Whatever it logs or suggests in these calls names the source.
 pub trait Host {
     /// Makes a visit. It calls [`Driver::turn`] before it uses requests or much memory.
-    fn visit(&self, visit: &Visit) -> impl Future<Output = Outcome>;
+    fn visit(&self, visit: &Visit) -> impl Future<Output = VisitOutcome>;
 
     /// Reports a source that failed. `is_new` is false if it failed the same way last time.
     fn failed(&self, source: &str, failure: Failure, is_new: bool);
 
     /// Sees to it that the wake comes back in time. Only hosts with retries get any.
-    fn wake_later(&self, _wake: &Wake) -> impl Future<Output = ()> {
+    fn wake_later(&self, _wake: &LaterWake) -> impl Future<Output = ()> {
         async {}
     }
 }
@@ -92,26 +94,33 @@ impl Driver {
         self.changed.notified().await;
     }
 
-    fn next_action(&self) -> Option<Action> {
+    fn next_action(&self) -> Option<HostAction> {
         self.scheduler.borrow_mut().next_action(self.now())
     }
 
-    async fn carry_out(&self, action: Action, host: &impl Host, connections: Option<&Connections>) {
+    async fn carry_out(
+        &self,
+        action: HostAction,
+        host: &impl Host,
+        connections: Option<&Connections>,
+    ) {
         match action {
-            Action::Visit(visit) => {
+            HostAction::Visit(visit) => {
                 let outcome = of_source(&visit.source, Box::pin(host.visit(&visit))).await;
                 self.with(|scheduler, now| scheduler.ended(&visit.source, outcome, now));
             }
-            Action::Turn(source, budget) => {
+            HostAction::Turn(source, budget) => {
                 if let Some(visit) = self.waiting_for_turn.borrow_mut().remove(&source) {
                     _ = visit.send(budget);
                 }
             }
-            Action::Wake(wake) => of_source(&wake.source, Box::pin(host.wake_later(&wake))).await,
-            Action::Failed { source, failure, is_new } => {
+            HostAction::Wake(wake) => {
+                of_source(&wake.source, Box::pin(host.wake_later(&wake))).await
+            }
+            HostAction::Failed { source, failure, is_new } => {
                 about_source(&source, || host.failed(&source, failure, is_new));
             }
-            Action::Disconnect(server) => {
+            HostAction::Disconnect(server) => {
                 if let Some(connections) = connections {
                     connections.close_idle(&server).await;
                 }

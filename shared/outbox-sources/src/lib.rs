@@ -39,6 +39,6 @@ pub use connections::{Connections, Slot};
 pub use driver::{Driver, Host, about_source, of_source};
 pub use listing::{Listing, Outbox, UNNAMED};
 #[cfg(feature = "relay")]
-pub use totals::{Health, Totals, Trouble};
+pub use totals::{Health, Totals, TroubledSource};
 #[cfg(feature = "relay")]
-pub use visitor::{TIME_TO_CANCEL, Terms, Turn, Visitor, run_failure};
+pub use visitor::{TIME_TO_CANCEL, VisitReport, VisitTerms, Visitor, run_failure};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use outbox_advice::Failure;
 use outbox_runtime::Database;
-use outbox_runtime::settings::{Role, Source};
+use outbox_runtime::settings::{SourceEntry, SourceRole};
 use outbox_store::{ListedSource, Schema, Store};
 use serde_json::Value;
 
@@ -21,7 +21,7 @@ pub(crate) const UNFINISHED: &str = "its host, database or schema is NULL or emp
     outbox of the settings. Fill them in; only the source default may leave them empty there";
 
 /// A database and a schema, as text.
-pub(crate) type Place = (String, String);
+pub(crate) type OutboxPlace = (String, String);
 
 /// Which outboxes a source may lead to under another host name. Only a connection can show whether it does.
 #[derive(Clone, Copy, Default)]
@@ -34,7 +34,7 @@ pub(crate) struct Resembles {
 /// Where a source's outbox is, and how this program signs in there.
 pub struct Outbox {
     /// The source as it was given.
-    pub source: Source,
+    pub source: SourceEntry,
     /// Its database, with the login of the program's role.
     pub database: Database,
     /// Its schema.
@@ -76,7 +76,12 @@ impl Outbox {
         }
     }
 
-    fn of(source: Source, base: &Database, schema: &str, role: Role) -> Result<Self, String> {
+    fn of(
+        source: SourceEntry,
+        base: &Database,
+        schema: &str,
+        role: SourceRole,
+    ) -> Result<Self, String> {
         // A tenant whose row is not complete yet must not take over the outbox of the settings.
         if source.name() != DEFAULT_SOURCE && !source.names_its_place(base, role) {
             return Err("it names no schema, database, host or port. Only the source default may leave them all out".to_owned());
@@ -93,7 +98,7 @@ impl Outbox {
         })
     }
 
-    pub(crate) fn place(&self) -> Place {
+    pub(crate) fn place(&self) -> OutboxPlace {
         place(&self.database, self.schema.name())
     }
 
@@ -107,7 +112,7 @@ impl Outbox {
 }
 
 /// If a secret names the host, only the secret tells servers apart.
-fn place(database: &Database, schema: &str) -> Place {
+fn place(database: &Database, schema: &str) -> OutboxPlace {
     let has_host = !database.server().is_empty();
     (if has_host { database.address() } else { database.to_string() }, schema.to_owned())
 }
@@ -146,13 +151,13 @@ impl Listing {
         entries: Vec<Value>,
         base: &Database,
         schema: &str,
-        role: Role,
+        role: SourceRole,
         listed: impl Fn(&Outbox) -> Option<Arc<dyn ListedSource>>,
     ) -> Self {
         let mut listing = Self::default();
         let mut outboxes = Vec::new();
         for (index, entry) in entries.into_iter().enumerate() {
-            let outbox = Source::read(index, entry).and_then(|source| {
+            let outbox = SourceEntry::read(index, entry).and_then(|source| {
                 let name = source.name().to_owned();
                 Outbox::of(source, base, schema, role).map_err(|problem| (name, problem))
             });
@@ -217,7 +222,7 @@ impl Listing {
             return Err(Failure::usage(format!("the source {name} is defined wrongly: {problem}")));
         }
         // Anything else may be a secret that went astray.
-        let shown = if Source::is_name(name) { name } else { "of that name" };
+        let shown = if SourceEntry::is_name(name) { name } else { "of that name" };
         let missing = || {
             Failure::usage(format!(
                 "there is no source {shown}; outbox status lists the sources with --output json"
@@ -242,7 +247,7 @@ mod tests {
     fn listing(entries: Vec<Value>) -> Listing {
         let url = ("OUTBOX_DATABASE_URL", "postgres://u@localhost/shop");
         let base = Settings::from_vars(Program::Admin, [url]).expect("valid settings").database;
-        Listing::of(entries, &base, "outbox", Role::Relay, |_| None)
+        Listing::of(entries, &base, "outbox", SourceRole::Relay, |_| None)
     }
 
     /// Each row is `name,host,database,schema`. Returns the names of those that are refused.

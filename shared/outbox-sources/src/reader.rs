@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use outbox_advice::Failure;
-use outbox_runtime::settings::{Role, SourceList, Sources};
+use outbox_runtime::settings::{SourceList, SourceRole, Sources};
 use outbox_runtime::{ClosablePool, Database, describe};
 use outbox_store::ListedSource;
 use serde_json::Value;
@@ -17,14 +17,14 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 const SYNTAX_ERROR: &str = "42601";
 
 /// A query runs on `base`. The sources get `base` and `schema`, except for what they name themselves.
-pub(crate) struct Reader {
+pub(crate) struct ListReader {
     pub(crate) sources: Sources,
     pub(crate) base: Database,
     pub(crate) schema: String,
-    pub(crate) role: Role,
+    pub(crate) role: SourceRole,
 }
 
-impl Reader {
+impl ListReader {
     /// `connect` is awaited only for a query. It returns a pool on `base`, and a guard that is kept until the pool is closed.
     pub(crate) async fn entries<G>(
         &self,

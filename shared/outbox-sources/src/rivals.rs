@@ -13,14 +13,14 @@ use outbox_store::{Admitted, ListedSource, LiveTable, Refused, Schema, Sighting}
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::listing::{Listing, Outbox, Place, Resembles, UNFINISHED};
-use crate::reader::Reader;
+use crate::listing::{Listing, Outbox, OutboxPlace, Resembles, UNFINISHED};
+use crate::reader::ListReader;
 use crate::spare::SpareConnections;
 use crate::wake::DEFAULT_SOURCE;
 
 /// What the sources of one catalogue share.
 pub(crate) struct Rivals {
-    pub(crate) reader: Reader,
+    pub(crate) reader: ListReader,
     spare: SpareConnections,
     last_reading: tokio::sync::Mutex<Option<Reading>>,
     /// The first source that led to each outbox without a recorded source. With it, a command that only reads notices a second one.
@@ -35,13 +35,13 @@ struct Reading {
 /// A source as it was listed.
 struct Candidate {
     name: String,
-    place: Place,
+    place: OutboxPlace,
     resembles: Resembles,
     rivals: Arc<Rivals>,
 }
 
 impl Rivals {
-    pub(crate) fn new(reader: Reader) -> Self {
+    pub(crate) fn new(reader: ListReader) -> Self {
         Self {
             reader,
             spare: SpareConnections::default(),
@@ -175,7 +175,7 @@ impl Candidate {
     }
 
     async fn leave_main_outbox_alone(&self, outbox: &Sighting) -> Result<(), Refused> {
-        let Reader { sources, base, schema, .. } = &self.rivals.reader;
+        let ListReader { sources, base, schema, .. } = &self.rivals.reader;
         let has_catalogue = matches!(sources.list(), Ok(SourceList::Query(_)));
         let Ok(schema) = Schema::new(schema) else { return Ok(()) };
         match self.rivals.look_at(base, schema).await {

@@ -1,4 +1,4 @@
-//! Decides which source is visited next. It has no I/O and no clock: its host tells it what happened, and asks for the next [`Action`].
+//! Decides which source is visited next. It has no I/O and no clock: its host tells it what happened, and asks for the next [`HostAction`].
 //!
 //! A *visit* connects to a source. If there is work, it asks for a *turn*, which comes with a part of the requests and the memory.
 //!
@@ -29,7 +29,8 @@ use outages::Outages;
 use queue::{Lane, Queue, Ticket};
 use turns::Turns;
 pub use types::{
-    Action, Address, Budget, Cause, Limits, Name, Outcome, Retries, Time, Visit, Wake, Woken,
+    Address, Budget, HostAction, LaterWake, Limits, Name, Time, Visit, VisitCause, VisitOutcome,
+    WakeRetries, Woken,
 };
 
 /// A slow source's wakes are put off for this many times the length of its visit.
@@ -44,14 +45,14 @@ pub struct Scheduler {
     turns: Turns,
     outages: Outages,
     health: SourceHealth,
-    actions: VecDeque<Action>,
+    actions: VecDeque<HostAction>,
 }
 
 /// A source that needs a visit and has none running always has a ticket in its [`SourceState::lane`].
 #[derive(Default)]
 struct SourceState {
     address: Address,
-    needs_visit: Option<Cause>,
+    needs_visit: Option<VisitCause>,
     tickets: HashSet<Lane>,
     has_backlog: bool,
     /// Set if its last visit was slow.
@@ -68,7 +69,7 @@ struct SourceState {
 struct RunningVisit {
     ticket: Ticket,
     address: Address,
-    cause: Cause,
+    cause: VisitCause,
     started_at: Time,
     /// Whether another visit had the same login meanwhile, so that the two could have shared connections.
     had_company: bool,
@@ -79,8 +80,8 @@ impl SourceState {
         Some(match self.needs_visit? {
             _ if self.put_off_until.is_some() => Lane::Slow,
             _ if self.has_backlog => Lane::Backlog,
-            Cause::Wake => Lane::Wake,
-            Cause::Sweep | Cause::Backlog => Lane::Sweep,
+            VisitCause::Wake => Lane::Wake,
+            VisitCause::Sweep | VisitCause::Backlog => Lane::Sweep,
         })
     }
 }
@@ -121,11 +122,11 @@ impl Scheduler {
     /// Asks for a visit of one source as part of a sweep. A visit that is running counts.
     pub fn sweep(&mut self, name: &Name) {
         if !self.visits.contains_key(name) {
-            self.request(name, Cause::Sweep);
+            self.request(name, VisitCause::Sweep);
         }
     }
 
-    /// A wake has arrived. A visit that starts after this call will follow, here or after an [`Action::Wake`].
+    /// A wake has arrived. A visit that starts after this call will follow, here or after an [`HostAction::Wake`].
     pub fn wake(&mut self, name: &Name, n_failures: u8, now: Time) -> Woken {
         let Some(source) = self.sources.get_mut(name) else {
             if n_failures > 0 {
@@ -133,23 +134,23 @@ impl Scheduler {
             }
             // The list may be a moment older than the source.
             let after = self.limits.retries.first;
-            self.actions.push_back(Action::Wake(Wake {
+            self.actions.push_back(HostAction::Wake(LaterWake {
                 source: name.clone(),
                 after,
                 n_failures: 1,
             }));
             return Woken::Later;
         };
-        let is_woken = source.needs_visit == Some(Cause::Wake);
+        let is_woken = source.needs_visit == Some(VisitCause::Wake);
         source.n_failures = if is_woken { source.n_failures.min(n_failures) } else { n_failures };
         if self.is_put_off(name, now) && self.retry(name, now) {
             return Woken::Later;
         }
-        self.request(name, Cause::Wake);
+        self.request(name, VisitCause::Wake);
         Woken::Now
     }
 
-    /// An [`Action::Wake`] could not be carried out. A source that was only put off or skipped is visited after all.
+    /// An [`HostAction::Wake`] could not be carried out. A source that was only put off or skipped is visited after all.
     pub fn wake_failed(&mut self, name: &Name) {
         let Some(source) = self.sources.get_mut(name) else { return };
         source.wake_at = Time::ZERO;
@@ -166,7 +167,7 @@ impl Scheduler {
         }
     }
 
-    /// A visit has found work. An [`Action::Turn`] will follow.
+    /// A visit has found work. An [`HostAction::Turn`] will follow.
     pub fn ask_for_turn(&mut self, name: &Name, now: Time) {
         if let Some(visit) = self.visits.get(name) {
             self.turns.ask(name.clone(), visit.ticket.lane, now);
@@ -174,7 +175,7 @@ impl Scheduler {
     }
 
     /// A visit has ended.
-    pub fn ended(&mut self, name: &Name, outcome: Outcome, now: Time) {
+    pub fn ended(&mut self, name: &Name, outcome: VisitOutcome, now: Time) {
         let Some(visit) = self.visits.remove(name) else { return };
         let took = now.saturating_sub(visit.started_at + self.turns.end(name));
         if self.sources.contains_key(name) {
@@ -203,9 +204,9 @@ impl Scheduler {
 /// What the host asks.
 impl Scheduler {
     /// What to do now. Call it until it returns `None`.
-    pub fn next_action(&mut self, now: Time) -> Option<Action> {
+    pub fn next_action(&mut self, now: Time) -> Option<HostAction> {
         if let Some((source, budget)) = self.turns.grant(now) {
-            return Some(Action::Turn(source, budget));
+            return Some(HostAction::Turn(source, budget));
         }
         while self.actions.is_empty() {
             let ticket = self.queue.next_admitted()?;
@@ -248,7 +249,7 @@ impl Scheduler {
 }
 
 impl Scheduler {
-    fn request(&mut self, name: &Name, cause: Cause) {
+    fn request(&mut self, name: &Name, cause: VisitCause) {
         if let Some(source) = self.sources.get_mut(name) {
             source.needs_visit = source.needs_visit.max(Some(cause));
         }
@@ -281,11 +282,11 @@ impl Scheduler {
         }
         let visit = RunningVisit { ticket, address, cause, started_at: now, had_company };
         self.visits.insert(name.clone(), visit);
-        self.actions.push_back(Action::Visit(Visit { source: name, cause }));
+        self.actions.push_back(HostAction::Visit(Visit { source: name, cause }));
     }
 
     /// `None` if the ticket is out of date: its source was removed or moved, or has changed lanes.
-    fn redeem(&mut self, ticket: &Ticket) -> Option<(Address, Cause)> {
+    fn redeem(&mut self, ticket: &Ticket) -> Option<(Address, VisitCause)> {
         let source = self.sources.get_mut(&ticket.source)?;
         source.tickets.remove(&ticket.lane);
         let is_valid = source.lane() == Some(ticket.lane)
@@ -299,55 +300,66 @@ impl Scheduler {
         self.queue.release(ticket, now);
         if self.queue.n_visits(&ticket.server) == 0 {
             self.outages.disconnected(&ticket.server);
-            self.actions.push_back(Action::Disconnect(ticket.server.clone()));
+            self.actions.push_back(HostAction::Disconnect(ticket.server.clone()));
         }
     }
 
-    fn follow_up(&mut self, visit: &RunningVisit, outcome: Outcome, took: Duration, now: Time) {
+    fn follow_up(
+        &mut self,
+        visit: &RunningVisit,
+        outcome: VisitOutcome,
+        took: Duration,
+        now: Time,
+    ) {
         let name = &visit.ticket.source;
         let source = self.sources.get_mut(name).expect("it is listed");
         let was_repeated = std::mem::take(&mut source.is_repeated);
-        source.was_skipped = matches!(outcome, Outcome::Skipped);
-        source.has_backlog = matches!(outcome, Outcome::More);
-        if matches!(outcome, Outcome::Done { .. } | Outcome::More | Outcome::Failed(_)) {
+        source.was_skipped = matches!(outcome, VisitOutcome::Skipped);
+        source.has_backlog = matches!(outcome, VisitOutcome::More);
+        if matches!(
+            outcome,
+            VisitOutcome::Done { .. } | VisitOutcome::More | VisitOutcome::Failed(_)
+        ) {
             source.put_off_until =
                 (took >= self.limits.slow_after).then(|| now + took * PUT_OFF_FACTOR);
             self.outages.connected(&visit.address);
         }
-        if matches!(outcome, Outcome::Done { .. } | Outcome::More) {
+        if matches!(outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
             source.n_failures = 0;
             self.health.served(name, now);
         }
         match outcome {
-            Outcome::Done { due_in: Some(after) } => self.ask_for_wake(name, after, after, 0, now),
-            Outcome::More => self.request(name, Cause::Backlog),
-            Outcome::Skipped if visit.cause == Cause::Wake => _ = self.retry(name, now),
-            Outcome::Done { due_in: None } | Outcome::Skipped => {}
-            Outcome::Failed(failure) => self.fail(name, visit.cause, failure, now),
+            VisitOutcome::Done { due_in: Some(after) } => {
+                self.ask_for_wake(name, after, after, 0, now)
+            }
+            VisitOutcome::More => self.request(name, VisitCause::Backlog),
+            VisitOutcome::Skipped if visit.cause == VisitCause::Wake => _ = self.retry(name, now),
+            VisitOutcome::Done { due_in: None } | VisitOutcome::Skipped => {}
+            VisitOutcome::Failed(failure) => self.fail(name, visit.cause, failure, now),
             // A database that refuses a further connection may still serve those that it has.
-            Outcome::NotConnected(_)
+            VisitOutcome::NotConnected(_)
                 if visit.had_company && !was_repeated && !outages::is_slow(took) =>
             {
                 source.is_repeated = true;
                 self.queue.give_up_slot(&visit.ticket.server, now);
                 self.request(name, visit.cause);
             }
-            Outcome::NotConnected(failure) => {
-                self.outages.failed(&visit.address, Cause::Sweep, &failure, took, now);
+            VisitOutcome::NotConnected(failure) => {
+                self.outages.failed(&visit.address, VisitCause::Sweep, &failure, took, now);
                 self.queue.restore_slots(&visit.ticket.server);
                 self.fail(name, visit.cause, failure, now);
             }
-            Outcome::GaveUpConnecting(failure) => {
-                self.outages.failed(&visit.address, Cause::Wake, &failure, took, now);
+            VisitOutcome::GaveUpConnecting(failure) => {
+                self.outages.failed(&visit.address, VisitCause::Wake, &failure, took, now);
                 self.fail(name, visit.cause, failure, now);
             }
         }
     }
 
-    fn fail(&mut self, name: &Name, cause: Cause, failure: Failure, now: Time) {
+    fn fail(&mut self, name: &Name, cause: VisitCause, failure: Failure, now: Time) {
         let is_new = self.health.failed(name, &failure);
-        self.actions.push_back(Action::Failed { source: name.clone(), failure, is_new });
-        if cause != Cause::Sweep {
+        self.actions.push_back(HostAction::Failed { source: name.clone(), failure, is_new });
+        if cause != VisitCause::Sweep {
             self.retry(name, now);
         }
     }
@@ -379,7 +391,11 @@ impl Scheduler {
         let is_on_its_way = source.wake_at > now + self.limits.retries.clock_error;
         if !is_on_its_way || source.wake_at > now + latest {
             source.wake_at = now + after;
-            self.actions.push_back(Action::Wake(Wake { source: name.clone(), after, n_failures }));
+            self.actions.push_back(HostAction::Wake(LaterWake {
+                source: name.clone(),
+                after,
+                n_failures,
+            }));
         }
     }
 }

@@ -12,13 +12,13 @@ use tokio::time::Instant;
 #[derive(Default)]
 pub(crate) struct SpareConnections {
     connectors: Mutex<Connectors>,
-    servers: Mutex<HashMap<String, Arc<Mutex<Option<Outage>>>>>,
+    servers: Mutex<HashMap<String, Arc<Mutex<Option<LastFailure>>>>>,
 }
 
 /// Keep it until the pool is closed.
-pub(crate) struct Permit(OwnedMutexGuard<Option<Outage>>);
+pub(crate) struct Permit(OwnedMutexGuard<Option<LastFailure>>);
 
-struct Outage {
+struct LastFailure {
     database: Database,
     failure: Failure,
     seen_at: Instant,
@@ -46,7 +46,7 @@ impl SpareConnections {
 impl Permit {
     /// Passes an outage on to the callers that wait for the same database. Otherwise their timeouts would add up.
     pub(crate) fn report(mut self, database: &Database, failure: &Failure) {
-        *self.0 = failure.is_transient.then(|| Outage {
+        *self.0 = failure.is_transient.then(|| LastFailure {
             database: database.clone(),
             failure: failure.clone(),
             seen_at: Instant::now(),

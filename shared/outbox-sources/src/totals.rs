@@ -8,8 +8,8 @@ use outbox_engine::FullReport;
 use outbox_store::DueDestination;
 
 use crate::listing::{Listing, UNNAMED};
-use crate::scheduler::{Name, Outcome};
-use crate::visitor::Turn;
+use crate::scheduler::{Name, VisitOutcome};
+use crate::visitor::VisitReport;
 
 /// Failures that get a log line of their own, in one sweep. `outbox status` names them all.
 const MOST_LOGGED: usize = 20;
@@ -44,12 +44,12 @@ pub struct Health {
     /// Those that are defined wrongly.
     pub n_invalid: usize,
     /// The worst sources for each cause.
-    pub worst: Vec<Trouble>,
+    pub worst: Vec<TroubledSource>,
 }
 
 /// Why a source needs attention.
 #[derive(Debug, PartialEq)]
-pub struct Trouble {
+pub struct TroubledSource {
     /// Its name.
     pub source: String,
     /// One of a few words.
@@ -60,8 +60,8 @@ pub struct Trouble {
 
 impl Totals {
     /// Counts a visit.
-    pub fn add(&mut self, name: &Name, Turn { report, outcome, .. }: &Turn) {
-        let is_served = matches!(outcome, Outcome::Done { .. } | Outcome::More);
+    pub fn add(&mut self, name: &Name, VisitReport { report, outcome, .. }: &VisitReport) {
+        let is_served = matches!(outcome, VisitOutcome::Done { .. } | VisitOutcome::More);
         self.n_visits += u64::from(is_served);
         if &**name == UNNAMED {
             return self.sum.clone_from(report);
@@ -147,7 +147,7 @@ impl Totals {
         &self,
         cause: &'static str,
         value: fn(&DueDestination) -> Option<f64>,
-    ) -> Vec<Trouble> {
+    ) -> Vec<TroubledSource> {
         let values = self.due.iter().filter_map(|(name, due)| {
             Some((&**name, due.iter().filter_map(value).reduce(f64::max)?))
         });
@@ -160,15 +160,23 @@ fn long_wait(due: &DueDestination) -> Option<f64> {
     (due.oldest_due_seconds >= 60.0).then_some(due.oldest_due_seconds)
 }
 
-fn largest<'a>(cause: &'static str, values: impl Iterator<Item = (&'a str, f64)>) -> Vec<Trouble> {
+fn largest<'a>(
+    cause: &'static str,
+    values: impl Iterator<Item = (&'a str, f64)>,
+) -> Vec<TroubledSource> {
     let mut values: Vec<_> = values.collect();
     values.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(b.0)));
     first(cause, values.into_iter())
 }
 
-fn first<'a>(cause: &'static str, values: impl Iterator<Item = (&'a str, f64)>) -> Vec<Trouble> {
+fn first<'a>(
+    cause: &'static str,
+    values: impl Iterator<Item = (&'a str, f64)>,
+) -> Vec<TroubledSource> {
     let named = values.take(MOST_NAMED);
-    named.map(|(source, value)| Trouble { source: source.to_owned(), cause, value }).collect()
+    named
+        .map(|(source, value)| TroubledSource { source: source.to_owned(), cause, value })
+        .collect()
 }
 
 #[cfg(test)]
@@ -181,9 +189,9 @@ mod tests {
         for (source, drained, are_all_drained) in
             [("a", false, false), ("b", true, false), ("a", true, true)]
         {
-            let mut turn = Turn {
+            let mut turn = VisitReport {
                 report: FullReport::default(),
-                outcome: Outcome::DONE,
+                outcome: VisitOutcome::DONE,
                 is_recorded: true,
                 is_read_only: false,
             };
@@ -200,7 +208,7 @@ mod tests {
         assert_eq!((health.n_unvisited, health.worst.len()), (1_000, 10));
         assert_eq!(
             health.worst[0],
-            Trouble { source: "999".to_owned(), cause: "unvisited", value: 1.0 }
+            TroubledSource { source: "999".to_owned(), cause: "unvisited", value: 1.0 }
         );
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy};
 use outbox_advice::Failure;
-use outbox_engine::{Error, FinishedRun, FullReport, Progress, Relay, RunReport};
+use outbox_engine::{Error, FinishedRun, FullReport, Relay, RunProgress, RunReport};
 use outbox_publish::Publish;
 use outbox_runtime::Database;
 use outbox_runtime::settings::run_interval;
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::connections::{Connections, Slot};
 use crate::driver::Driver;
 use crate::listing::Outbox;
-use crate::scheduler::{Outcome, Visit};
+use crate::scheduler::{Visit, VisitOutcome};
 
 const TURN: Duration = Duration::from_secs(1);
 
@@ -33,7 +33,7 @@ const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 /// How long a relay waits for the server to cancel a statement that has timed out.
 pub const TIME_TO_CANCEL: Duration = Duration::from_secs(1);
 
-/// A slow server gets up to this many times [`Terms::connect_within`]. That stays below the full time limit, after which sweeps would
+/// A slow server gets up to this many times [`VisitTerms::connect_within`]. That stays below the full time limit, after which sweeps would
 /// skip the database too.
 const MOST_PATIENCE: u32 = 4;
 
@@ -49,7 +49,7 @@ pub struct Visitor<P> {
     /// The longest gap between two visits, which is recorded for `outbox status`.
     pub run_interval: Option<Duration>,
     /// It is called at each step of the engine.
-    pub observer: Arc<dyn Fn(Progress<'_>) + Send + Sync>,
+    pub observer: Arc<dyn Fn(RunProgress<'_>) + Send + Sync>,
     publisher: P,
     destinations: Destinations,
     policy: RunPolicy,
@@ -66,7 +66,7 @@ struct KeptEngine<P> {
 }
 
 /// What the host says about one visit.
-pub struct Terms<'a> {
+pub struct VisitTerms<'a> {
     /// What the scheduler asked for.
     pub visit: &'a Visit,
     /// It grants the turn.
@@ -89,11 +89,11 @@ pub struct Terms<'a> {
 
 /// How a visit went.
 #[derive(Debug)]
-pub struct Turn {
+pub struct VisitReport {
     /// What it did, and what is still due.
     pub report: FullReport,
     /// What the scheduler must know.
-    pub outcome: Outcome,
+    pub outcome: VisitOutcome,
     /// Whether its row was written, which shows that the database takes writes.
     pub is_recorded: bool,
     /// Whether it failed because the database is read-only.
@@ -135,22 +135,22 @@ impl<P: Publish + Clone> Visitor<P> {
     pub async fn visit(
         &self,
         outbox: &Arc<Outbox>,
-        terms: Terms<'_>,
-        plan: impl AsyncFnOnce(&Store, &Turn) -> Result<Outcome, outbox_store::Error>,
-    ) -> Turn {
+        terms: VisitTerms<'_>,
+        plan: impl AsyncFnOnce(&Store, &VisitReport) -> Result<VisitOutcome, outbox_store::Error>,
+    ) -> VisitReport {
         let slot = match terms.connect(outbox).await {
             Ok(slot) => slot,
-            Err(outcome) => return Turn::without_work(outcome),
+            Err(outcome) => return VisitReport::without_work(outcome),
         };
         terms.driver.with(|scheduler, now| scheduler.connected(&terms.visit.source, now));
         let store = slot.store.clone().with_run_interval(self.run_interval);
         store.record_runs_as_woken(terms.is_woken);
         let served = Box::pin(self.serve(outbox, &store, &terms)).await;
-        let mut turn = served.unwrap_or_else(|error| Turn {
+        let mut turn = served.unwrap_or_else(|error| VisitReport {
             is_read_only: error.is_read_only(),
-            ..Turn::without_work(failed(outbox, &error))
+            ..VisitReport::without_work(failed(outbox, &error))
         });
-        if matches!(turn.outcome, Outcome::Done { .. } | Outcome::More) {
+        if matches!(turn.outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
             let planned = self.query(&terms, Box::pin(plan(&store, &turn))).await;
             turn.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
         }
@@ -178,21 +178,24 @@ impl<P: Publish + Clone> Visitor<P> {
         &self,
         outbox: &Arc<Outbox>,
         store: &Store,
-        terms: &Terms<'_>,
-    ) -> Result<Turn, outbox_store::Error> {
+        terms: &VisitTerms<'_>,
+    ) -> Result<VisitReport, outbox_store::Error> {
         let started = Instant::now();
         if !outbox.is_single() && self.query(terms, store.is_idle_source()).await? {
             return Ok(self.record_idle(store, started).await);
         }
         if terms.skips_slow && self.query(terms, store.has_slow_claim(self.policy.lease)).await? {
-            return Ok(Turn::without_work(Outcome::Skipped));
+            return Ok(VisitReport::without_work(VisitOutcome::Skipped));
         }
         let mut engine = match self.engine(outbox, store) {
             Ok(engine) => engine,
-            Err(failure) => return Ok(Turn::without_work(Outcome::Failed(failure))),
+            Err(failure) => return Ok(VisitReport::without_work(VisitOutcome::Failed(failure))),
         };
         let turn = if outbox.is_single() {
-            Turn::of(outbox, engine.run_and_report(terms.linger, terms.deadline, terms.stop).await)
+            VisitReport::of(
+                outbox,
+                engine.run_and_report(terms.linger, terms.deadline, terms.stop).await,
+            )
         } else {
             self.take_turn(&mut engine, outbox, store, terms).await
         };
@@ -213,8 +216,8 @@ impl<P: Publish + Clone> Visitor<P> {
         engine: &mut Relay<P>,
         outbox: &Outbox,
         store: &Store,
-        terms: &Terms<'_>,
-    ) -> Turn {
+        terms: &VisitTerms<'_>,
+    ) -> VisitReport {
         let budget = terms.driver.turn(terms.visit).await;
         let claim_bytes = usize::try_from(self.policy.claim_bytes).unwrap_or(usize::MAX);
         engine.set_policy(RunPolicy {
@@ -228,7 +231,7 @@ impl<P: Publish + Clone> Visitor<P> {
         let mut length = TURN;
         loop {
             let started = Instant::now();
-            let mut turn = Turn::of(
+            let mut turn = VisitReport::of(
                 outbox,
                 engine.take_turn(store.clone(), length, deadline, terms.stop).await,
             );
@@ -242,9 +245,9 @@ impl<P: Publish + Clone> Visitor<P> {
                     "timeout",
                     "the age of its oldest message could not be read".to_owned(),
                 );
-                turn.outcome = Outcome::Failed(failure);
+                turn.outcome = VisitOutcome::Failed(failure);
             } else if was_cut && turn.has_sent() {
-                turn.outcome = Outcome::More;
+                turn.outcome = VisitOutcome::More;
             } else if was_cut && Instant::now() + length < deadline {
                 continue; // A database that is far away or slow needs a longer turn to send anything at all.
             }
@@ -253,7 +256,7 @@ impl<P: Publish + Clone> Visitor<P> {
     }
 
     /// The row is how `outbox status` knows that somebody visits the source. No message depends on it.
-    async fn record_idle(&self, store: &Store, started: Instant) -> Turn {
+    async fn record_idle(&self, store: &Store, started: Instant) -> VisitReport {
         let mut report = FullReport::default();
         report.is_idle = true;
         report.counts.drained = true;
@@ -264,7 +267,7 @@ impl<P: Publish + Clone> Visitor<P> {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
             false
         });
-        Turn { report, outcome: Outcome::DONE, is_recorded, is_read_only: false }
+        VisitReport { report, outcome: VisitOutcome::DONE, is_recorded, is_read_only: false }
     }
 
     /// The engine of the outbox's last turn, unless its source has changed or leads to another outbox now.
@@ -293,7 +296,7 @@ impl<P: Publish + Clone> Visitor<P> {
 
     async fn query<T>(
         &self,
-        terms: &Terms<'_>,
+        terms: &VisitTerms<'_>,
         query: impl Future<Output = Result<T, outbox_store::Error>>,
     ) -> Result<T, outbox_store::Error> {
         let time = self.time_left(terms);
@@ -301,19 +304,19 @@ impl<P: Publish + Clone> Visitor<P> {
         answer.unwrap_or(Err(outbox_store::Error::Timeout(time)))
     }
 
-    fn time_left(&self, terms: &Terms<'_>) -> Duration {
+    fn time_left(&self, terms: &VisitTerms<'_>) -> Duration {
         self.deadline(terms).saturating_duration_since(Instant::now() + TIME_TO_ANSWER)
     }
 
     /// For work that starts now. The engine sends nothing during its margin.
-    fn deadline(&self, terms: &Terms<'_>) -> Instant {
+    fn deadline(&self, terms: &VisitTerms<'_>) -> Instant {
         let latest = Instant::now() + LONGEST_VISIT.max(2 * self.policy.deadline_margin);
         terms.deadline.map_or(latest, |deadline| deadline.min(latest))
     }
 }
 
-impl<'a> Terms<'a> {
-    async fn connect(&self, outbox: &Outbox) -> Result<Slot<'a>, Outcome> {
+impl<'a> VisitTerms<'a> {
+    async fn connect(&self, outbox: &Outbox) -> Result<Slot<'a>, VisitOutcome> {
         let left = self.deadline.map(|it| it.saturating_duration_since(Instant::now()));
         let expected = self.connections.longest_expected(&outbox.database);
         let patience = self.connect_within.map(|it| expected.clamp(it, it * MOST_PATIENCE));
@@ -322,7 +325,7 @@ impl<'a> Terms<'a> {
         let entered = tokio::select! {
             biased;
             entered = tokio::time::timeout(time, self.connections.enter(outbox)) => entered,
-            () = self.stop.cancelled() => return Err(Outcome::Skipped),
+            () = self.stop.cancelled() => return Err(VisitOutcome::Skipped),
         };
         let gave_up = |_| {
             let why = if patience == Some(time) {
@@ -332,22 +335,24 @@ impl<'a> Terms<'a> {
             };
             let message =
                 format!("no connection to {} within {time:?}, and {why}", outbox.database);
-            Outcome::GaveUpConnecting(transient("database_unreachable", message))
+            VisitOutcome::GaveUpConnecting(transient("database_unreachable", message))
         };
-        entered.map_err(gave_up)?.map_err(Outcome::NotConnected)
+        entered.map_err(gave_up)?.map_err(VisitOutcome::NotConnected)
     }
 }
 
-impl Turn {
-    fn without_work(outcome: Outcome) -> Self {
+impl VisitReport {
+    fn without_work(outcome: VisitOutcome) -> Self {
         Self { report: FullReport::default(), outcome, is_recorded: false, is_read_only: false }
     }
 
     fn of(outbox: &Outbox, FinishedRun { report, error, is_recorded, .. }: FinishedRun) -> Self {
         let outcome = match (&error, &report.own_fault) {
-            (Some(error), _) => Outcome::Failed(run_failure(&outbox.database, error)),
-            (None, Some(fault)) => Outcome::Failed(Failure::new(&fault.code, fault.detail.clone())),
-            (None, None) => Outcome::DONE,
+            (Some(error), _) => VisitOutcome::Failed(run_failure(&outbox.database, error)),
+            (None, Some(fault)) => {
+                VisitOutcome::Failed(Failure::new(&fault.code, fault.detail.clone()))
+            }
+            (None, None) => VisitOutcome::DONE,
         };
         let is_read_only = error.is_some_and(|error| error.store().is_read_only());
         Self { report, outcome, is_recorded, is_read_only }
@@ -361,7 +366,7 @@ impl Turn {
 
     fn failure(&self) -> Option<&Failure> {
         match &self.outcome {
-            Outcome::Failed(failure) => Some(failure),
+            VisitOutcome::Failed(failure) => Some(failure),
             _ => None,
         }
     }
@@ -378,8 +383,8 @@ pub fn run_failure(database: &Database, error: &Error) -> Failure {
     }
 }
 
-fn failed(outbox: &Outbox, error: &outbox_store::Error) -> Outcome {
-    Outcome::Failed(outbox.database.failure(error, ROLE))
+fn failed(outbox: &Outbox, error: &outbox_store::Error) -> VisitOutcome {
+    VisitOutcome::Failed(outbox.database.failure(error, ROLE))
 }
 
 fn last_seen(store: &Store) -> Option<Sighting> {
@@ -402,7 +407,7 @@ mod tests {
             (RunReport { dead: 1, ..RunReport::default() }, true),
             (RunReport { claimed: 1, released: 1, ..RunReport::default() }, false),
         ] {
-            let mut turn = Turn::without_work(Outcome::DONE);
+            let mut turn = VisitReport::without_work(VisitOutcome::DONE);
             turn.report.counts = counts;
             assert_eq!(turn.has_sent(), has_sent, "{turn:?}");
         }

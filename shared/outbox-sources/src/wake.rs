@@ -1,6 +1,6 @@
 //! The body of a wake that names its source: `{"source":"acme"}`. The name only selects among the configured sources.
 
-use outbox_runtime::settings::Source;
+use outbox_runtime::settings::SourceEntry;
 use serde::Deserialize;
 
 /// The source of a wake that names none. So a single outbox can become a source before its producers are changed.
@@ -22,7 +22,7 @@ pub fn source_in(body: &str) -> Option<String> {
         Ok(Named { source: serde_json::Value::Number(number) }) => number.to_string(),
         _ => DEFAULT_SOURCE.to_owned(),
     };
-    Source::is_name(&name).then_some(name)
+    SourceEntry::is_name(&name).then_some(name)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use aws_types::SdkConfig;
 use tokio::time::timeout;
 
 pub use queue::{WakeError, WakeQueue};
-use sender::Sender;
+use sender::WakeTask;
 
 /// The body of a wake without a source. SQS takes no empty body.
 const BODY: &str = "wake";
@@ -27,7 +27,7 @@ const CALLER_WAITS: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct Waker {
     queue: WakeQueue,
-    sender: Arc<Sender>,
+    sender: Arc<WakeTask>,
     /// `None` if the source's name is invalid.
     body: Option<String>,
 }
@@ -36,7 +36,7 @@ impl Waker {
     /// Starts a background task, which ends with the last clone. Call it inside a Tokio runtime.
     pub fn new(aws: &SdkConfig, queue_url: impl Into<String>) -> Self {
         let queue = WakeQueue::new(aws, queue_url);
-        let sender = Arc::new(Sender::start(queue.clone()));
+        let sender = Arc::new(WakeTask::start(queue.clone()));
         Self { queue, sender, body: Some(BODY.to_owned()) }
     }
 

@@ -22,14 +22,14 @@ type Pending = Arc<Mutex<HashSet<String>>>;
 
 /// The callers' end of the task, which ends when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Sender {
+pub(crate) struct WakeTask {
     pending: Pending,
     n_asked: watch::Sender<u64>,
     n_served: watch::Receiver<u64>,
     has_warned_of_name: AtomicBool,
 }
 
-impl Sender {
+impl WakeTask {
     pub(crate) fn start(queue: WakeQueue) -> Self {
         let pending = Pending::default();
         let ((n_asked, asked), (served, n_served)) = (watch::channel(0), watch::channel(0));

@@ -18,7 +18,7 @@ pub(crate) const CONTENT_TYPE: &str = "application/cloudevents+json";
 /// An event's attributes in the order of the specification, followed by those of the extensions
 /// "distributed tracing" and "partitioning".
 #[derive(Serialize)]
-struct Context<'a> {
+struct EventContext<'a> {
     specversion: &'static str,
     id: String,
     source: &'a str,
@@ -49,7 +49,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
         text.map(String::as_str).filter(|text| !text.is_empty())
     }
     let traceparent = given(message.traceparent.as_ref());
-    let context = Context {
+    let context = EventContext {
         specversion: "1.0",
         id: message.message_id.to_string(),
         source: source.as_str(),

@@ -104,10 +104,10 @@ impl Entry {
         destination: &Destination,
     ) -> Result<Self, Box<Rejected>> {
         match Self::parts(context, &message, destination) {
-            Ok(Parts { envelope, pointer, attributes, subject, bytes }) => {
+            Ok(EntryParts { envelope, pointer, attributes, subject, bytes }) => {
                 let (envelope, to_store) = match pointer {
                     None => (envelope, None),
-                    Some(Pointer { key, content_type, text }) => {
+                    Some(BodyPointer { key, content_type, text }) => {
                         let payload = std::mem::take(&mut message.payload);
                         let body = envelope.unwrap_or(payload);
                         (Some(text), Some(Box::new(StoredBody { key, content_type, body })))
@@ -154,7 +154,7 @@ impl Entry {
         context: EntryContext<'_>,
         message: &Message,
         destination: &Destination,
-    ) -> Result<Parts, Defect> {
+    ) -> Result<EntryParts, Defect> {
         check::payload(&message.payload)?;
         check::group(message.message_group.as_deref(), destination)?;
         if let Some(bus) = destination.target.bus() {
@@ -187,7 +187,7 @@ impl Entry {
                 let key = claim_check.location.key(&body_name(context.outbox, message, body_bytes));
                 let text = claim_check.pointer(&key);
                 bytes = text.len() + subject_bytes + attributes.bytes();
-                pointer = Some(Pointer { key, content_type: media_type(content_type), text });
+                pointer = Some(BodyPointer { key, content_type: media_type(content_type), text });
             }
         }
         check::size(bytes, destination)?;
@@ -199,7 +199,7 @@ impl Entry {
             }
         }
         context.shape.make_binary(&mut attributes.headers);
-        Ok(Parts { envelope, pointer, attributes: attributes.into_vec(), subject, bytes })
+        Ok(EntryParts { envelope, pointer, attributes: attributes.into_vec(), subject, bytes })
     }
 
     fn event_parts(
@@ -207,14 +207,20 @@ impl Entry {
         message: &Message,
         destination: &Destination,
         bus: Bus<'_>,
-    ) -> Result<Parts, Defect> {
+    ) -> Result<EntryParts, Defect> {
         let with = |attributes: Attributes| {
             let attributes = attributes.into_vec();
             let detail = bus_event::detail(context.shape.detail, message, &attributes)?;
             // One byte extra, because a request to a bus must stay below the limit.
             let bytes = bus.bytes_beside_detail(destination, message) + detail.len() + 1;
             check::size(bytes, destination)?;
-            Ok(Parts { envelope: Some(detail), pointer: None, attributes, subject: None, bytes })
+            Ok(EntryParts {
+                envelope: Some(detail),
+                pointer: None,
+                attributes,
+                subject: None,
+                bytes,
+            })
         };
         let attributes = Attributes::of(context, message, &message.content_type)?;
         let Some(tracestate) = attributes.tracestate(message) else { return with(attributes) };
@@ -225,16 +231,16 @@ impl Entry {
 }
 
 /// The parts of a message as they are sent.
-struct Parts {
+struct EntryParts {
     envelope: Option<String>,
-    pointer: Option<Pointer>,
+    pointer: Option<BodyPointer>,
     attributes: Vec<Attribute>,
     subject: Option<String>,
     bytes: usize,
 }
 
 /// The pointer that replaces a body in S3.
-struct Pointer {
+struct BodyPointer {
     key: String,
     content_type: String,
     text: String,

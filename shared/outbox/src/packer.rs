@@ -42,13 +42,13 @@ struct Group {
 }
 
 /// A request that is being filled.
-struct Request {
+struct OpenRequest {
     entries: Vec<Entry>,
     max_entries: usize,
     bytes_left: usize,
 }
 
-impl Request {
+impl OpenRequest {
     fn has_room_for(&self, entry: &Entry) -> bool {
         // The first entry always fits, because preparing it has checked its size.
         self.entries.is_empty()
@@ -63,7 +63,7 @@ impl Request {
 
 impl Group {
     /// Adds the group's next messages to the request. It stops at one that does not fit, or whose body must go to S3 first.
-    fn fill(&mut self, request: &mut Request) {
+    fn fill(&mut self, request: &mut OpenRequest) {
         while let Some(next) =
             self.behind.pop_front_if(|next| next.to_store.is_none() && request.has_room_for(next))
         {
@@ -214,7 +214,7 @@ impl Packer {
     pub fn next_request(&mut self) -> Option<Vec<Entry>> {
         let entries = Vec::with_capacity(self.ready.len().min(self.max_entries));
         let mut request =
-            Request { entries, max_entries: self.max_entries, bytes_left: self.max_bytes };
+            OpenRequest { entries, max_entries: self.max_entries, bytes_left: self.max_bytes };
         while let Some(entry) = self.ready.pop_front_if(|entry| request.has_room_for(entry)) {
             let name = entry.message.message_group.as_ref();
             let group = name.and_then(|name| self.groups.get_mut(name));

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use outbox_ops::{Failure, SourceNames};
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 
 use super::AllSources;
 use super::summary::{Judged, Summary};
@@ -25,7 +25,7 @@ impl Steering {
                  leave out --source, and unset OUTBOX_SOURCE"
             )));
         }
-        let sources = Box::pin(AllSources::open(via, Role::Admin)).await?;
+        let sources = Box::pin(AllSources::open(via, SourceRole::Admin)).await?;
         Ok(Self { names: sources.list(false).await?, sources })
     }
 

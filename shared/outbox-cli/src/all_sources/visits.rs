@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use outbox_ops::{Failure, SourceName, SourceNames};
-use outbox_sources::scheduler::{Address, Limits, Name, Outcome, Visit};
+use outbox_sources::scheduler::{Address, Limits, Name, Visit, VisitOutcome};
 use outbox_sources::{Catalogue, Driver, Host};
 
 /// Each source's name, and how the work on it ended.
@@ -66,7 +66,7 @@ fn address(source: &SourceName, catalogue: Option<&Catalogue>) -> Address {
 }
 
 impl Host for CommandVisits<'_> {
-    async fn visit(&self, visit: &Visit) -> Outcome {
+    async fn visit(&self, visit: &Visit) -> VisitOutcome {
         // The scheduler may repeat a visit that could not connect, so one that has changed messages doesn't count.
         let is_connection = |failure: &Failure| match &*failure.code {
             _ if failure.operation.is_some() => false,
@@ -75,9 +75,9 @@ impl Host for CommandVisits<'_> {
             _ => false,
         };
         match (self.work)(visit.source.clone()).await {
-            Err(failure) if is_connection(&failure) => Outcome::NotConnected(failure),
-            Err(failure) => Outcome::Failed(failure),
-            Ok(()) => Outcome::DONE,
+            Err(failure) if is_connection(&failure) => VisitOutcome::NotConnected(failure),
+            Err(failure) => VisitOutcome::Failed(failure),
+            Ok(()) => VisitOutcome::DONE,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Finds the outbox that a page's request is for.
 
 use outbox_ops::Failure;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 
 use crate::all_sources::AllSources;
 use crate::backend::Backend;
@@ -20,7 +20,7 @@ impl Outboxes {
                 Ok(Self::Any(AllSources::Function(function)))
             }
             Err(failure) if failure.needs_source() => {
-                AllSources::open(via, Role::Admin).await.map(Self::Any)
+                AllSources::open(via, SourceRole::Admin).await.map(Self::Any)
             }
             backend => backend.map(Self::One),
         }

@@ -11,7 +11,7 @@ use hyper::{Method, Response, StatusCode};
 use indicatif::ProgressBar;
 use outbox_ops::{Effect, FailureKind, Reply, Request, read_request};
 use outbox_runtime::logs::of_source;
-use outbox_runtime::settings::Source;
+use outbox_runtime::settings::SourceEntry;
 use serde_json::{Value, json};
 use tokio::task::spawn_local;
 
@@ -61,16 +61,16 @@ impl Console {
     }
 }
 
-struct Refusal(StatusCode, String);
+struct HttpRefusal(StatusCode, String);
 
-type HttpAnswer = Result<Response<String>, Refusal>;
+type HttpAnswer = Result<Response<String>, HttpRefusal>;
 
 pub(super) async fn respond(
     console: &Rc<Console>,
     head: Parts,
     body: Incoming,
 ) -> Response<String> {
-    let mut response = route(console, head, body).await.unwrap_or_else(|Refusal(status, error)| {
+    let mut response = route(console, head, body).await.unwrap_or_else(|HttpRefusal(status, error)| {
         let mut response = ok(JSON, json!({ "error": error }).to_string());
         *response.status_mut() = status;
         response
@@ -127,7 +127,7 @@ async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
     }
     let source = match body.as_object_mut().and_then(|fields| fields.remove("source")) {
         None => None,
-        Some(Value::String(name)) if Source::is_name(&name) => Some(name),
+        Some(Value::String(name)) if SourceEntry::is_name(&name) => Some(name),
         Some(_) => return refuse(StatusCode::BAD_REQUEST, "no source can have that name"),
     };
     if body["command"] == "address" {
@@ -185,7 +185,7 @@ fn survey(console: &Rc<Console>, body: &Value) -> HttpAnswer {
 }
 
 /// The console runs every verb but `migrate`. [`Request::effect`] says which of them change something.
-async fn allow(console: &Console, request: &Request, source: Option<&str>) -> Result<(), Refusal> {
+async fn allow(console: &Console, request: &Request, source: Option<&str>) -> Result<(), HttpRefusal> {
     if matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true }) {
         return refuse(StatusCode::BAD_REQUEST, "the console does not migrate: run outbox migrate");
     }
@@ -207,7 +207,7 @@ fn with_note(reply: &Reply, warning: String) -> Value {
     reply
 }
 
-async fn read(body: Incoming) -> Result<Value, Refusal> {
+async fn read(body: Incoming) -> Result<Value, HttpRefusal> {
     let Ok(body) = Limited::new(body, MAX_BODY_BYTES).collect().await else {
         return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request is larger than 64 KiB");
     };
@@ -229,6 +229,6 @@ fn not_signed_in() -> HttpAnswer {
     refuse(StatusCode::UNAUTHORIZED, &advice)
 }
 
-fn refuse<T>(status: StatusCode, error: &str) -> Result<T, Refusal> {
-    Err(Refusal(status, error.to_owned()))
+fn refuse<T>(status: StatusCode, error: &str) -> Result<T, HttpRefusal> {
+    Err(HttpRefusal(status, error.to_owned()))
 }

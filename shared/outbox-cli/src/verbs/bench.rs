@@ -23,7 +23,7 @@ use std::time::Duration;
 use outbox_advice::Command;
 use outbox_ops::Failure;
 use outbox_runtime::connect_directly;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_sources::run_failure;
 use outbox_store::{Bench, BenchServer, LeftOver, Store};
 
@@ -43,7 +43,7 @@ use rounds::{Bed, BenchError};
 const REMOVE_WITHIN: Duration = Duration::from_mins(1);
 
 pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, Failure> {
-    let context = Context { role: None, ..Context::open(Role::Owner).await? };
+    let context = Context { role: None, ..Context::open(SourceRole::Owner).await? };
     let load = BenchLoad::new(args, &context.settings.relay.policy)?;
     if !args.yes && !can_ask() {
         return Err(Failure::usage(format!(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity};
 use outbox_publish::AwsPublisher;
-use outbox_runtime::settings::{Role as SourceRole, wake_queue};
+use outbox_runtime::settings::{SourceRole, wake_queue};
 use outbox_runtime::{Program, aws_config};
 use outbox_store::{Login, Role, Store};
 use outbox_wake::WakeQueue;

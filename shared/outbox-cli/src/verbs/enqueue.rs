@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use outbox_ops::Failure;
 use outbox_runtime::connect;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_store::Producer;
 use serde::Serialize;
 use tokio::time::sleep;
@@ -64,7 +64,8 @@ struct InDoubt {
 
 pub(crate) async fn run(args: EnqueueArgs, output: Output) -> Result<Exit, Failure> {
     let stop = stop_at_any_signal()?;
-    let context = Context { role: Some("outbox_producer"), ..Context::open(Role::Producer).await? };
+    let context =
+        Context { role: Some("outbox_producer"), ..Context::open(SourceRole::Producer).await? };
     let progress = ProgressBar::new_spinner();
     let producer = Producer::new(&context.schema);
     let writer = Writer { context: &context, producer, progress: &progress, stop: &stop };

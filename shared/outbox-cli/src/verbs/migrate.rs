@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressFinish};
 use outbox_advice::Command;
 use outbox_ops::{Failure, MigrateReport, Migrated, Request};
 use outbox_runtime::connect_directly;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_store::stop_with_client;
 use serde::Serialize;
 
@@ -65,7 +65,7 @@ async fn migrate_one(
     if via.is_some() {
         return Backend::open(via).await?.send(Request::Migrate(command)).await;
     }
-    let context = Context::open(Role::Owner).await?;
+    let context = Context::open(SourceRole::Owner).await?;
     // It shows on a terminal only.
     let spinner = ProgressBar::new_spinner()
         .with_message("migrating; it is safe to interrupt")
@@ -82,7 +82,7 @@ async fn migrate_all(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let sources = AllSources::open(via, Role::Owner).await?;
+    let sources = AllSources::open(via, SourceRole::Owner).await?;
     let of = async |name: &str| {
         let report = match &sources {
             AllSources::Direct(direct) => migrate(command, direct.context(name)?).await,

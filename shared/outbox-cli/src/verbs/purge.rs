@@ -9,7 +9,7 @@ use outbox_ops::purger::{PurgeTerms, Purged, Purger, Start};
 use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport};
 use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{Store, TimeLimits};
 
@@ -33,9 +33,9 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
         return Box::pin(preview(context, output)).await;
     }
     let only = chosen();
-    let catalogue = &match (context.catalogue(Role::Admin), only) {
+    let catalogue = &match (context.catalogue(SourceRole::Admin), only) {
         (Some(catalogue), _) => catalogue,
-        (None, None) => Catalogue::single(&context.settings, Role::Admin, None)?,
+        (None, None) => Catalogue::single(&context.settings, SourceRole::Admin, None)?,
         (None, Some(_)) => return Err(Failure::no_sources()),
     };
     let settings = &context.settings.purge;
@@ -103,12 +103,12 @@ async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
         Ok::<_, Failure>(PurgePreview { archive, ..counted })
     };
     let used = || UsedTerms::of(settings, &*all_terms.borrow(), chosen());
-    if chosen().is_some() || context.catalogue(Role::Admin).is_none() {
-        let preview = of(&Backend::of(context.on_one_outbox(Role::Admin).await?)?).await?;
+    if chosen().is_some() || context.catalogue(SourceRole::Admin).is_none() {
+        let preview = of(&Backend::of(context.on_one_outbox(SourceRole::Admin).await?)?).await?;
         output.show(&preview, || preview_text(&preview, &used()))?;
         return Ok(Exit::Ok);
     }
-    let all = Summary::of(AllSources::direct(context, Role::Admin)?.each(of).await?);
+    let all = Summary::of(AllSources::direct(context, SourceRole::Admin)?.each(of).await?);
     let sum = PurgePreview {
         matched: all.results().map(|it| it.matched).sum(),
         is_bounded: all.results().any(|it| it.is_bounded),

@@ -4,7 +4,7 @@ mod drain;
 
 use outbox_advice::Failure;
 use outbox_runtime::Program;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_service::Service;
 use tracing::level_filters::LevelFilter;
 
@@ -20,7 +20,7 @@ pub(crate) async fn run(args: &RelayArgs, output: Output) -> Result<Exit, Failur
     let mut context = Context::new(Program::Relay, level)?;
     let stop = stop_at_signal()?;
     if args.until_drained || chosen().is_some() {
-        context = context.on_one_outbox(Role::Relay).await?;
+        context = context.on_one_outbox(SourceRole::Relay).await?;
     }
     let service = Service {
         settings: &context.settings,

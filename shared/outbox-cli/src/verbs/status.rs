@@ -5,7 +5,7 @@ pub(crate) mod screen;
 mod verdict;
 
 use outbox_ops::{Failure, Problem, ProblemSeverity, Request, Status, StatusOptions, age_in_words};
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 
 use crate::all_sources::AllSources;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble, first_names};
@@ -22,7 +22,7 @@ pub(crate) async fn run(
     let of = async |backend: &Backend| backend.send::<Status>(Request::Status(options)).await;
     let status = match Box::pin(async { of(&Backend::open(via).await?).await }).await {
         Err(failure) if failure.needs_source() => {
-            let sources = AllSources::open(via, Role::Admin).await?;
+            let sources = AllSources::open(via, SourceRole::Admin).await?;
             let all = Summary::of(Box::pin(sources.each(of)).await?).expecting_sources();
             return all.show(output, Some(totals(&all)));
         }

@@ -13,7 +13,7 @@ use crate::bus::BusEvents;
 use crate::event::{SqsEvent, SqsRecord};
 use crate::pointer::Fetch;
 
-type Attributes = BTreeMap<String, String>;
+type AttributeTexts = BTreeMap<String, String>;
 
 /// The crate reads only what a queue or a bus gives to Lambda, so these routes don't reach it.
 const OTHER_ROUTES: [&str; 2] = ["polled", "sns"];
@@ -23,16 +23,16 @@ const ABOUT_THE_BODY: [&str; 4] =
     ["message_id", "content_type", "content_transfer_encoding", "ExtendedPayloadSize"];
 
 #[derive(Deserialize)]
-struct Table {
+struct CaseTable {
     message_id: String,
     routes: BTreeMap<String, Vec<String>>,
     cases: Vec<Case>,
-    batches: Vec<Batch>,
+    batches: Vec<BatchCase>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Batch {
+struct BatchCase {
     name: String,
     input: Value,
     bodies: Vec<String>,
@@ -45,7 +45,7 @@ struct Case {
     name: String,
     routes: String,
     body: String,
-    attributes: Attributes,
+    attributes: AttributeTexts,
     binary: Vec<String>,
     record: Option<Value>,
     in_s3: Option<String>,
@@ -59,7 +59,7 @@ struct Case {
 struct Expected {
     body: Option<String>,
     bytes: Option<Vec<u8>>,
-    attributes: Option<Attributes>,
+    attributes: Option<AttributeTexts>,
     message_group: Option<String>,
 }
 
@@ -92,7 +92,7 @@ fn record(case: &Case, route: &str) -> Option<SqsRecord> {
                 format!(r#"{{"detail-type":"t","detail":{payload},"_outbox":{metadata}}}}}"#)
             }
             "detail" => {
-                crate::raw_json::Object::parse(&body).unwrap().raw("detail").unwrap().to_owned()
+                crate::raw_json::RawObject::parse(&body).unwrap().raw("detail").unwrap().to_owned()
             }
             _ => panic!("unknown step {step}"),
         };
@@ -125,7 +125,7 @@ fn check(case: &Case, route: &str, record: Option<SqsRecord>, message_id: &str) 
     assert_eq!(payload, bytes.as_deref().unwrap_or(text.as_bytes()), "{name}");
     assert_eq!(message.message_id.to_string(), message_id, "{name}");
     assert_eq!(&message.message_group, message_group, "{name}");
-    let compared = |mut attributes: Attributes| {
+    let compared = |mut attributes: AttributeTexts| {
         attributes.retain(|name, _| !ABOUT_THE_BODY.contains(&name.as_str()));
         attributes
     };
@@ -133,10 +133,10 @@ fn check(case: &Case, route: &str, record: Option<SqsRecord>, message_id: &str) 
     assert_eq!(compared(message.attributes), compared(expected), "{name}");
 }
 
-fn table() -> Table {
+fn table() -> CaseTable {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/records.json");
     let text = std::fs::read_to_string(path).unwrap();
-    let Table { message_id, .. } = serde_json::from_str(&text).unwrap();
+    let CaseTable { message_id, .. } = serde_json::from_str(&text).unwrap();
     let deep = "[".repeat(20_000) + &"]".repeat(20_000);
     let text = text.replace("$ID", &message_id).replace("$DEEP", &deep);
     serde_json::from_str(&text).unwrap()
@@ -144,7 +144,7 @@ fn table() -> Table {
 
 #[test]
 fn each_shared_record_is_read_as_the_table_says() {
-    let Table { message_id, routes, cases, .. } = table();
+    let CaseTable { message_id, routes, cases, .. } = table();
     for case in cases.iter().filter(|case| case.not_in_rust.is_none()) {
         if let Some(record) = &case.record {
             check(case, "as written", SqsRecord::deserialize(record).ok(), &message_id);

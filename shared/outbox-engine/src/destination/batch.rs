@@ -7,7 +7,7 @@ use std::time::Duration;
 use outbox::{ClaimToken, Destination, Entry, EntryContext, Mark, Message, Packer, RunPolicy};
 use tokio::time::Instant;
 
-use super::{Deadlines, LocalBreaker};
+use super::{Deadlines, RunBreaker};
 use crate::cutoff::Cutoff;
 use crate::logs;
 
@@ -88,7 +88,7 @@ impl Batch {
     }
 
     /// Whether it has a request or an upload that may still start.
-    pub(crate) fn goes_on(&self, breaker: &LocalBreaker, now: Instant) -> bool {
+    pub(crate) fn goes_on(&self, breaker: &RunBreaker, now: Instant) -> bool {
         if self.packer.is_ready() {
             self.may_send(breaker, now)
         } else {
@@ -96,11 +96,11 @@ impl Batch {
         }
     }
 
-    pub(crate) fn may_send(&self, breaker: &LocalBreaker, now: Instant) -> bool {
+    pub(crate) fn may_send(&self, breaker: &RunBreaker, now: Instant) -> bool {
         now < self.send_until && breaker.allows(self.is_probe)
     }
 
-    pub(crate) fn may_upload(&self, breaker: &LocalBreaker, now: Instant) -> bool {
+    pub(crate) fn may_upload(&self, breaker: &RunBreaker, now: Instant) -> bool {
         now < self.cutoff.send && breaker.allows(self.is_probe)
     }
 }

@@ -19,7 +19,7 @@ const KNOWN_TO_WORK: Duration = Duration::from_secs(10);
 /// A run's copy of one destination's breaker. It does no I/O.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
-pub(crate) struct LocalBreaker {
+pub(crate) struct RunBreaker {
     /// Requests in flight.
     n_requests: usize,
     limit: RequestLimit,
@@ -45,7 +45,7 @@ struct Changes {
     failed_probe: Option<ClaimToken>,
 }
 
-impl LocalBreaker {
+impl RunBreaker {
     /// How many requests at once a destination starts with, once it has accepted one.
     pub(crate) const FIRST_LIMIT: usize = request_limit::LOWEST;
 

@@ -8,7 +8,7 @@ use outbox_publish::Publish;
 use outbox_store::Bookmark;
 use tokio::time::Instant;
 
-use super::Run;
+use super::RunLoop;
 use crate::error::Error;
 use crate::store::RelayStore;
 use crate::table_check::{self, Checked};
@@ -106,7 +106,7 @@ impl BookmarkPace {
     }
 }
 
-impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     /// Starts or moves the bookmark. It fails only if the database is away, which the scan would find too.
     pub(super) async fn move_bookmark(&mut self) -> Result<(), Error> {
         let started = Instant::now();

@@ -16,11 +16,11 @@ use outbox_publish::Publish;
 use outbox_store::Candidates;
 use tokio::time::Instant;
 
-use super::Run;
+use super::RunLoop;
 use crate::calls::Leased;
 use crate::error::Error;
 use crate::mark;
-use crate::progress::Progress;
+use crate::progress::RunProgress;
 use crate::store::RelayStore;
 
 /// Messages that one sweep looks at, over all destinations. That takes about a tenth of a second.
@@ -29,7 +29,7 @@ const PER_SWEEP: usize = 2_000;
 /// Messages that a sweep looks at for each destination, however many destinations there are.
 const SMALLEST_SHARE: u16 = 10;
 
-impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     pub(super) async fn sweep(&mut self) -> Result<(), Error> {
         let all = self.sender.destinations.all.iter();
         let max_ages: Vec<_> =
@@ -97,7 +97,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
             state.expiry.count(name, n_expired, Instant::now());
             state.groups.freed(Vec::new());
             self.sender.report.add_expired(name, n_expired);
-            (self.calls.observer)(Progress::Expired(n_expired));
+            (self.calls.observer)(RunProgress::Expired(n_expired));
             self.sender.is_scan_stale = true;
             self.retries.succeeded();
         }

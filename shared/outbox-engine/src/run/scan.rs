@@ -6,9 +6,9 @@ use outbox_publish::Publish;
 use outbox_store::{Bookmark, Breaker, DueDestination, Ring};
 use tokio::time::Instant;
 
-use super::Run;
+use super::RunLoop;
 use crate::error::Error;
-use crate::progress::Progress;
+use crate::progress::RunProgress;
 use crate::store::RelayStore;
 
 /// A long round scans this often, to find new destinations and messages that committed late with a lower id.
@@ -24,7 +24,7 @@ pub(super) struct LastScan {
     is_steady: bool,
 }
 
-impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     /// Starts a round with the destinations that rang. It scans only if a ring names none, or if claims need the bookmark's bounds.
     pub(super) async fn answer_rings(&mut self) -> Result<(), Error> {
         let now = Instant::now();
@@ -70,7 +70,7 @@ impl<P: Publish, S: RelayStore> Run<'_, P, S> {
         let last = self.last_scan.take();
         self.sender.is_scan_stale = false;
         let due = self.query_due(last.as_ref().filter(|_| may_be_empty)).await?;
-        (self.calls.observer)(Progress::Scanned(&due));
+        (self.calls.observer)(RunProgress::Scanned(&due));
         let now = Instant::now();
         self.start_at = None;
         self.scan_took = now - started;

@@ -15,7 +15,7 @@ use outbox_publish::Publish;
 use outbox_store::{Claim, Wanted};
 use tokio::time::Instant;
 
-use super::Run;
+use super::RunLoop;
 use crate::batch_size::even_parts;
 use crate::calls::Leased;
 use crate::cutoff::{earlier, within};
@@ -85,7 +85,7 @@ impl Attempt {
     }
 }
 
-impl<P: Publish, S: RelayStore> Run<'_, P, S> {
+impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     /// Claims one batch of suspects, and sends it apart from other messages.
     pub(super) async fn send_suspects(&mut self) -> Result<(), Error> {
         self.suspects.overdue.retain(|&token| self.sender.holds(token));

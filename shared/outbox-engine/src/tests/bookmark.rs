@@ -1,7 +1,7 @@
 use outbox_store::Bookmark;
 use tokio_util::sync::CancellationToken;
 
-use super::memory_store::{Fault, Query, Status};
+use super::memory_store::{Fault, RowStatus, StoreQuery};
 use super::rig::{GOOD, Rig};
 use super::*;
 
@@ -12,7 +12,7 @@ fn rig_with(bookmark: Bookmark) -> Rig {
 }
 
 fn n_moves(rig: &Rig) -> usize {
-    rig.store.n_queries(Query::MoveBookmark)
+    rig.store.n_queries(StoreQuery::MoveBookmark)
 }
 
 #[tokio::test(start_paused = true)]
@@ -20,7 +20,10 @@ async fn a_run_whose_scan_is_slow_starts_the_bookmark_before_it_claims() {
     let rig = rig_with(Bookmark::Wanted);
     rig.enqueue("a", GOOD);
     assert!(rig.run().await.report.counts.drained);
-    assert_eq!(rig.store.tables().queries[1..4], [Query::Scan, Query::MoveBookmark, Query::Claim]);
+    assert_eq!(
+        rig.store.tables().queries[1..4],
+        [StoreQuery::Scan, StoreQuery::MoveBookmark, StoreQuery::Claim]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -47,10 +50,10 @@ async fn a_bookmark_far_behind_delays_no_message_and_catches_up_afterwards() {
 async fn a_move_that_fails_stops_no_message_and_is_not_repeated_soon() {
     let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 30 * SECOND;
-    rig.store.fail_always(Query::MoveBookmark, Fault::Rejected);
+    rig.store.fail_always(StoreQuery::MoveBookmark, Fault::Rejected);
     let id = rig.enqueue("a", GOOD);
     assert!(rig.run().await.error.is_none());
-    assert_eq!(rig.store.status(id), Status::Dispatched);
+    assert_eq!(rig.store.status(id), RowStatus::Dispatched);
     assert_eq!(n_moves(&rig), 1);
 }
 
@@ -58,9 +61,9 @@ async fn a_move_that_fails_stops_no_message_and_is_not_repeated_soon() {
 async fn a_move_that_finds_the_database_away_fails_like_a_scan() {
     let rig = rig_with(Bookmark::InUse);
     rig.enqueue("a", GOOD);
-    rig.store.fail_always(Query::MoveBookmark, Fault::Unreachable);
+    rig.store.fail_always(StoreQuery::MoveBookmark, Fault::Unreachable);
     assert!(matches!(rig.run().await.error, Some(crate::Error::Claim(_))));
-    assert!(!rig.store.tables().queries.contains(&Query::Claim));
+    assert!(!rig.store.tables().queries.contains(&StoreQuery::Claim));
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,13 +73,13 @@ async fn a_run_sends_what_the_bookmark_hides_before_it_says_drained() {
     rig.store.tables().check_takes = 3 * SECOND;
     let id = rig.enqueue("a", GOOD);
     assert!(rig.run().await.report.counts.drained);
-    assert_eq!(rig.store.status(id), Status::Dispatched);
+    assert_eq!(rig.store.status(id), RowStatus::Dispatched);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_run_whose_check_fails_is_not_drained() {
     let rig = rig_with(Bookmark::InUse);
-    rig.store.fail_always(Query::CheckTable, Fault::Rejected);
+    rig.store.fail_always(StoreQuery::CheckTable, Fault::Rejected);
     let finished = rig.run().await;
     assert!(finished.error.is_none() && !finished.report.counts.drained);
 }
@@ -90,7 +93,7 @@ async fn a_slow_check_delays_no_message_and_is_repeated_after_five_minutes() {
     let started = Instant::now();
     assert!(rig.run().await.error.is_none());
     assert!(rig.sent_at(id)[0] - started < Duration::from_millis(10));
-    assert_eq!(rig.store.n_queries(Query::CheckTable), 2);
+    assert_eq!(rig.store.n_queries(StoreQuery::CheckTable), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,11 +102,11 @@ async fn a_table_that_is_too_large_for_one_check_is_checked_in_parts() {
     rig.policy.linger = 90 * SECOND;
     rig.store.tables().is_bookmark_wrong = true;
     rig.store.tables().check_takes = 15 * SECOND;
-    rig.store.fail_always(Query::CheckTable, Fault::Rejected);
+    rig.store.fail_always(StoreQuery::CheckTable, Fault::Rejected);
     let id = rig.enqueue("a", GOOD);
     assert!(rig.run().await.error.is_none());
-    assert_eq!(rig.store.status(id), Status::Dispatched);
-    assert_eq!(rig.store.n_queries(Query::CheckPart), 12);
+    assert_eq!(rig.store.status(id), RowStatus::Dispatched);
+    assert_eq!(rig.store.n_queries(StoreQuery::CheckPart), 12);
 }
 
 #[tokio::test(start_paused = true)]
@@ -113,7 +116,7 @@ async fn only_a_woken_run_may_skip_the_check_and_it_then_does_not_say_drained() 
     for (is_woken, n_checks, drained) in [(true, 1, true), (true, 1, false), (false, 2, true)] {
         rig.store.tables().is_woken = is_woken;
         let finished = engine.run(Duration::ZERO, None, &rig.stop).await;
-        assert_eq!(rig.store.n_queries(Query::CheckTable), n_checks);
+        assert_eq!(rig.store.n_queries(StoreQuery::CheckTable), n_checks);
         assert_eq!(finished.report.counts.drained, drained);
     }
 }

@@ -1,21 +1,21 @@
 use outbox::FailureClass::{DestinationFault, Permanent, Throttled, Transient};
 
 use super::*;
-use crate::destination::LocalBreaker;
+use crate::destination::RunBreaker;
 
-fn answer(breaker: &mut LocalBreaker, outcome: Outcome) {
+fn answer(breaker: &mut RunBreaker, outcome: Outcome) {
     breaker.request_started();
     breaker.answered(&[outcome], None, Instant::now());
 }
 
-fn failed_times(n: usize) -> LocalBreaker {
-    let mut breaker = LocalBreaker::default();
+fn failed_times(n: usize) -> RunBreaker {
+    let mut breaker = RunBreaker::default();
     (0..n).for_each(|_| answer(&mut breaker, failed(DestinationFault)));
     breaker
 }
 
 /// Whether a recovery is written, and how many failures.
-fn changes(breaker: &mut LocalBreaker) -> (bool, u32) {
+fn changes(breaker: &mut RunBreaker) -> (bool, u32) {
     let mut recovered = Vec::new();
     let mut failed = Vec::new();
     breaker.take_changes("a", &mut recovered, &mut failed);
@@ -47,7 +47,7 @@ fn an_accepted_entry_or_a_messages_own_failure_resets_the_count() {
 
 #[test]
 fn an_earlier_success_does_not_close_what_another_relay_opened() {
-    let mut breaker = LocalBreaker::default();
+    let mut breaker = RunBreaker::default();
     answer(&mut breaker, accepted());
     let open = DueDestination { breaker: Breaker::Open, failed_requests: 3, ..due("a") };
     breaker.scanned(&open, Instant::now() + SECOND);
@@ -71,12 +71,12 @@ fn only_a_scan_that_starts_after_the_write_closes_it() {
 
 #[test]
 fn failed_entries_are_to_blame_while_the_destination_is_known_to_work() {
-    let is_blamed = |breaker: &LocalBreaker, n, after| {
+    let is_blamed = |breaker: &RunBreaker, n, after| {
         let mut outcomes = vec![failed(Transient); n];
         breaker.assign_blame(&mut outcomes, Instant::now() + after);
         outcomes[0] == failed(Transient)
     };
-    let mut breaker = LocalBreaker::default();
+    let mut breaker = RunBreaker::default();
     assert!(is_blamed(&breaker, 1, SECOND) && !is_blamed(&breaker, 2, SECOND));
     answer(&mut breaker, accepted());
     assert!(is_blamed(&breaker, 2, SECOND) && !is_blamed(&breaker, 1, 11 * SECOND));
@@ -84,7 +84,7 @@ fn failed_entries_are_to_blame_while_the_destination_is_known_to_work() {
 
 /// A destination with a backlog, so a request starts whenever one may.
 struct Busy {
-    breaker: LocalBreaker,
+    breaker: RunBreaker,
     setting: usize,
     n_in_flight: usize,
     now: Instant,
@@ -92,7 +92,7 @@ struct Busy {
 
 impl Busy {
     fn after_accepting(n: usize, setting: usize) -> Self {
-        let breaker = LocalBreaker::default();
+        let breaker = RunBreaker::default();
         let mut busy = Self { breaker, setting, n_in_flight: 0, now: Instant::now() };
         busy.start_requests();
         busy.answer(n, &[accepted()]);

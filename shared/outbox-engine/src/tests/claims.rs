@@ -24,7 +24,7 @@ fn page(groups: &[&str], lost_claims: Option<i32>) -> Vec<Visited> {
     groups.iter().map(visit).collect()
 }
 
-fn shares(states: &mut DestinationStates, n_messages: u32) -> Vec<String> {
+fn shares(states: &mut RunDestinations, n_messages: u32) -> Vec<String> {
     let quotas = states.divide(n_messages).ungrouped;
     quotas.iter().map(|it| format!("{}{}", it.destination, it.n_messages)).collect()
 }
@@ -115,7 +115,7 @@ fn the_next_run_finishes_the_round_and_then_makes_a_whole_one() {
     let mut first = scanned(&due);
     let (from, _) = first.next_group_pages();
     first.found_groups(&from, 1, page(&["g"], Some(0)));
-    let mut next = DestinationStates::new(first.into_memory());
+    let mut next = RunDestinations::new(first.into_memory());
     scan(&mut next, &due);
     for position in ["g\u{1}", ""] {
         let (from, limit) = next.next_group_pages();

@@ -4,7 +4,7 @@ use outbox_store::Ring;
 use tokio::time::sleep;
 
 use super::memory_doorbell::MemoryDoorbell;
-use super::memory_store::Query;
+use super::memory_store::StoreQuery;
 use super::rig::{GOOD, Rig};
 use super::*;
 
@@ -54,7 +54,8 @@ async fn at_light_load_a_message_waits_for_one_claim_and_costs_little_more_than_
     let (rig, doorbell) = lingering(22);
     let waits = beside(&rig, traffic(&rig, 10, 20)).await;
     assert!(waits[100] == MILLISECOND && waits[199] <= 3 * MILLISECOND, "{waits:?}");
-    let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
+    let [n_claims, n_scans] =
+        [StoreQuery::Claim, StoreQuery::Scan].map(|it| rig.store.n_queries(it));
     assert!(n_claims <= 205 && n_scans <= 90, "{n_claims} claims, {n_scans} scans");
     assert_eq!(doorbell.state().n_armings, 1);
 }
@@ -65,7 +66,8 @@ async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
         let (rig, doorbell) = lingering(seconds + 2);
         let waits = beside(&rig, traffic(&rig, per_second, seconds)).await;
         assert!(waits[waits.len() / 2] <= 17 * MILLISECOND, "{:?}", waits[waits.len() / 2]);
-        let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
+        let [n_claims, n_scans] =
+            [StoreQuery::Claim, StoreQuery::Scan].map(|it| rig.store.n_queries(it));
         let [most_claims, most_scans] = [36, 10].map(|n| n * seconds as usize + 25);
         assert!(
             n_claims <= most_claims && n_scans <= most_scans,
@@ -79,7 +81,7 @@ async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
 async fn an_empty_outbox_is_polled_a_quarter_as_often() {
     let (rig, _) = lingering(21);
     beside(&rig, async {}).await;
-    assert!((24..=26).contains(&rig.store.n_queries(Query::Scan)));
+    assert!((24..=26).contains(&rig.store.n_queries(StoreQuery::Scan)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -122,7 +124,11 @@ async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
         }
     })
     .await;
-    assert!(rig.store.n_queries(Query::Scan) <= 500, "{}", rig.store.n_queries(Query::Scan));
+    assert!(
+        rig.store.n_queries(StoreQuery::Scan) <= 500,
+        "{}",
+        rig.store.n_queries(StoreQuery::Scan)
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 use outbox::Destinations;
 
-use super::memory_store::{Fault, Query, Status};
+use super::memory_store::{Fault, RowStatus, StoreQuery};
 use super::rig::{GOOD, HANGS, Rig, SLOW};
 use super::*;
 
@@ -21,8 +21,10 @@ async fn a_message_that_expires_in_the_queue_is_not_sent_and_a_younger_one_is() 
     let younger = rig.enqueue("a", GOOD);
     let report = rig.run().await.report;
     assert_eq!((report.counts.dispatched, report.counts.dead, report.expired), (21, 10, 10));
-    assert!((21..=30).all(|id| rig.sent_at(id).is_empty() && rig.store.status(id) == Status::Dead));
-    assert_eq!(rig.store.status(younger), Status::Dispatched);
+    assert!(
+        (21..=30).all(|id| rig.sent_at(id).is_empty() && rig.store.status(id) == RowStatus::Dead)
+    );
+    assert_eq!(rig.store.status(younger), RowStatus::Dispatched);
 }
 
 #[tokio::test(start_paused = true)]
@@ -35,7 +37,7 @@ async fn a_retry_waits_no_longer_than_the_message_lives() {
     let deadline = Instant::now() + 30 * SECOND;
     assert_eq!(rig.run().await.report.expired, 1);
     assert!(rig.sent_at(id).iter().all(|&at| at < deadline));
-    assert_eq!(rig.store.status(id), Status::Dead);
+    assert_eq!(rig.store.status(id), RowStatus::Dead);
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,7 +54,7 @@ async fn a_claim_is_released_if_its_expired_messages_can_not_be_marked() {
     let rig = rig_with("10s");
     let id = rig.enqueue("a", GOOD);
     tokio::time::sleep(10 * SECOND).await;
-    rig.store.fail_always(Query::Expire, Fault::Refused);
+    rig.store.fail_always(StoreQuery::Expire, Fault::Refused);
     assert!(rig.run().await.error.is_some());
-    assert_eq!((rig.store.status(id), rig.sent_at(id).len()), (Status::Pending, 0));
+    assert_eq!((rig.store.status(id), rig.sent_at(id).len()), (RowStatus::Pending, 0));
 }

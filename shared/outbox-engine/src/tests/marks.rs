@@ -3,12 +3,12 @@
 use outbox::{Mark, RunPolicy};
 use outbox_store::{Quota, Tally, Terms, Wanted};
 
-use super::memory_store::{Fault, Query, Status};
+use super::memory_store::{Fault, RowStatus, StoreQuery};
 use super::rig::{GOOD, INVALID, Rig};
 use super::*;
 use crate::Error;
 use crate::cutoff::Times;
-use crate::mark::{Written, write};
+use crate::mark::{WrittenMarks, write};
 use crate::store::RelayStore;
 
 fn n_unmarked(error: Option<&Error>) -> usize {
@@ -23,7 +23,7 @@ fn lock(rig: &Rig, id: i64) {
 }
 
 /// Claims three messages. Marks the first as dispatched, and releases the others.
-async fn dispatch_one_and_release_two(rig: &Rig) -> Written {
+async fn dispatch_one_and_release_two(rig: &Rig) -> WrittenMarks {
     let policy = RunPolicy::default();
     let quota = Quota { destination: "a".into(), n_messages: 3, after: 0 };
     let wanted = Wanted { ungrouped: vec![quota], ..Wanted::default() };
@@ -41,7 +41,7 @@ async fn a_mark_is_tried_again_and_counted_once() {
     for fault in [Fault::Unreachable, Fault::AnswerLost, Fault::Hangs] {
         let rig = Rig::default();
         let id = rig.enqueue("a", GOOD);
-        rig.store.fail_once(Query::Mark, fault);
+        rig.store.fail_once(StoreQuery::Mark, fault);
         let run = rig.run().await;
         assert!(run.error.is_none(), "{fault:?}: {run:?}");
         assert_eq!(run.report.counts.dispatched, 1, "{fault:?}");
@@ -65,11 +65,11 @@ async fn a_row_that_stays_locked_fails_the_run_but_the_other_marks_count() {
 async fn after_a_refused_mark_the_unsent_messages_are_released_and_counted() {
     let rig = Rig::default();
     rig.enqueue_many(3, GOOD);
-    rig.store.fail_always(Query::Mark, Fault::Refused);
+    rig.store.fail_always(StoreQuery::Mark, Fault::Refused);
     let written = dispatch_one_and_release_two(&rig).await;
     assert_eq!(written.tally, Tally { released: 2, ..Tally::default() });
     assert_eq!(n_unmarked(written.error.as_ref()), 1);
-    assert_eq!(rig.store.count(Status::Pending), 2);
+    assert_eq!(rig.store.count(RowStatus::Pending), 2);
 }
 
 #[tokio::test(start_paused = true)]

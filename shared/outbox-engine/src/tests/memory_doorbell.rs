@@ -7,13 +7,13 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::sleep;
 
 use super::memory_store::ROUND_TRIP;
-use crate::store::{Answer, Listen};
+use crate::store::{Listen, StoreResult};
 
 #[derive(Clone, Default)]
-pub(super) struct MemoryDoorbell(Arc<Mutex<State>>);
+pub(super) struct MemoryDoorbell(Arc<Mutex<BellState>>);
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct BellState {
     /// Set while a session is open. Taking it cuts the session.
     pub(super) session: Option<UnboundedSender<Ring>>,
     pub(super) is_armed: bool,
@@ -31,7 +31,7 @@ pub(super) struct MemoryListener {
 }
 
 impl MemoryDoorbell {
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, BellState> {
         self.0.lock().unwrap()
     }
 
@@ -52,7 +52,7 @@ impl MemoryDoorbell {
 }
 
 impl Listen for MemoryListener {
-    async fn arm(&mut self) -> Answer<bool> {
+    async fn arm(&mut self) -> StoreResult<bool> {
         sleep(ROUND_TRIP).await;
         let mut state = self.doorbell.state();
         state.n_armings += usize::from(!state.is_armed);
@@ -60,13 +60,13 @@ impl Listen for MemoryListener {
         Ok(!state.has_open_producer)
     }
 
-    async fn disarm(&mut self) -> Answer<()> {
+    async fn disarm(&mut self) -> StoreResult<()> {
         sleep(ROUND_TRIP).await;
         self.doorbell.state().is_armed = false;
         Ok(())
     }
 
-    async fn rings(&mut self) -> Answer<Vec<Ring>> {
+    async fn rings(&mut self) -> StoreResult<Vec<Ring>> {
         self.rings.recv().await.map(|ring| vec![ring]).ok_or(Error::Timeout(ROUND_TRIP))
     }
 

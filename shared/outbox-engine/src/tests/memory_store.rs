@@ -13,7 +13,7 @@ use outbox_store::{
 use super::memory_doorbell::{MemoryDoorbell, MemoryListener};
 use super::*;
 use crate::FullReport;
-use crate::store::{Answer, RelayStore};
+use crate::store::{RelayStore, StoreResult};
 
 pub(super) const ROUND_TRIP: Duration = Duration::from_millis(1);
 
@@ -21,7 +21,7 @@ pub(super) const ROUND_TRIP: Duration = Duration::from_millis(1);
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1_999);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Query {
+pub(super) enum StoreQuery {
     CheckVersion,
     MoveBookmark,
     DropBookmark,
@@ -56,16 +56,16 @@ pub(super) enum Fault {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Status {
+pub(super) enum RowStatus {
     Pending,
     Claimed,
     Dispatched,
     Dead,
 }
 
-pub(super) struct Row {
+pub(super) struct MemoryRow {
     pub(super) message: Message,
-    pub(super) status: Status,
+    pub(super) status: RowStatus,
     /// Whether somebody else holds the row's lock.
     pub(super) is_locked: bool,
     enqueued_at: Instant,
@@ -74,14 +74,14 @@ pub(super) struct Row {
     claimable_at: Instant,
 }
 
-type Script = Box<dyn FnMut(Query) -> Option<Fault> + Send>;
+type Script = Box<dyn FnMut(StoreQuery) -> Option<Fault> + Send>;
 
 #[derive(Default)]
 pub(super) struct Tables {
-    pub(super) rows: BTreeMap<i64, Row>,
+    pub(super) rows: BTreeMap<i64, MemoryRow>,
     /// The rows of `outbox.run`: the report and the error code.
     pub(super) runs: Vec<(FullReport, Option<String>)>,
-    pub(super) queries: Vec<Query>,
+    pub(super) queries: Vec<StoreQuery>,
     /// How many more moves leave the bookmark behind.
     pub(super) n_moves_behind: u32,
     pub(super) bookmark: Bookmark,
@@ -108,9 +108,9 @@ impl MemoryStore {
             doorbell
                 .ring(Ring::Message { destination: message.destination.clone(), has_group: false });
         }
-        let row = Row {
+        let row = MemoryRow {
             message,
-            status: Status::Pending,
+            status: RowStatus::Pending,
             is_locked: false,
             enqueued_at: Instant::now(),
             token: None,
@@ -120,32 +120,36 @@ impl MemoryStore {
     }
 
     /// The script decides for each query whether it fails.
-    pub(super) fn script(&self, script: impl FnMut(Query) -> Option<Fault> + Send + 'static) {
+    pub(super) fn script(&self, script: impl FnMut(StoreQuery) -> Option<Fault> + Send + 'static) {
         self.tables().script = Some(Box::new(script));
     }
 
-    pub(super) fn fail_always(&self, failing: Query, fault: Fault) {
+    pub(super) fn fail_always(&self, failing: StoreQuery, fault: Fault) {
         self.script(move |query| (query == failing).then_some(fault));
     }
 
-    pub(super) fn fail_once(&self, failing: Query, fault: Fault) {
+    pub(super) fn fail_once(&self, failing: StoreQuery, fault: Fault) {
         let mut fault = Some(fault);
         self.script(move |query| fault.take_if(|_| query == failing));
     }
 
-    pub(super) fn n_queries(&self, query: Query) -> usize {
+    pub(super) fn n_queries(&self, query: StoreQuery) -> usize {
         self.tables().queries.iter().filter(|it| **it == query).count()
     }
 
-    pub(super) fn status(&self, id: i64) -> Status {
+    pub(super) fn status(&self, id: i64) -> RowStatus {
         self.tables().rows[&id].status
     }
 
-    pub(super) fn count(&self, status: Status) -> u64 {
+    pub(super) fn count(&self, status: RowStatus) -> u64 {
         self.tables().rows.values().filter(|row| row.status == status).count() as u64
     }
 
-    async fn answer<T>(&self, query: Query, run: impl FnOnce(&mut Tables) -> T) -> Answer<T> {
+    async fn answer<T>(
+        &self,
+        query: StoreQuery,
+        run: impl FnOnce(&mut Tables) -> T,
+    ) -> StoreResult<T> {
         tokio::time::sleep(ROUND_TRIP).await;
         let fault = {
             let mut tables = self.tables();
@@ -166,14 +170,14 @@ impl MemoryStore {
     }
 }
 
-impl Row {
+impl MemoryRow {
     fn is_unfinished(&self) -> bool {
-        matches!(self.status, Status::Pending | Status::Claimed)
+        matches!(self.status, RowStatus::Pending | RowStatus::Claimed)
     }
 
     /// An expired lease counts as one more.
     fn lost_claims(&self) -> i32 {
-        self.message.lost_claims + i32::from(self.status == Status::Claimed)
+        self.message.lost_claims + i32::from(self.status == RowStatus::Claimed)
     }
 
     fn is_claimable(&self, lost_claims: &RangeInclusive<i32>) -> bool {
@@ -185,7 +189,7 @@ impl Row {
     fn lease(&mut self, token: ClaimToken, until: Instant) -> Message {
         self.message.lost_claims = self.lost_claims();
         self.message.attempts += 1;
-        self.status = Status::Claimed;
+        self.status = RowStatus::Claimed;
         self.token = Some(token);
         self.claimable_at = until;
         self.message.clone()
@@ -194,16 +198,16 @@ impl Row {
     fn mark(&mut self, mark: &Mark) {
         self.message.was_alone = false;
         match mark {
-            Mark::Dispatched { .. } => self.status = Status::Dispatched,
-            Mark::Dead { .. } => self.status = Status::Dead,
+            Mark::Dispatched { .. } => self.status = RowStatus::Dispatched,
+            Mark::Dead { .. } => self.status = RowStatus::Dead,
             Mark::Retry { delay, gives_attempt_back, .. } => {
-                self.status = Status::Pending;
+                self.status = RowStatus::Pending;
                 self.claimable_at = Instant::now() + *delay;
                 self.message.attempts -= i32::from(*gives_attempt_back);
                 self.message.lost_claims = 0;
             }
             Mark::Released => {
-                self.status = Status::Pending;
+                self.status = RowStatus::Pending;
                 self.claimable_at = Instant::now();
                 self.message.attempts -= 1;
             }
@@ -258,7 +262,7 @@ impl Tables {
                 tally.fenced += 1;
                 continue;
             }
-            if row.status == Status::Claimed {
+            if row.status == RowStatus::Claimed {
                 row.mark(mark);
             }
             match mark {
@@ -289,21 +293,21 @@ impl Tables {
 impl RelayStore for MemoryStore {
     type Listener = MemoryListener;
 
-    async fn open_doorbell(&self) -> Answer<Option<MemoryListener>> {
+    async fn open_doorbell(&self) -> StoreResult<Option<MemoryListener>> {
         tokio::time::sleep(ROUND_TRIP).await;
         Ok(self.tables().doorbell.as_ref().map(MemoryDoorbell::open))
     }
 
-    async fn check_version(&self) -> Answer<()> {
-        self.answer(Query::CheckVersion, |_| ()).await
+    async fn check_version(&self) -> StoreResult<()> {
+        self.answer(StoreQuery::CheckVersion, |_| ()).await
     }
 
-    async fn record_bodies(&self, _: &str) -> Answer<uuid::Uuid> {
-        self.answer(Query::RecordBodies, |_| uuid::Uuid::max()).await
+    async fn record_bodies(&self, _: &str) -> StoreResult<uuid::Uuid> {
+        self.answer(StoreQuery::RecordBodies, |_| uuid::Uuid::max()).await
     }
 
-    async fn move_bookmark(&self, _: bool) -> Answer<bool> {
-        self.answer(Query::MoveBookmark, |tables| {
+    async fn move_bookmark(&self, _: bool) -> StoreResult<bool> {
+        self.answer(StoreQuery::MoveBookmark, |tables| {
             tables.bookmark =
                 if tables.scans_are_quick { Bookmark::Unneeded } else { Bookmark::InUse };
             let is_behind = tables.n_moves_behind > 0;
@@ -313,21 +317,21 @@ impl RelayStore for MemoryStore {
         .await
     }
 
-    async fn drop_bookmark(&self) -> Answer<bool> {
-        self.answer(Query::DropBookmark, |tables| tables.is_bookmark_wrong = false).await?;
+    async fn drop_bookmark(&self) -> StoreResult<bool> {
+        self.answer(StoreQuery::DropBookmark, |tables| tables.is_bookmark_wrong = false).await?;
         Ok(true)
     }
 
-    async fn check_table(&self) -> Answer<TableCheck> {
+    async fn check_table(&self) -> StoreResult<TableCheck> {
         let time = self.tables().check_takes;
         tokio::time::sleep(time).await;
-        self.answer(Query::CheckTable, |tables| tables.check()).await
+        self.answer(StoreQuery::CheckTable, |tables| tables.check()).await
     }
 
     /// The table has twelve parts of a second each, and the messages are in the last.
-    async fn check_part_of_table(&self, first_id: i64) -> Answer<TableCheck> {
+    async fn check_part_of_table(&self, first_id: i64) -> StoreResult<TableCheck> {
         tokio::time::sleep(SECOND).await;
-        self.answer(Query::CheckPart, |tables| match first_id.min(12) {
+        self.answer(StoreQuery::CheckPart, |tables| match first_id.min(12) {
             1 => tables.check(),
             part => TableCheck { next_part: Some(part - 1), ..TableCheck::default() },
         })
@@ -338,19 +342,20 @@ impl RelayStore for MemoryStore {
         self.tables().is_woken
     }
 
-    async fn is_idle(&self) -> Answer<bool> {
-        self.answer(Query::Scan, |tables| {
-            tables.bookmark == Bookmark::Unneeded && !tables.rows.values().any(Row::is_unfinished)
+    async fn is_idle(&self) -> StoreResult<bool> {
+        self.answer(StoreQuery::Scan, |tables| {
+            tables.bookmark == Bookmark::Unneeded
+                && !tables.rows.values().any(MemoryRow::is_unfinished)
         })
         .await
     }
 
-    async fn scan(&self) -> Answer<(Vec<DueDestination>, Bookmark)> {
-        self.answer(Query::Scan, |tables| (tables.due(), tables.bookmark)).await
+    async fn scan(&self) -> StoreResult<(Vec<DueDestination>, Bookmark)> {
+        self.answer(StoreQuery::Scan, |tables| (tables.due(), tables.bookmark)).await
     }
 
-    async fn groups(&self, _: &[GroupsFrom], _: u32) -> Answer<Vec<Visited>> {
-        self.answer(Query::Scan, |_| Vec::new()).await
+    async fn groups(&self, _: &[GroupsFrom], _: u32) -> StoreResult<Vec<Visited>> {
+        self.answer(StoreQuery::Scan, |_| Vec::new()).await
     }
 
     async fn claim(
@@ -358,8 +363,8 @@ impl RelayStore for MemoryStore {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> Answer<(Claim, Ages)> {
-        self.answer(Query::Claim, |tables| {
+    ) -> StoreResult<(Claim, Ages)> {
+        self.answer(StoreQuery::Claim, |tables| {
             let claim = tables.claim(wanted, &lost_claims, terms.lease);
             let age = |it: &Message| (it.id, tables.rows[&it.id].enqueued_at.elapsed());
             let ages = claim.messages.iter().map(age).collect();
@@ -373,16 +378,16 @@ impl RelayStore for MemoryStore {
         &self,
         max_ages: &[(String, Duration)],
         candidates: Candidates<'_>,
-    ) -> Answer<Vec<(i64, String)>> {
+    ) -> StoreResult<Vec<(i64, String)>> {
         let Candidates::Claimed(_, ids) = candidates else { unreachable!("no sweep is due") };
         let max_ages: BTreeMap<_, _> = max_ages.iter().cloned().collect();
-        self.answer(Query::Expire, |tables| {
+        self.answer(StoreQuery::Expire, |tables| {
             let rows = tables.rows.values_mut().filter(|row| {
                 ids.contains(&row.message.id)
                     && row.enqueued_at.elapsed() >= max_ages[&row.message.destination]
             });
-            let expire = |row: &mut Row| {
-                row.status = Status::Dead;
+            let expire = |row: &mut MemoryRow| {
+                row.status = RowStatus::Dead;
                 (row.message.id, row.message.destination.clone())
             };
             rows.map(expire).collect()
@@ -390,45 +395,45 @@ impl RelayStore for MemoryStore {
         .await
     }
 
-    async fn isolate(&self, _: ClaimToken, id: i64) -> Answer<()> {
+    async fn isolate(&self, _: ClaimToken, id: i64) -> StoreResult<()> {
         let note = |tables: &mut Tables| tables.rows.get_mut(&id).unwrap().message.was_alone = true;
-        self.answer(Query::Isolate, note).await
+        self.answer(StoreQuery::Isolate, note).await
     }
 
-    async fn mark(&self, token: ClaimToken, marks: &Marks) -> Answer<Tally> {
+    async fn mark(&self, token: ClaimToken, marks: &Marks) -> StoreResult<Tally> {
         if self.tables().unlocked(marks).len() < marks.len() {
             tokio::time::sleep(LOCK_TIMEOUT).await;
             return Err(Error::Timeout(LOCK_TIMEOUT));
         }
         let only_releases = marks.as_slice().iter().all(|(_, mark)| *mark == Mark::Released);
-        let query = if only_releases { Query::Release } else { Query::Mark };
+        let query = if only_releases { StoreQuery::Release } else { StoreQuery::Mark };
         self.answer(query, |tables| tables.mark(token, marks)).await
     }
 
-    async fn unlocked(&self, marks: &Marks) -> Answer<HashSet<i64>> {
-        self.answer(Query::Unlocked, |tables| tables.unlocked(marks)).await
+    async fn unlocked(&self, marks: &Marks) -> StoreResult<HashSet<i64>> {
+        self.answer(StoreQuery::Unlocked, |tables| tables.unlocked(marks)).await
     }
 
-    async fn recovered(&self, _: &[String]) -> Answer<Vec<String>> {
-        self.answer(Query::Breakers, |_| Vec::new()).await
+    async fn recovered(&self, _: &[String]) -> StoreResult<Vec<String>> {
+        self.answer(StoreQuery::Breakers, |_| Vec::new()).await
     }
 
-    async fn requests_failed(&self, _: &[FailedRequests]) -> Answer<Vec<String>> {
-        self.answer(Query::Breakers, |_| Vec::new()).await
+    async fn requests_failed(&self, _: &[FailedRequests]) -> StoreResult<Vec<String>> {
+        self.answer(StoreQuery::Breakers, |_| Vec::new()).await
     }
 
-    async fn probe_unused(&self, _: ClaimToken, _: &[String]) -> Answer<()> {
-        self.answer(Query::Breakers, |_| ()).await
+    async fn probe_unused(&self, _: ClaimToken, _: &[String]) -> StoreResult<()> {
+        self.answer(StoreQuery::Breakers, |_| ()).await
     }
 
-    async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> Answer<bool> {
+    async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> StoreResult<bool> {
         let row = (run.report.clone(), run.error_code.map(str::to_owned));
-        self.answer(Query::RecordRun, |tables| tables.runs.push(row)).await?;
+        self.answer(StoreQuery::RecordRun, |tables| tables.runs.push(row)).await?;
         Ok(true)
     }
 
-    async fn record_targets(&self, _: &Destinations) -> Answer<bool> {
-        self.answer(Query::RecordTargets, |_| true).await
+    async fn record_targets(&self, _: &Destinations) -> StoreResult<bool> {
+        self.answer(StoreQuery::RecordTargets, |_| true).await
     }
 
     fn is_lock_timeout(&self, error: &Error) -> bool {

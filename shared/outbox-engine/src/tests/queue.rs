@@ -5,7 +5,7 @@ use outbox::{DeadReason, Mark, OnDead, RunPolicy};
 use super::*;
 use crate::cutoff::Times;
 use crate::destination::Deadlines;
-use crate::destination::{Batch, DestinationState, Request};
+use crate::destination::{Batch, DestinationState, OutgoingRequest};
 
 fn state() -> DestinationState {
     scanned(&[due("a")]).all.remove(0)
@@ -33,7 +33,7 @@ fn push(
 
 /// Answers the next request, and returns its ids.
 fn send(state: &mut DestinationState, outcome: Outcome) -> Vec<i64> {
-    let Request { token, entries, .. } = state.next_request(16, Instant::now()).unwrap();
+    let OutgoingRequest { token, entries, .. } = state.next_request(16, Instant::now()).unwrap();
     let outcomes = vec![outcome; entries.len()];
     let marks = state.answered(token, entries, outcomes, &RunPolicy::default());
     marks.into_iter().map(|(id, _)| id).collect()

@@ -2,7 +2,7 @@
 
 use tokio::time::sleep;
 
-use super::memory_store::Query;
+use super::memory_store::StoreQuery;
 use super::rig::{GOOD, Rig};
 use super::*;
 
@@ -24,7 +24,7 @@ async fn steady_traffic(rig: &Rig, destinations: impl Iterator<Item = &str>) -> 
 
 #[tokio::test(start_paused = true)]
 async fn a_run_for_one_message_scans_twice_and_does_not_wait() {
-    use Query::{CheckVersion, Claim, Mark, RecordRun, RecordTargets, Scan};
+    use StoreQuery::{CheckVersion, Claim, Mark, RecordRun, RecordTargets, Scan};
     let rig = Rig::default();
     rig.enqueue("a", GOOD);
     let counts = rig.run().await.report.counts;
@@ -41,7 +41,8 @@ async fn steady_traffic_fills_requests_and_most_claims_need_no_scan() {
     let rig = Rig::default();
     let waits = steady_traffic(&rig, std::iter::repeat_n("a", 1_000)).await;
     assert!(waits.iter().all(|&wait| wait < 50 * MILLISECOND));
-    let [n_claims, n_scans] = [Query::Claim, Query::Scan].map(|it| rig.store.n_queries(it));
+    let [n_claims, n_scans] =
+        [StoreQuery::Claim, StoreQuery::Scan].map(|it| rig.store.n_queries(it));
     assert!(n_claims <= 125 && n_scans < 60, "{n_claims} claims, {n_scans} scans");
 }
 

@@ -2,7 +2,7 @@
 
 use tokio::time::sleep;
 
-use super::memory_store::{Fault, Query, Status};
+use super::memory_store::{Fault, RowStatus, StoreQuery};
 use super::rig::{GOOD, HANGS, INVALID, Rig, SLOW};
 use super::*;
 use crate::{Error, FinishedRun};
@@ -50,7 +50,7 @@ async fn a_stopped_run_marks_what_is_in_flight_and_releases_the_rest() {
     let (run, ()) = tokio::join!(rig.run(), stop);
     assert_eq!(run.report.counts.dispatched, 10);
     assert_eq!(run.report.counts.released, 20);
-    assert_eq!(rig.store.count(Status::Claimed), 0);
+    assert_eq!(rig.store.count(RowStatus::Claimed), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,12 +67,12 @@ async fn a_request_that_hangs_is_given_up_and_marked_before_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn no_query_that_hangs_keeps_a_run_past_its_deadline() {
     for query in [
-        Query::CheckVersion,
-        Query::Scan,
-        Query::Claim,
-        Query::Isolate,
-        Query::Mark,
-        Query::RecordRun,
+        StoreQuery::CheckVersion,
+        StoreQuery::Scan,
+        StoreQuery::Claim,
+        StoreQuery::Isolate,
+        StoreQuery::Mark,
+        StoreQuery::RecordRun,
     ] {
         let rig = Rig::default();
         rig.enqueue("a", GOOD);
@@ -81,7 +81,7 @@ async fn no_query_that_hangs_keeps_a_run_past_its_deadline() {
         let deadline = Instant::now() + 30 * SECOND;
         let run = rig.run_until(Some(deadline)).await.unwrap();
         assert!(Instant::now() < deadline, "{query:?}");
-        assert_eq!(run.error.is_some(), query != Query::RecordRun, "{query:?}");
+        assert_eq!(run.error.is_some(), query != StoreQuery::RecordRun, "{query:?}");
     }
 }
 
@@ -98,11 +98,11 @@ async fn a_run_that_starts_within_the_margin_claims_nothing() {
 fn fail_after_first_mark(rig: &Rig, mut n_queries: u32) {
     let mut has_marked = false;
     rig.store.script(move |query| {
-        if has_marked && n_queries > 0 && query != Query::RecordTargets {
+        if has_marked && n_queries > 0 && query != StoreQuery::RecordTargets {
             n_queries -= 1;
             return Some(Fault::Unreachable);
         }
-        has_marked |= query == Query::Mark;
+        has_marked |= query == StoreQuery::Mark;
         None
     });
 }
@@ -136,12 +136,12 @@ async fn a_large_message_is_released_unsent_if_its_place_cannot_be_recorded() {
     let destinations = [outbox::Destination { claim_check, ..destination("a") }];
     let rig = &mut Rig::default();
     rig.destinations = Some(destinations.into_iter().collect());
-    rig.store.fail_always(Query::RecordBodies, Fault::Rejected);
+    rig.store.fail_always(StoreQuery::RecordBodies, Fault::Rejected);
     rig.enqueue("a", GOOD);
     assert!(rig.run().await.error.is_none(), "a small message needs no place");
     let id = rig.enqueue("a", &"x".repeat(2_000));
     assert!(matches!(rig.run().await.error, Some(Error::Claim(_))));
-    assert_eq!(rig.store.tables().rows[&id].status, Status::Pending);
+    assert_eq!(rig.store.tables().rows[&id].status, RowStatus::Pending);
 }
 
 #[tokio::test(start_paused = true)]
@@ -152,7 +152,7 @@ async fn the_outbox_is_checked_again_only_after_a_failed_run() {
         rig.store.script(move |_| fails.then_some(Fault::Rejected));
         assert_eq!(engine.run(Duration::ZERO, None, &rig.stop).await.error.is_some(), fails);
         let queries = std::mem::take(&mut rig.store.tables().queries);
-        assert_eq!(queries.contains(&Query::CheckVersion), is_checked);
+        assert_eq!(queries.contains(&StoreQuery::CheckVersion), is_checked);
     }
 }
 
@@ -161,7 +161,7 @@ async fn a_run_that_never_reached_the_database_does_not_wait_for_it_again() {
     let rig = Rig::default();
     rig.store.script(|_| Some(Fault::Unreachable));
     assert!(rig.run().await.error.is_some());
-    assert_eq!(rig.store.tables().queries, [Query::CheckVersion]);
+    assert_eq!(rig.store.tables().queries, [StoreQuery::CheckVersion]);
 }
 
 /// Several claims of good and invalid messages, and a suspect of each level.
@@ -203,9 +203,9 @@ async fn fail_and_check(fault: Fault, failing: std::ops::Range<usize>) {
         Some(Error::Mark { n_messages, .. }) => n_messages as u64,
         _ => 0,
     };
-    assert_eq!(counts.dispatched, rig.store.count(Status::Dispatched), "{case}");
-    assert_eq!(counts.dead, rig.store.count(Status::Dead), "{case}");
-    assert_eq!(n_unmarked, rig.store.count(Status::Claimed), "{case}");
+    assert_eq!(counts.dispatched, rig.store.count(RowStatus::Dispatched), "{case}");
+    assert_eq!(counts.dead, rig.store.count(RowStatus::Dead), "{case}");
+    assert_eq!(n_unmarked, rig.store.count(RowStatus::Claimed), "{case}");
     let n_marked = counts.dispatched + counts.retried + counts.dead + counts.released;
     assert_eq!(counts.claimed, n_marked + n_unmarked, "{case}");
 }

@@ -2,7 +2,7 @@
 
 use tokio::time::sleep;
 
-use super::memory_store::{Fault, Query, Status};
+use super::memory_store::{Fault, RowStatus, StoreQuery};
 use super::rig::{CALL_LIMIT, DEADLY, GOOD, HANGS, Rig, SLOW, SLOWLY_DEADLY};
 use super::*;
 use crate::Error;
@@ -12,7 +12,7 @@ async fn a_suspect_whose_note_fails_is_released_and_sent_by_the_next_run() {
     for fault in [Fault::Refused, Fault::AnswerLost, Fault::Hangs] {
         let rig = Rig::default();
         let id = rig.enqueue_after_crashes("a", GOOD, 12);
-        rig.store.fail_once(Query::Isolate, fault);
+        rig.store.fail_once(StoreQuery::Isolate, fault);
         let run = rig.run().await;
         assert!(matches!(run.error, Some(Error::Claim(_))), "{fault:?}: {run:?}");
         assert_eq!(run.report.counts.released, 1, "{fault:?}");
@@ -98,7 +98,7 @@ async fn crashes_until_dead(rig: &Rig, id: i64) -> u32 {
         if run.is_none() {
             n_crashes += 1;
             sleep(rig.policy.lease).await;
-        } else if rig.store.status(id) == Status::Dead {
+        } else if rig.store.status(id) == RowStatus::Dead {
             return n_crashes;
         }
     }
@@ -115,8 +115,8 @@ async fn a_deadly_message_is_dead_at_the_cap_and_its_neighbours_go_out() {
         rig.enqueue_many(30, GOOD);
         assert_eq!(crashes_until_dead(&rig, deadly).await, rig.policy.max_attempts, "{payload}");
         assert!(rig.run().await.report.counts.drained, "{payload}");
-        assert_eq!(rig.store.count(Status::Dead), 1, "{payload}");
-        assert_eq!(rig.store.count(Status::Pending) + rig.store.count(Status::Claimed), 0);
+        assert_eq!(rig.store.count(RowStatus::Dead), 1, "{payload}");
+        assert_eq!(rig.store.count(RowStatus::Pending) + rig.store.count(RowStatus::Claimed), 0);
     }
 }
 
@@ -134,6 +134,6 @@ async fn a_suspect_that_hangs_is_not_blamed_when_another_message_kills_the_relay
         assert!(run.is_none(), "{n_lost}");
         sleep(rig.policy.lease).await;
         crashes_until_dead(&rig, deadly).await;
-        assert_ne!(rig.store.status(innocent), Status::Dead, "{n_lost}");
+        assert_ne!(rig.store.status(innocent), RowStatus::Dead, "{n_lost}");
     }
 }

@@ -2,19 +2,19 @@ use std::time::UNIX_EPOCH;
 
 use outbox::Destinations;
 
-use super::memory_store::{Fault, MemoryStore, Query};
+use super::memory_store::{Fault, MemoryStore, StoreQuery};
 use super::rig::{GOOD, Rig};
 use super::*;
 use crate::targets::TargetRecorder;
 
 fn n_recordings(store: &MemoryStore) -> usize {
-    store.tables().queries.iter().filter(|query| **query == Query::RecordTargets).count()
+    store.tables().queries.iter().filter(|query| **query == StoreQuery::RecordTargets).count()
 }
 
 #[tokio::test(start_paused = true)]
 async fn targets_are_recorded_hourly_and_sooner_after_a_failure() {
     let (store, recorder) = (MemoryStore::default(), TargetRecorder::default());
-    store.fail_once(Query::RecordTargets, Fault::Unreachable);
+    store.fail_once(StoreQuery::RecordTargets, Fault::Unreachable);
     for (minute, n_expected) in [(0, 1), (4, 1), (5, 2), (64, 2), (65, 3)] {
         let now = UNIX_EPOCH + Duration::from_mins(minute);
         recorder.record_if_due(&store, &Destinations::default(), now, None).await;
@@ -26,7 +26,7 @@ async fn targets_are_recorded_hourly_and_sooner_after_a_failure() {
 async fn a_run_succeeds_although_its_targets_can_not_be_recorded() {
     for fault in [Fault::Refused, Fault::Hangs] {
         let rig = Rig::default();
-        rig.store.fail_always(Query::RecordTargets, fault);
+        rig.store.fail_always(StoreQuery::RecordTargets, fault);
         rig.enqueue("a", GOOD);
         let run = rig.run().await;
         assert!(run.error.is_none());

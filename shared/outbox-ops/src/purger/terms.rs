@@ -30,7 +30,7 @@ struct PurgeHistory {
 
 impl PurgeTerms {
     /// These settings, with their defaults.
-    pub fn of(settings: &settings::Purge) -> Self {
+    pub fn of(settings: &settings::PurgeSettings) -> Self {
         Self { retention: settings.retention, archive: settings.archive.clone() }
     }
 
@@ -39,7 +39,7 @@ impl PurgeTerms {
     /// # Errors
     /// If a setting is neither given nor known. The failure says what to set.
     pub async fn by_hand(
-        given: &settings::Purge,
+        given: &settings::PurgeSettings,
         store: &Store,
         source: Option<&str>,
         explain: impl Fn(Error) -> Failure,
@@ -62,7 +62,7 @@ impl PurgeTerms {
     }
 
     fn choose(
-        given: &settings::Purge,
+        given: &settings::PurgeSettings,
         identity: &Identity,
         history: Option<PurgeHistory>,
         source: Option<&str>,
@@ -102,7 +102,7 @@ impl PurgeTerms {
     }
 
     fn following(
-        given: &settings::Purge,
+        given: &settings::PurgeSettings,
         Record { settings: deployed, .. }: &Record,
         source: Option<&str>,
     ) -> Result<Self, Failure> {
@@ -156,8 +156,8 @@ mod tests {
 
     use super::*;
 
-    fn given(hours: Option<u64>, archive: Option<&str>) -> settings::Purge {
-        settings::Purge {
+    fn given(hours: Option<u64>, archive: Option<&str>) -> settings::PurgeSettings {
+        settings::PurgeSettings {
             retention: Duration::from_hours(hours.unwrap_or(168)),
             batch_size: 1,
             archive: archive.and_then(|it| S3Location::parse(it).ok()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use outbox::{Failure, FailureClass};
 use outbox_publish::{AwsPublisher, Keeping, Properties};
 
-use crate::stub::{Reply, Stub};
+use crate::stub::{Stub, StubReply};
 use crate::{QUEUE, TOPIC, destination, sqs};
 
 async fn inspect(stub: &Stub, target: &str) -> Result<Properties, Failure> {
@@ -29,7 +29,7 @@ fn topic(may_list: bool, may_ask: bool) -> Stub {
         let denied = || {
             let error =
                 "<ErrorResponse><Error><Code>AuthorizationError</Code></Error></ErrorResponse>";
-            Reply::Http(403, error.to_owned())
+            StubReply::Http(403, error.to_owned())
         };
         let member = |arn: &str, protocol: &str| {
             format!(
@@ -45,14 +45,14 @@ fn topic(may_list: bool, may_ask: bool) -> Stub {
         match () {
             () if body.contains("Action=GetTopicAttributes") => {
                 let told = [("SubscriptionsConfirmed", "7"), ("FifoTopic", "false")];
-                Reply::Http(200, attributes("GetTopicAttributes", &told))
+                StubReply::Http(200, attributes("GetTopicAttributes", &told))
             }
             () if body.contains("Action=ListSubscriptionsByTopic") && may_list => {
                 let action = "ListSubscriptionsByTopic";
                 let list = format!(
                     "<{action}Result><Subscriptions>{members}</Subscriptions></{action}Result>"
                 );
-                Reply::Http(200, format!("<{action}Response>{list}</{action}Response>"))
+                StubReply::Http(200, format!("<{action}Response>{list}</{action}Response>"))
             }
             () if body.contains("Action=GetSubscriptionAttributes") && may_ask => {
                 assert!(!body.contains("PendingConfirmation"), "{body}");
@@ -63,7 +63,7 @@ fn topic(may_list: bool, may_ask: bool) -> Stub {
                     ("FilterPolicy", "{}"),
                     ("FilterPolicyScope", scope),
                 ];
-                Reply::Http(200, attributes("GetSubscriptionAttributes", &told))
+                StubReply::Http(200, attributes("GetSubscriptionAttributes", &told))
             }
             () => denied(),
         }
@@ -169,7 +169,7 @@ async fn the_permission_check_sends_nothing_and_fails_as_a_message_would() {
     ] {
         let stub = Stub::new(move |sent| {
             assert!(!sent.contains("Id") && !sent.contains(".member."), "{sent}");
-            Reply::Http(status, body.clone())
+            StubReply::Http(status, body.clone())
         });
         let refused = check_send_permission(&stub, target).await.err().map(|failure| failure.code);
         assert_eq!(refused.as_deref(), refused_with);

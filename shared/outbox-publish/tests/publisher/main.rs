@@ -16,7 +16,7 @@ use outbox_publish::{AwsPublisher, Publish};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use stub::{Reply, Stub};
+use stub::{Stub, StubReply};
 
 const QUEUE: &str = "https://sqs.us-east-1.amazonaws.com/000000000000/q";
 const TOPIC: &str = "arn:aws:sns:us-east-1:000000000000:t";
@@ -57,7 +57,7 @@ async fn publish(stub: &Stub, target: &str, count: usize) -> Vec<Outcome> {
 
 fn sqs(status: u16, body: &str) -> Stub {
     let body = body.to_owned();
-    Stub::new(move |_| Reply::Http(status, body.clone()))
+    Stub::new(move |_| StubReply::Http(status, body.clone()))
 }
 
 fn sns(successful: &str, failed: &str) -> Stub {
@@ -210,8 +210,9 @@ async fn a_status_without_a_code_is_judged_by_the_status() {
 /// A proxy that dislikes one body, or whose limit is lower than the queue's, holds back none of its neighbours.
 #[tokio::test]
 async fn a_bad_request_without_a_code_is_sent_again_one_by_one() {
-    let refusal = |status| Reply::Http(status, "<html>".to_owned());
-    let accepted = || Reply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned());
+    let refusal = |status| StubReply::Http(status, "<html>".to_owned());
+    let accepted =
+        || StubReply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned());
     for (status, class) in [(400, FailureClass::Transient), (413, FailureClass::Permanent)] {
         let stub = Stub::new(
             move |body| if body.contains("body-1") { refusal(status) } else { accepted() },
@@ -237,7 +238,7 @@ async fn a_server_error_of_a_whole_request_is_the_destinations_fault() {
 
 #[tokio::test(start_paused = true)]
 async fn no_answer_ends_in_half_a_minute_and_is_unknown() {
-    let stub = Stub::new(|_| Reply::Silence);
+    let stub = Stub::new(|_| StubReply::Silence);
     let started = Instant::now();
     for target in [QUEUE, TOPIC] {
         let outcomes = publish(&stub, target, 10).await;
@@ -268,11 +269,11 @@ async fn a_refused_group_is_resent_in_turn_and_stops_where_the_destination_fails
             "sent past the one that hangs"
         );
         if body.contains("body-1") {
-            Reply::Http(400, r#"{"__type": "InvalidMessageContents"}"#.to_owned())
+            StubReply::Http(400, r#"{"__type": "InvalidMessageContents"}"#.to_owned())
         } else if body.contains("body-3") {
-            Reply::Silence
+            StubReply::Silence
         } else {
-            Reply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned())
+            StubReply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned())
         }
     });
     let destination = destination(QUEUE);
@@ -301,8 +302,9 @@ async fn a_request_of_one_is_not_sent_again_when_refused() {
 /// same destination takes its neighbours.
 #[tokio::test]
 async fn an_unknown_refusal_is_a_messages_own_only_beside_an_accepted_neighbour() {
-    let refusal = || Reply::Http(400, r#"{"__type": "SomethingNew"}"#.to_owned());
-    let accepted = || Reply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned());
+    let refusal = || StubReply::Http(400, r#"{"__type": "SomethingNew"}"#.to_owned());
+    let accepted =
+        || StubReply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned());
 
     let one_is_bad =
         Stub::new(move |body| if body.contains("body-1") { refusal() } else { accepted() });

@@ -13,7 +13,7 @@ use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
 use aws_smithy_types::body::SdkBody;
 
 /// What a request is answered with.
-pub(crate) enum Reply {
+pub(crate) enum StubReply {
     /// A status and a body.
     Http(u16, String),
     /// Nothing, ever.
@@ -24,11 +24,11 @@ pub(crate) enum Reply {
 #[derive(Clone)]
 pub(crate) struct Stub {
     calls: Arc<AtomicUsize>,
-    reply: Arc<dyn Fn(&str) -> Reply + Send + Sync>,
+    reply: Arc<dyn Fn(&str) -> StubReply + Send + Sync>,
 }
 
 impl Stub {
-    pub(crate) fn new(reply: impl Fn(&str) -> Reply + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(reply: impl Fn(&str) -> StubReply + Send + Sync + 'static) -> Self {
         Self { calls: Arc::default(), reply: Arc::new(reply) }
     }
 
@@ -61,11 +61,11 @@ impl HttpConnector for Stub {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let body = request.body().bytes().unwrap_or_default();
         match (self.reply)(&String::from_utf8_lossy(body)) {
-            Reply::Http(status, body) => {
+            StubReply::Http(status, body) => {
                 let status = status.try_into().expect("an HTTP status");
                 HttpConnectorFuture::ready(Ok(HttpResponse::new(status, SdkBody::from(body))))
             }
-            Reply::Silence => HttpConnectorFuture::new(std::future::pending()),
+            StubReply::Silence => HttpConnectorFuture::new(std::future::pending()),
         }
     }
 }

@@ -5,13 +5,13 @@ use std::ptr;
 use serde_json::Value;
 
 /// One value of a field.
-pub(super) struct Found<'a> {
+pub(super) struct FoundValue<'a> {
     pub(super) value: &'a Value,
     /// The arrays of objects on the way to it, each with the index that was taken.
     items: Vec<(&'a Value, usize)>,
 }
 
-impl Found<'_> {
+impl FoundValue<'_> {
     pub(super) fn is_in_array_item(&self) -> bool {
         !self.items.is_empty()
     }
@@ -25,7 +25,7 @@ impl Found<'_> {
 }
 
 /// All values of the field at this path.
-pub(super) fn find<'a>(root: &'a Value, path: &str) -> Vec<Found<'a>> {
+pub(super) fn find<'a>(root: &'a Value, path: &str) -> Vec<FoundValue<'a>> {
     descend(root, Some(path), &[])
 }
 
@@ -34,12 +34,12 @@ fn descend<'a>(
     value: &'a Value,
     rest: Option<&str>,
     items: &[(&'a Value, usize)],
-) -> Vec<Found<'a>> {
+) -> Vec<FoundValue<'a>> {
     match (value, rest) {
         (Value::Array(array), None) => {
             array.iter().flat_map(|it| descend(it, None, items)).collect()
         }
-        (_, None) => vec![Found { value, items: items.to_vec() }],
+        (_, None) => vec![FoundValue { value, items: items.to_vec() }],
         (Value::Array(array), Some(_)) => {
             let in_item = |(index, item)| descend(item, rest, &[items, &[(value, index)]].concat());
             array.iter().enumerate().flat_map(in_item).collect()
@@ -56,7 +56,7 @@ fn descend<'a>(
 /// Whether one value of each field can be picked without using two items of the same array.
 ///
 /// It never revises a pick, so it stays fast on large arrays. `false` therefore proves nothing.
-pub(super) fn share_array_items(mut fields: Vec<Vec<Found<'_>>>) -> bool {
+pub(super) fn share_array_items(mut fields: Vec<Vec<FoundValue<'_>>>) -> bool {
     fields.retain(|values| !values.is_empty());
     fields.sort_by_key(Vec::len);
     let mut picked = Vec::new();

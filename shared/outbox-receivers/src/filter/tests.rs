@@ -11,7 +11,7 @@ fn parts(body: &str) -> Parts {
 }
 
 fn judge(place: Place, filter: &str, body: &str) -> String {
-    Filter::new(place, filter).judge(&parts(body)).to_string()
+    ReceiverFilter::new(place, filter).judge(&parts(body)).to_string()
 }
 
 /// Whether the value satisfies the condition. `None` is "can't tell".
@@ -68,7 +68,7 @@ fn an_attribute_that_sns_cannot_read_fails_every_filter_on_attributes() {
     let judge = |place, filter, other: &str| {
         let parts =
             Parts { attributes: json!({"kind": "a", "other": other}), ..parts(r#"{"kind":"a"}"#) };
-        Filter::new(place, filter).judge(&parts)
+        ReceiverFilter::new(place, filter).judge(&parts)
     };
     let unreadable = Verdict::Misses(vec![Miss::Unreadable(vec!["other".into()])]);
     let wants_a = r#"{"kind":["a"]}"#;
@@ -155,7 +155,7 @@ fn only_an_empty_policy_passes_a_body_that_is_no_object() {
 #[test]
 fn the_test_call_gets_only_the_fields_that_the_pattern_names() {
     let parts = parts(r#"{"detail":{"a":[{"b":1,"c":"secret"},"secret"],"d":{"secret":1},"e":2}}"#);
-    let event = |pattern| Filter::new(Place::Event, pattern).test_event(&parts);
+    let event = |pattern| ReceiverFilter::new(Place::Event, pattern).test_event(&parts);
     let sent: Value = event(r#"{"detail":{"a.b":[1],"d":[1]}}"#).unwrap().parse().unwrap();
     assert_eq!(sent["detail"], json!({"a": [{"b": 1}], "d": {}}));
     assert_eq!(event(r#"{"account":["000000000000"]}"#), None);

@@ -8,8 +8,8 @@ use aws_sdk_eventbridge::types::{Rule, RuleState};
 use futures_util::TryFutureExt;
 use outbox::Bus;
 
-use super::{Deadline, Listing, account_in};
-use crate::filter::Filter;
+use super::{Deadline, ListedItems, account_in};
+use crate::filter::ReceiverFilter;
 use crate::parts::Parts;
 use crate::receiver::Receiver;
 use crate::verdict::{Inactive, Miss, Place, Verdict};
@@ -51,7 +51,7 @@ impl Rules {
         }
     }
 
-    pub(crate) async fn read(&mut self, bus: Bus<'_>) -> Listing<Receiver> {
+    pub(crate) async fn read(&mut self, bus: Bus<'_>) -> ListedItems<Receiver> {
         let mut listing = self.list(bus.arn).await;
         if listing.items.is_empty() {
             // `MiniStack` knows a bus only by name. A name means the caller's own account, which must then be the bus's.
@@ -62,10 +62,10 @@ impl Rules {
                 listing = by_name;
             }
         }
-        Listing { items: listing.items.iter().filter_map(receiver).collect(), gap: listing.gap }
+        ListedItems { items: listing.items.iter().filter_map(receiver).collect(), gap: listing.gap }
     }
 
-    async fn list(&self, bus: &str) -> Listing<Rule> {
+    async fn list(&self, bus: &str) -> ListedItems<Rule> {
         let page = |token| {
             let call = self.client.list_rules().event_bus_name(bus).set_next_token(token);
             call.send().map_ok(|page| (page.rules, page.next_token))
@@ -144,7 +144,7 @@ fn receiver(rule: &Rule) -> Option<Receiver> {
     Some(Receiver {
         name: format!("{LABEL}{name}"),
         inactive: (rule.state == Some(RuleState::Disabled)).then_some(Inactive::Disabled),
-        filters: vec![Filter::new(Place::Event, rule.event_pattern()?)],
+        filters: vec![ReceiverFilter::new(Place::Event, rule.event_pattern()?)],
         ..Receiver::default()
     })
 }

@@ -11,8 +11,8 @@ use aws_sdk_eventbridgev2::types::{
 };
 use futures_util::TryFutureExt;
 
-use super::{Deadline, Listing, account_in};
-use crate::filter::Filter;
+use super::{Deadline, ListedItems, account_in};
+use crate::filter::ReceiverFilter;
 use crate::receiver::{Delivery, Receiver};
 use crate::verdict::{Inactive, Place};
 
@@ -20,7 +20,7 @@ use crate::verdict::{Inactive, Place};
 const DEFAULT_RETRIES: u32 = 5;
 const DEFAULT_MAX_AGE_SECONDS: u32 = 300;
 
-pub(crate) async fn read(aws: &SdkConfig, bus_arn: &str, deadline: Deadline) -> Listing<Receiver> {
+pub(crate) async fn read(aws: &SdkConfig, bus_arn: &str, deadline: Deadline) -> ListedItems<Receiver> {
     let client = Client::new(aws);
     let page = |token| {
         let call = client.list_subscribers().event_bus_arn(bus_arn).set_next_token(token);
@@ -66,7 +66,7 @@ async fn describe(client: &Client, subscriber: SubscriberSummary, deadline: Dead
 }
 
 /// `None` for an unknown language or scope.
-fn filters(configuration: &FilterConfiguration) -> Option<Vec<Filter>> {
+fn filters(configuration: &FilterConfiguration) -> Option<Vec<ReceiverFilter>> {
     if configuration.language().is_some_and(|it| *it != FilterLanguage::EventBridgePattern) {
         return None;
     }
@@ -77,7 +77,7 @@ fn filters(configuration: &FilterConfiguration) -> Option<Vec<Filter>> {
             FilterScope::SystemMetadata => Place::SystemMetadata,
             _ => return None,
         };
-        Some(Filter::new(place, &filter.pattern))
+        Some(ReceiverFilter::new(place, &filter.pattern))
     });
     filters.collect()
 }

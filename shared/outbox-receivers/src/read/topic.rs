@@ -5,8 +5,8 @@ use aws_sdk_sns::Client;
 use aws_sdk_sns::types::Subscription;
 use futures_util::TryFutureExt;
 
-use super::{Deadline, Listing};
-use crate::filter::Filter;
+use super::{Deadline, ListedItems};
+use crate::filter::ReceiverFilter;
 use crate::receiver::Receiver;
 use crate::verdict::{Inactive, Place};
 
@@ -14,7 +14,7 @@ pub(crate) async fn read(
     aws: &SdkConfig,
     topic_arn: &str,
     deadline: Deadline,
-) -> Listing<Receiver> {
+) -> ListedItems<Receiver> {
     let client = Client::new(aws);
     let page = |token| {
         let call = client.list_subscriptions_by_topic().topic_arn(topic_arn).set_next_token(token);
@@ -43,9 +43,9 @@ async fn describe(client: &Client, subscription: Subscription, deadline: Deadlin
     if let Some(policy) = get("FilterPolicy") {
         match get("FilterPolicyScope") {
             None | Some("MessageAttributes") => {
-                receiver.filters.push(Filter::new(Place::Attribute, policy));
+                receiver.filters.push(ReceiverFilter::new(Place::Attribute, policy));
             }
-            Some("MessageBody") => receiver.filters.push(Filter::new(Place::Body, policy)),
+            Some("MessageBody") => receiver.filters.push(ReceiverFilter::new(Place::Body, policy)),
             Some(_) => {
                 receiver.unread = Some("its filter has a scope that we don't know".to_owned());
             }

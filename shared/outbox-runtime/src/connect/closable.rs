@@ -13,7 +13,7 @@ use tokio_postgres::Config;
 use tokio_postgres::types::Type;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::connect::database::{CLOSE_WITHIN, Connector, Opened, pool_on};
+use crate::connect::database::{CLOSE_WITHIN, Connector, OpenResult, pool_on};
 use crate::connect::error::Error;
 use crate::connect::{credentials, tls};
 use crate::settings::{Database, Security};
@@ -22,7 +22,7 @@ use crate::settings::{Database, Security};
 #[derive(Default)]
 pub struct Connectors {
     tls: Vec<(Security, MakeRustlsConnect)>,
-    credentials: credentials::Shared,
+    credentials: credentials::SharedCredentials,
 }
 
 /// A pool of at most two connections. Dropping it cuts them without a goodbye.
@@ -122,7 +122,7 @@ impl Tasks {
 }
 
 impl Connect for Tracked {
-    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Opened> + Send + '_>> {
+    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = OpenResult> + Send + '_>> {
         let config = config.clone();
         Box::pin(async move {
             let (client, task) = self.connector.open_for_pool(&config).await?;

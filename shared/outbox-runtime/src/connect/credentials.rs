@@ -129,12 +129,12 @@ fn absent(key: &str, setting: &str) -> CredentialsError {
 
 /// The source that the settings name. It makes no request until it is used.
 pub(crate) fn source(database: &Database) -> Arc<dyn Credentials> {
-    Shared::default().source(database)
+    SharedCredentials::default().source(database)
 }
 
 /// What the credentials of many databases share, so that each secret is fetched once and no database needs its own AWS client.
 #[derive(Default)]
-pub(crate) struct Shared {
+pub(crate) struct SharedCredentials {
     aws: Arc<OnceCell<SdkConfig>>,
     /// By region.
     clients: HashMap<String, Arc<OnceCell<aws_sdk_secretsmanager::Client>>>,
@@ -142,7 +142,7 @@ pub(crate) struct Shared {
     secrets: HashMap<String, Arc<secret::Secret>>,
 }
 
-impl Shared {
+impl SharedCredentials {
     pub(crate) fn source(&mut self, database: &Database) -> Arc<dyn Credentials> {
         match &database.auth {
             Auth::Password => Arc::new(Settled),

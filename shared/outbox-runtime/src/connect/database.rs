@@ -176,10 +176,10 @@ pub(super) struct Connector {
     notifications: Option<UnboundedSender<String>>,
 }
 
-pub(super) type Opened = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
+pub(super) type OpenResult = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
 
 impl Connect for Connector {
-    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = Opened> + Send + '_>> {
+    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = OpenResult> + Send + '_>> {
         let config = config.clone();
         Box::pin(async move {
             let (client, task) = self.open_for_pool(&config).await?;
@@ -235,7 +235,7 @@ impl Connector {
     /// Has the server close the connection when it is idle, because a frozen function can't.
     ///
     /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other clients share.
-    pub(super) async fn open_for_pool(&self, settings: &Config) -> Opened {
+    pub(super) async fn open_for_pool(&self, settings: &Config) -> OpenResult {
         if let Some(timeout) = self.idle_timeout
             && !self.is_pooled.load(Ordering::Relaxed)
         {
@@ -252,7 +252,7 @@ impl Connector {
 
     /// Opens a connection. If the server refuses the login, it tries once more with renewed
     /// credentials.
-    pub(super) async fn open(&self, settings: &Config) -> Opened {
+    pub(super) async fn open(&self, settings: &Config) -> OpenResult {
         let login = self.ask(self.credentials.login()).await?;
         let error = match self.open_as(&login, settings).await {
             Err(error) if error.as_db_error().is_some_and(refuses_login) => error,
@@ -274,7 +274,7 @@ impl Connector {
         Err(carried(failure).await)
     }
 
-    async fn open_as(&self, login: &Login, settings: &Config) -> Opened {
+    async fn open_as(&self, login: &Login, settings: &Config) -> OpenResult {
         let config = match login.fill(settings) {
             Ok(config) => config,
             Err(error) => return Err(carried(error.into()).await),
@@ -302,7 +302,7 @@ async fn open(
     config: &Config,
     tls: MakeRustlsConnect,
     notifications: Option<UnboundedSender<String>>,
-) -> Opened {
+) -> OpenResult {
     let (client, mut connection) = config.connect(tls).await?;
     let task = tokio::spawn(async move {
         while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {

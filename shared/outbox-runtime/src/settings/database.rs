@@ -9,7 +9,7 @@ use tokio_postgres::config::{Host, SslMode};
 
 use crate::settings::Program;
 use crate::settings::auth::{Auth, is_arn};
-use crate::settings::database_url::{self, Source};
+use crate::settings::database_url::{self, GivenConnection};
 use crate::settings::reader::Reader;
 use crate::settings::security::Security;
 use crate::settings::setting::Setting;
@@ -119,26 +119,26 @@ impl Database {
 
     pub(super) fn read(reader: &mut Reader, program: Program) -> Self {
         let auth = Auth::read(reader);
-        let source = source(reader, &auth);
-        Self::new(reader, program, auth, source)
+        let given = read_connection(reader, &auth);
+        Self::new(reader, program, auth, given)
     }
 
     /// The same database, signed in to with that secret, and at the migration host if one is set.
     pub(super) fn for_migration(reader: &mut Reader, arn: String) -> Self {
         let auth = Auth::read(reader);
-        let mut source = source(reader, &auth);
+        let mut given = read_connection(reader, &auth);
         if let Some(host) = reader.text(&table::MIGRATION_HOST) {
             // The driver can add a host, but not replace one.
-            let proxy = std::mem::take(&mut source.connection);
-            source.connection.host(host);
+            let proxy = std::mem::take(&mut given.connection);
+            given.connection.host(host);
             if let Some(&port) = proxy.get_ports().first() {
-                source.connection.port(port);
+                given.connection.port(port);
             }
             if let Some(name) = proxy.get_dbname() {
-                source.connection.dbname(name);
+                given.connection.dbname(name);
             }
         }
-        Self { auth: Auth::Secret { arn }, ..Self::new(reader, Program::Admin, auth, source) }
+        Self { auth: Auth::Secret { arn }, ..Self::new(reader, Program::Admin, auth, given) }
     }
 
     /// The database for the service's purge, if a setting gives it a login. The relay's password is never used.
@@ -146,21 +146,21 @@ impl Database {
         let own = Auth::read(reader);
         let arn = reader.text(&table::PURGE_SECRET_ARN).map(str::to_owned);
         let url = reader.text(&table::PURGE_DATABASE_URL).map(str::to_owned);
-        let (auth, source) = match (arn, url) {
+        let (auth, given) = match (arn, url) {
             (None, None) => return None,
             (Some(arn), None) => {
                 if !is_arn(&arn) {
                     reader.refuse(&table::PURGE_SECRET_ARN, "is not a Secrets Manager ARN");
                 }
-                (Auth::Secret { arn }, source(reader, &own))
+                (Auth::Secret { arn }, read_connection(reader, &own))
             }
             (None, Some(url)) => {
                 let auth = if own == Auth::Iam { own } else { Auth::Password };
                 let setting = &table::PURGE_DATABASE_URL;
-                let source = database_url::parse(&url, &auth);
-                let source = source.map_err(|problem| reader.refuse(setting, &problem)).ok()?;
-                auth.check_url(reader, setting, &source.connection);
-                (auth, source)
+                let given = database_url::parse(&url, &auth);
+                let given = given.map_err(|problem| reader.refuse(setting, &problem)).ok()?;
+                auth.check_url(reader, setting, &given.connection);
+                (auth, given)
             }
             (Some(_), Some(_)) => {
                 let problem = "conflicts with OUTBOX_PURGE_DATABASE_URL (set only one of them)";
@@ -168,7 +168,7 @@ impl Database {
                 return None;
             }
         };
-        Some(Self::new(reader, Program::Purge, auth, source))
+        Some(Self::new(reader, Program::Purge, auth, given))
     }
 
     /// The login, if it signs in with IAM.
@@ -176,14 +176,14 @@ impl Database {
         self.connection.get_user().filter(|_| self.auth == Auth::Iam)
     }
 
-    fn new(reader: &mut Reader, program: Program, auth: Auth, source: Source) -> Self {
+    fn new(reader: &mut Reader, program: Program, auth: Auth, given: GivenConnection) -> Self {
         let idle_timeout = reader.seconds_if_given(&table::DATABASE_IDLE);
         let connect_timeout = match reader.text(&table::CONNECT_TIMEOUT) {
             None if idle_timeout.is_some() => RESUME_TIMEOUT,
             _ => Duration::from_secs(reader.whole(&table::CONNECT_TIMEOUT).into()),
         };
-        let security = Security::read(reader, &source, &auth);
-        let mut connection = source.connection;
+        let security = Security::read(reader, &given, &auth);
+        let mut connection = given.connection;
         connection
             .ssl_mode(if security == Security::Plain { SslMode::Disable } else { SslMode::Require })
             // The limit is for each address. Half of the time leaves the other half for a second
@@ -204,7 +204,7 @@ impl Database {
 }
 
 /// The URL, or the parts, or else the URL that other tools read.
-fn source(reader: &mut Reader, auth: &Auth) -> Source {
+fn read_connection(reader: &mut Reader, auth: &Auth) -> GivenConnection {
     let parts = [
         &table::DATABASE_HOST,
         &table::DATABASE_PORT,
@@ -227,17 +227,17 @@ fn source(reader: &mut Reader, auth: &Auth) -> Source {
         let problem = "is not set (set it, or DATABASE_URL, or OUTBOX_DATABASE_HOST, _NAME, _USER \
                        and _PASSWORD)";
         reader.refuse(&table::DATABASE_URL, problem);
-        Source::default()
+        GivenConnection::default()
     }
 }
 
-fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Source {
+fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> GivenConnection {
     let url = reader.text(setting).unwrap_or_default();
     let mut url = match database_url::parse(url, auth) {
         Ok(url) => url,
         Err(problem) => {
             reader.refuse(setting, &problem);
-            return Source::default();
+            return GivenConnection::default();
         }
     };
     auth.check_url(reader, setting, &url.connection);
@@ -253,7 +253,7 @@ fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Source {
     url
 }
 
-fn from_parts(reader: &mut Reader, auth: &Auth) -> Source {
+fn from_parts(reader: &mut Reader, auth: &Auth) -> GivenConnection {
     let mut connection = Config::new();
     if let Some(host) = part(reader, &table::DATABASE_HOST, auth) {
         if is_host(&host) {
@@ -278,7 +278,7 @@ fn from_parts(reader: &mut Reader, auth: &Auth) -> Source {
         connection.password(password);
     }
     auth.check_host(reader, &table::DATABASE_HOST, &connection);
-    Source { connection, ..Source::default() }
+    GivenConnection { connection, ..GivenConnection::default() }
 }
 
 /// A secret may hold what is left out here.

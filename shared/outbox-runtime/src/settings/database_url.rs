@@ -14,7 +14,7 @@ use crate::settings::auth::Auth;
 
 /// What a URL says, or the parts in its place.
 #[derive(Default)]
-pub(super) struct Source {
+pub(super) struct GivenConnection {
     pub(super) connection: Config,
     pub(super) sslmode: Option<String>,
     pub(super) ca_file: Option<PathBuf>,
@@ -104,7 +104,7 @@ const UNSUPPORTED: &str = "gssdelegation gsslib keepalives_count krbsrvname oaut
     ssl_min_protocol_version sslcertmode sslcompression sslcrl sslcrldir sslkeylogfile";
 
 /// Reads `postgres://USER:PASSWORD@HOST:PORT/NAME?OPTIONS`.
-pub(super) fn parse(url: &str, auth: &Auth) -> Result<Source, String> {
+pub(super) fn parse(url: &str, auth: &Auth) -> Result<GivenConnection, String> {
     // A URL that was assembled from secrets may contain their line ends. Intended ones are escaped.
     let url = url.replace(['\r', '\n', '\t'], "");
     let Some((_, address)) = url.split_once("://").filter(|(scheme, _)| is_postgres(scheme)) else {
@@ -128,7 +128,7 @@ pub(super) fn parse(url: &str, auth: &Auth) -> Result<Source, String> {
     let url = format!("postgres://{place}?{}", of_the_driver.join("&"));
     let connection: Config = url.parse().map_err(|error| what_the_driver_says(&error))?;
     check_complete(&connection, auth)?;
-    Ok(Source { connection, sslmode, ca_file })
+    Ok(GivenConnection { connection, sslmode, ca_file })
 }
 
 fn is_postgres(scheme: &str) -> bool {

@@ -8,7 +8,7 @@ use crate::settings::auth::{Auth, is_arn};
 use crate::settings::database::{Database, is_host};
 use crate::settings::reader::Reader;
 use crate::settings::setting::Setting;
-use crate::settings::{Role, Source, table};
+use crate::settings::{SourceEntry, SourceRole, table};
 
 /// How the admin function migrates, and which logins it sets up.
 #[derive(Clone, Debug)]
@@ -33,17 +33,17 @@ impl Migration {
     }
 
     /// How to migrate one source: with its owner's login, or else with the migration secret. `None` if there is neither.
-    pub fn for_source(own: &Database, source: &Source) -> Result<Option<Self>, String> {
+    pub fn for_source(own: &Database, source: &SourceEntry) -> Result<Option<Self>, String> {
         Self::read_for_source(&mut Reader::new(env::vars_os()), own, source)
     }
 
     fn read_for_source(
         reader: &mut Reader,
         own: &Database,
-        source: &Source,
+        source: &SourceEntry,
     ) -> Result<Option<Self>, String> {
         let base = match reader.text(&table::MIGRATION_SECRET_ARN).map(str::to_owned) {
-            _ if source.has_login(Role::Owner) => {
+            _ if source.has_login(SourceRole::Owner) => {
                 let mut base = Database::for_migration(reader, String::new());
                 base.auth = own.auth.clone();
                 base
@@ -53,8 +53,8 @@ impl Migration {
         };
         let mut iam_logins = Vec::new();
         let roles = [
-            (Role::Relay, Login::Relay, reader.text(&table::MIGRATION_RELAY_USER)),
-            (Role::Admin, Login::Admin, own.iam_user()),
+            (SourceRole::Relay, Login::Relay, reader.text(&table::MIGRATION_RELAY_USER)),
+            (SourceRole::Admin, Login::Admin, own.iam_user()),
         ];
         for (role, login, of_settings) in roles {
             if source.database(own, role).is_ok_and(|it| it.iam_user().is_some()) {
@@ -62,7 +62,7 @@ impl Migration {
                 iam_logins.extend(name.map(|name| (name.to_owned(), login)));
             }
         }
-        let database = source.database(&base, Role::Owner)?;
+        let database = source.database(&base, SourceRole::Owner)?;
         Ok(Some(Self::new(reader, database, iam_logins, secret_logins(reader, own, source)?)))
     }
 
@@ -75,7 +75,7 @@ impl Migration {
             iam_logins.push((admin.to_owned(), Login::Admin));
         }
         let database = Database::for_migration(reader, arn);
-        let secret_logins = secret_logins(reader, own, &Source::default())
+        let secret_logins = secret_logins(reader, own, &SourceEntry::default())
             .expect("an empty source has no login that could be wrong");
         Some(Self::new(reader, database, iam_logins, secret_logins))
     }
@@ -95,13 +95,13 @@ impl Migration {
 fn secret_logins(
     reader: &Reader,
     own: &Database,
-    source: &Source,
+    source: &SourceEntry,
 ) -> Result<Vec<(Database, Login)>, String> {
     let Some(arn) = reader.text(&table::MIGRATION_RELAY_SECRET_ARN) else { return Ok(Vec::new()) };
     let relay = Database { auth: Auth::Secret { arn: arn.to_owned() }, ..own.clone() };
     let mut logins = vec![
-        (source.database(&relay, Role::Relay)?, Login::Relay),
-        (source.database(own, Role::Admin)?, Login::Admin),
+        (source.database(&relay, SourceRole::Relay)?, Login::Relay),
+        (source.database(own, SourceRole::Admin)?, Login::Admin),
     ];
     logins.retain(|(database, _)| matches!(database.auth, Auth::Secret { .. }));
     Ok(logins)
@@ -179,7 +179,7 @@ mod tests {
                 &["relay"],
             ),
         ] {
-            let source = Source::read(0, entry.parse().expect("JSON")).expect("a source");
+            let source = SourceEntry::read(0, entry.parse().expect("JSON")).expect("a source");
             let found = Migration::read_for_source(&mut Reader::new(vars), &own, &source);
             let found = found.expect("a login").expect("the secret is set");
             assert!(found.database.to_string().starts_with(database), "{}", found.database);
@@ -195,7 +195,7 @@ mod tests {
         let own = Settings::from_vars(Program::Admin, vars).expect("valid settings").database;
         for (given, arn) in [(None, shared), (Some(its_own), its_own)] {
             let entry = serde_json::json!({"name": "a", "host": "db2", "relay_secret_arn": given});
-            let source = Source::read(0, entry).expect("a source");
+            let source = SourceEntry::read(0, entry).expect("a source");
             let found = secret_logins(&Reader::new(vars), &own, &source).expect("valid logins");
             let found: Vec<_> = found.iter().map(|(at, role)| (at.to_string(), *role)).collect();
             assert_eq!(found, [(format!("db2:6432/shop from the secret {arn}"), Login::Relay)]);

@@ -12,7 +12,7 @@ use crate::settings::{Program, Sources, table};
 
 /// Settings of the relay.
 #[derive(Clone, Debug)]
-pub struct Relay {
+pub struct RelaySettings {
     /// Where messages go. A relay's is never empty; another program's may be.
     pub destinations: Destinations,
     /// How a run claims, retries and stops.
@@ -34,7 +34,7 @@ pub struct FanOut {
     pub max_helpers: u32,
 }
 
-impl Relay {
+impl RelaySettings {
     pub(super) fn read(reader: &mut Reader, program: Program) -> Self {
         Self {
             destinations: destinations(reader, program),

@@ -7,7 +7,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
 use crate::settings::auth::Auth;
-use crate::settings::database_url::Source;
+use crate::settings::database_url::GivenConnection;
 use crate::settings::reader::Reader;
 use crate::settings::table;
 
@@ -28,15 +28,15 @@ pub(crate) enum Security {
 
 impl Security {
     /// The settings win over the URL's own options.
-    pub(super) fn read(reader: &mut Reader, source: &Source, auth: &Auth) -> Self {
+    pub(super) fn read(reader: &mut Reader, given: &GivenConnection, auth: &Auth) -> Self {
         let ca_file = reader.text(&table::DATABASE_CA_FILE).map(PathBuf::from);
-        let ca_file = ca_file.or_else(|| source.ca_file.clone());
-        let mode = reader.word_if_given(&table::DATABASE_SSLMODE).or(source.sslmode.as_deref());
+        let ca_file = ca_file.or_else(|| given.ca_file.clone());
+        let mode = reader.word_if_given(&table::DATABASE_SSLMODE).or(given.sslmode.as_deref());
         let is_plain = match mode {
             Some(mode) => mode == "disable",
-            None => *auth != Auth::Iam && ca_file.is_none() && is_local(&source.connection),
+            None => *auth != Auth::Iam && ca_file.is_none() && is_local(&given.connection),
         };
-        if is_plain && *auth == Auth::Iam && !is_local(&source.connection) {
+        if is_plain && *auth == Auth::Iam && !is_local(&given.connection) {
             let problem = "turns TLS off, but OUTBOX_DATABASE_AUTH=iam needs TLS to protect its \
                            token (except on a loopback address)";
             reader.refuse(&table::DATABASE_SSLMODE, problem);

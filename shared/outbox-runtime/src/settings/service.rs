@@ -10,14 +10,14 @@ use crate::settings::table;
 /// What the relay does besides sending when it runs as a service.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Service {
+pub struct ServiceSettings {
     /// The file that the destinations come from, if any.
     pub destinations_file: Option<PathBuf>,
     /// The database with the purge's login. Without it, the service deletes nothing.
     pub purge_database: Option<Database>,
 }
 
-impl Service {
+impl ServiceSettings {
     /// Reads the environment. Call [`super::Settings::from_env`] first, which checks the other settings.
     ///
     /// # Errors
@@ -45,7 +45,7 @@ mod tests {
     fn purge_database(more: &[(&str, &str)]) -> Result<Option<Database>, SettingsError> {
         let relay = [("OUTBOX_DATABASE_URL", "postgres://relay@db.example.com/shop")];
         let reader = Reader::new(relay.iter().chain(more).copied());
-        Service::read(reader).map(|service| service.purge_database)
+        ServiceSettings::read(reader).map(|service| service.purge_database)
     }
 
     #[test]

@@ -15,7 +15,7 @@ const FIELDS: &str = "name, host, port, database, schema, and relay_, admin_ or 
 
 /// An entry of `OUTBOX_SOURCES`, or a row of its query. Its `Debug` form shows only the name.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Source {
+pub struct SourceEntry {
     name: String,
     host: Option<String>,
     port: Option<u16>,
@@ -29,7 +29,7 @@ pub struct Source {
 
 /// Which of a source's logins a program uses. Without that login, it uses the one in its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum SourceRole {
     /// Sends messages.
     Relay,
     /// Purges, and runs the operator's commands.
@@ -49,13 +49,13 @@ struct OwnLogin {
 
 const NO_LOGIN: &OwnLogin = &OwnLogin { user: None, password: None, secret_arn: None };
 
-impl fmt::Debug for Source {
+impl fmt::Debug for SourceEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Source").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
-impl Source {
+impl SourceEntry {
     /// Whether a source may have that name. It then fits into a queue's name, an S3 key and JSON as it is.
     pub fn is_name(name: &str) -> bool {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
@@ -133,7 +133,7 @@ impl Source {
     }
 
     /// Whether it says where its outbox is. Its secret may say that, unless `base` names the host.
-    pub fn names_its_place(&self, base: &Database, role: Role) -> bool {
+    pub fn names_its_place(&self, base: &Database, role: SourceRole) -> bool {
         let is_in_secret = base.server().is_empty() && self.login(role).secret_arn.is_some();
         is_in_secret
             || self.port.is_some()
@@ -141,21 +141,21 @@ impl Source {
     }
 
     /// The user that the source names for that role.
-    pub fn user(&self, role: Role) -> Option<&str> {
+    pub fn user(&self, role: SourceRole) -> Option<&str> {
         self.login(role).user.as_deref()
     }
 
     /// Whether the source has a login of its own for that role.
-    pub(super) fn has_login(&self, role: Role) -> bool {
+    pub(super) fn has_login(&self, role: SourceRole) -> bool {
         self.login(role).user.is_some() || self.login(role).secret_arn.is_some()
     }
 
-    fn login(&self, role: Role) -> &OwnLogin {
+    fn login(&self, role: SourceRole) -> &OwnLogin {
         match role {
-            Role::Relay => &self.relay,
-            Role::Admin => &self.admin,
-            Role::Owner => &self.owner,
-            Role::Producer => NO_LOGIN,
+            SourceRole::Relay => &self.relay,
+            SourceRole::Admin => &self.admin,
+            SourceRole::Owner => &self.owner,
+            SourceRole::Producer => NO_LOGIN,
         }
     }
 
@@ -163,7 +163,7 @@ impl Source {
     ///
     /// # Errors
     /// If its login can't sign in the way that `base` does.
-    pub fn database(&self, base: &Database, role: Role) -> Result<Database, String> {
+    pub fn database(&self, base: &Database, role: SourceRole) -> Result<Database, String> {
         let mut database = base.clone();
         if self.host.is_some() || self.port.is_some() {
             database.connection = self.on_own_server(&base.connection);
@@ -236,7 +236,7 @@ impl Source {
     ///
     /// # Errors
     /// If its login can't sign in, or a target is invalid with its name in it.
-    pub fn settings(&self, base: &Settings, role: Role) -> Result<Settings, String> {
+    pub fn settings(&self, base: &Settings, role: SourceRole) -> Result<Settings, String> {
         let mut settings = base.clone();
         settings.database = self.database(&base.database, role)?;
         self.schema().unwrap_or(&base.schema).clone_into(&mut settings.schema);
@@ -305,10 +305,10 @@ mod tests {
 
     const ARN: &str = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:acme-AbCdEf";
 
-    fn database(entry: Value, role: Role) -> Database {
+    fn database(entry: Value, role: SourceRole) -> Database {
         let url = ("OUTBOX_DATABASE_URL", "postgres://shared:pw@localhost:6432/catalogue");
         let base = Settings::from_vars(Program::Admin, [url]).expect("valid settings").database;
-        Source::read(0, entry).expect("a source").database(&base, role).expect("a login")
+        SourceEntry::read(0, entry).expect("a source").database(&base, role).expect("a login")
     }
 
     #[test]
@@ -322,13 +322,14 @@ mod tests {
             (json!({"name": "a", "host": "db2", "relay_user": "r"}), "db2:6432/catalogue as r"),
             (json!({"name": "a", "admin_user": "not-mine"}), "localhost:6432/catalogue as shared"),
         ] {
-            let found = database(entry, Role::Relay);
+            let found = database(entry, SourceRole::Relay);
             assert_eq!(
                 (found.to_string().as_str(), found.connection.get_password()),
                 (expected, Some(&b"pw"[..]))
             );
         }
-        let with_secret = database(json!({"name": "a", "owner_secret_arn": ARN}), Role::Owner);
+        let with_secret =
+            database(json!({"name": "a", "owner_secret_arn": ARN}), SourceRole::Owner);
         assert_eq!(with_secret.auth, Auth::Secret { arn: ARN.to_owned() });
     }
 
@@ -336,17 +337,22 @@ mod tests {
     fn a_source_whose_secret_names_its_server_never_gets_the_server_of_the_settings() {
         let vars = [("OUTBOX_DATABASE_AUTH", "secret"), ("OUTBOX_DATABASE_SECRET_ARN", ARN)];
         let base = Settings::from_vars(Program::Admin, vars).expect("valid settings").database;
-        let source = Source::read(0, json!({"name": "a", "schema": "a", "relay_secret_arn": ARN}))
-            .expect("a source");
-        assert!(source.database(&base, Role::Relay).is_ok());
+        let source =
+            SourceEntry::read(0, json!({"name": "a", "schema": "a", "relay_secret_arn": ARN}))
+                .expect("a source");
+        assert!(source.database(&base, SourceRole::Relay).is_ok());
         assert!(
-            source.database(&base, Role::Owner).expect_err("no server").contains("add its host")
+            source
+                .database(&base, SourceRole::Owner)
+                .expect_err("no server")
+                .contains("add its host")
         );
     }
 
     #[test]
     fn a_remote_source_gets_tls_although_the_local_catalogue_has_none() {
-        let security = |host| database(json!({"name": "a", "host": host}), Role::Relay).security;
+        let security =
+            |host| database(json!({"name": "a", "host": host}), SourceRole::Relay).security;
         assert_eq!(security("127.0.0.2"), Security::Plain);
         assert_eq!(security("db.example.com"), Security::Verified { ca_file: None });
     }
@@ -367,7 +373,7 @@ mod tests {
             (json!({"name": "a", "relay_password": ["s3cret"]}), "a", "not a text"),
             (json!({"name": "a", "relay_password": "s3cret"}), "a", "needs relay_user"),
         ] {
-            let (named, problem) = Source::read(2, entry).expect_err(cause);
+            let (named, problem) = SourceEntry::read(2, entry).expect_err(cause);
             assert!(
                 named == name && problem.contains(cause) && !problem.contains("s3cret"),
                 "{named}: {problem}"

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::settings::reader::Reader;
-use crate::settings::{Source, read_text, table};
+use crate::settings::{SourceEntry, read_text, table};
 
 /// The connections to one outbox: one for a claim and one for the marks. A relay has up to eight batches under way, but each
 /// needs the database only briefly. There may be many containers, and each keeps its connections while it is frozen.
@@ -16,7 +16,7 @@ pub(crate) const CONNECTIONS: usize = 2;
 /// How to find the sources, and how to visit them.
 #[derive(Clone)]
 pub struct Sources {
-    given: Given,
+    given: ListOrigin,
     /// How many sources of one server a process works on at once.
     pub n_at_once: usize,
     /// How often the service visits all of them.
@@ -24,14 +24,14 @@ pub struct Sources {
 }
 
 #[derive(Clone)]
-enum Given {
+enum ListOrigin {
     Text(String),
     File(PathBuf),
 }
 
 /// What `OUTBOX_SOURCES` or its file says.
 pub enum SourceList {
-    /// Entries for [`Source::read`].
+    /// Entries for [`SourceEntry::read`].
     Entries(Vec<Value>),
     /// A query whose rows are such entries.
     Query(String),
@@ -61,8 +61,8 @@ impl Sources {
         let (setting, given) =
             match (reader.text(&table::SOURCES), reader.text(&table::SOURCES_FILE)) {
                 (None, None) => return None,
-                (Some(text), None) => (&table::SOURCES, Given::Text(text.to_owned())),
-                (None, Some(path)) => (&table::SOURCES_FILE, Given::File(path.into())),
+                (Some(text), None) => (&table::SOURCES, ListOrigin::Text(text.to_owned())),
+                (None, Some(path)) => (&table::SOURCES_FILE, ListOrigin::File(path.into())),
                 (Some(_), Some(_)) => {
                     reader.refuse(
                         &table::SOURCES_FILE,
@@ -80,9 +80,9 @@ impl Sources {
 
     /// A wrong entry in the setting is refused. A file changes like a catalogue does, so there it fails only its own source.
     fn check(&self) -> Result<(), String> {
-        if let (SourceList::Entries(entries), Given::Text(_)) = (self.list()?, &self.given) {
+        if let (SourceList::Entries(entries), ListOrigin::Text(_)) = (self.list()?, &self.given) {
             for (index, entry) in entries.into_iter().enumerate() {
-                Source::read(index, entry)
+                SourceEntry::read(index, entry)
                     .map_err(|(name, problem)| format!("source {name}: {problem}"))?;
             }
         }
@@ -95,8 +95,8 @@ impl Sources {
     /// Says what is wrong, and quotes nothing.
     pub fn list(&self) -> Result<SourceList, String> {
         match &self.given {
-            Given::Text(text) => parse(text),
-            Given::File(path) => parse(
+            ListOrigin::Text(text) => parse(text),
+            ListOrigin::File(path) => parse(
                 &read_text(path).map_err(|error| format!("the file cannot be read ({error})"))?,
             ),
         }

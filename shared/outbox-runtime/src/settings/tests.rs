@@ -36,7 +36,7 @@ fn what_is_not_given_has_its_documented_default() {
     assert_eq!(settings.schema, "outbox");
     assert_eq!(settings.relay.policy, outbox::RunPolicy::default());
     assert!(settings.relay.enabled);
-    let week = Purge {
+    let week = PurgeSettings {
         retention: Duration::from_hours(168),
         batch_size: 2_000,
         archive: None,

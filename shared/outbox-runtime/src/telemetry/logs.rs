@@ -23,7 +23,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::settings::{LogFormat, Logs};
 use crate::telemetry::layer::{DynLayer, OWN};
 use crate::telemetry::traces::Traces;
-use line::{Line, TextLine};
+use line::{JsonLine, TextLine};
 
 /// Where logs go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,9 @@ where
 {
     let lines = fmt::layer().with_writer(writer).with_ansi(false);
     let lines: DynLayer = match logs.format {
-        LogFormat::Json => lines.event_format(Line::new()).fmt_fields(JsonFields::new()).boxed(),
+        LogFormat::Json => {
+            lines.event_format(JsonLine::new()).fmt_fields(JsonFields::new()).boxed()
+        }
         LogFormat::Text => lines.event_format(TextLine::default()).boxed(),
     };
     // This layer ignores spans, so they are never created unless tracing is on.
@@ -113,8 +115,8 @@ mod tests {
     /// What is written when a few lines are logged at these settings.
     fn logged(level: LevelFilter, format: LogFormat) -> String {
         #[derive(Clone, Default)]
-        struct Kept(Arc<Mutex<Vec<u8>>>);
-        impl io::Write for Kept {
+        struct Captured(Arc<Mutex<Vec<u8>>>);
+        impl io::Write for Captured {
             fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
                 self.0.lock().expect("no writer panics").extend_from_slice(bytes);
                 Ok(bytes.len())
@@ -123,7 +125,7 @@ mod tests {
                 Ok(())
             }
         }
-        let kept = Kept::default();
+        let kept = Captured::default();
         let writer = kept.clone();
         let subscriber = subscriber(&Logs { level, format }, move || writer.clone());
         tracing::subscriber::with_default(subscriber, || {

@@ -29,7 +29,7 @@ const MAX_DESTINATIONS: usize = 50;
 
 /// Where a function writes its metrics. It has no state: a run's values are gone with its lines.
 #[derive(Clone, Debug)]
-pub struct Metrics {
+pub struct FunctionMetrics {
     namespace: Option<String>,
     service: String,
     /// Set with wake-ups. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
@@ -40,15 +40,15 @@ pub struct Metrics {
 /// A run under way, and its clock.
 #[must_use = "a run that is dropped has failed"]
 #[derive(Debug)]
-pub struct Run<'a> {
-    metrics: &'a Metrics,
+pub struct MeasuredRun<'a> {
+    metrics: &'a FunctionMetrics,
     started: Instant,
     has_ended: bool,
 }
 
 /// What a run of the relay did.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct RunMetrics {
+pub struct RelayMetrics {
     /// Messages leased to it.
     pub claimed: u64,
     /// Messages that the broker accepted, and that were marked so.
@@ -91,7 +91,7 @@ pub struct DestinationMetrics {
     pub oldest_due_seconds: Option<f64>,
 }
 
-impl Metrics {
+impl FunctionMetrics {
     /// Writes under the function's name, which the alarms use.
     pub fn new(settings: &Settings, program: Program) -> Self {
         Self::in_namespace(settings.metrics_namespace.clone(), program)
@@ -108,8 +108,8 @@ impl Metrics {
     }
 
     /// Starts the clock of a run.
-    pub fn start(&self) -> Run<'_> {
-        Run { metrics: self, started: Instant::now(), has_ended: false }
+    pub fn start(&self) -> MeasuredRun<'_> {
+        MeasuredRun { metrics: self, started: Instant::now(), has_ended: false }
     }
 
     /// Counts a failed send to the wake queue.
@@ -155,18 +155,18 @@ impl Metrics {
     }
 }
 
-impl Run<'_> {
+impl MeasuredRun<'_> {
     /// Ends a run of the relay.
-    pub fn relayed(self, run: &RunMetrics) {
+    pub fn relayed(self, run: &RelayMetrics) {
         self.end_relay(false, run);
     }
 
     /// Ends a run of the relay as failed, and still reports what it did.
-    pub fn relay_failed(self, run: &RunMetrics) {
+    pub fn relay_failed(self, run: &RelayMetrics) {
         self.end_relay(true, run);
     }
 
-    fn end_relay(mut self, has_failed: bool, run: &RunMetrics) {
+    fn end_relay(mut self, has_failed: bool, run: &RelayMetrics) {
         let mut values = vec![
             (&table::CLAIMED, Count(run.claimed)),
             (&table::PUBLISHED, Count(run.published)),
@@ -226,7 +226,7 @@ impl Run<'_> {
     }
 }
 
-impl Drop for Run<'_> {
+impl Drop for MeasuredRun<'_> {
     /// A run that was never ended has failed.
     fn drop(&mut self) {
         if !self.has_ended {

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use outbox_sources::Turn;
-use outbox_sources::scheduler::{Name, Outcome};
+use outbox_sources::VisitReport;
+use outbox_sources::scheduler::{Name, VisitOutcome};
 
 /// Longer than a restart or a failover of the database. ECS replaces a relay that is not ready, which would not help then.
 const LONGEST_OUTAGE: Duration = Duration::from_mins(2);
@@ -20,12 +20,12 @@ pub(crate) enum Evidence {
 
 impl Evidence {
     /// `None` if the visit says nothing about the database.
-    pub(crate) fn of(turn: &Turn) -> Option<Self> {
+    pub(crate) fn of(turn: &VisitReport) -> Option<Self> {
         match turn.outcome {
             _ if turn.is_read_only => Some(Self::ReadOnly),
-            Outcome::Skipped => None,
-            Outcome::Failed(_) if turn.is_recorded && turn.report.own_fault.is_some() => None,
-            Outcome::Done { .. } | Outcome::More if turn.is_recorded => Some(Self::Wrote),
+            VisitOutcome::Skipped => None,
+            VisitOutcome::Failed(_) if turn.is_recorded && turn.report.own_fault.is_some() => None,
+            VisitOutcome::Done { .. } | VisitOutcome::More if turn.is_recorded => Some(Self::Wrote),
             _ => Some(Self::Trouble),
         }
     }

@@ -31,11 +31,11 @@ pub struct ServiceMetric {
 
 /// All metrics of the service, for the manual.
 pub fn service_metrics() -> Vec<ServiceMetric> {
-    Table::new().described
+    MetricTable::new().described
 }
 
 /// A family without labels is a gauge that can be absent.
-pub(super) struct Table {
+pub(super) struct MetricTable {
     pub(super) claimed: Counter,
     pub(super) published: Counter,
     pub(super) retried: Counter,
@@ -74,10 +74,10 @@ pub(super) struct Table {
     described: Vec<ServiceMetric>,
 }
 
-impl Table {
+impl MetricTable {
     /// The library adds `_total` to a counter's name, and a full stop to each text.
     pub(super) fn new() -> Self {
-        let mut list = List::default();
+        let mut list = Registrar::default();
         Self {
             claimed: list.plain("outbox_claimed_messages", "Messages claimed. A message claimed twice counts twice"),
             published: list.plain("outbox_published_messages", "Messages that were sent, and marked dispatched"),
@@ -121,12 +121,12 @@ impl Table {
 
 /// Registers metrics, and keeps their descriptions.
 #[derive(Default)]
-struct List {
+struct Registrar {
     registry: Registry,
     described: Vec<ServiceMetric>,
 }
 
-impl List {
+impl Registrar {
     fn plain<M: Metric + Clone + Default>(&mut self, name: &str, about: &str) -> M {
         self.labelled(name, &[], about)
     }

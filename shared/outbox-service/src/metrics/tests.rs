@@ -10,7 +10,7 @@ fn shared_destinations() -> Destinations {
     Destinations::shared_from_json(json).unwrap()
 }
 
-fn value(metrics: &Metrics, series: &str) -> Option<f64> {
+fn value(metrics: &PrometheusMetrics, series: &str) -> Option<f64> {
     metrics.text().lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
 }
 
@@ -31,7 +31,7 @@ fn failing(oldest_due_seconds: f64, paused: bool) -> DueDestination {
 
 #[test]
 fn a_paused_source_does_not_hide_another_source_of_the_same_destination() {
-    let metrics = Metrics::new();
+    let metrics = PrometheusMetrics::new();
     metrics.configured(&shared_destinations());
     let names = [
         "backlog_age_seconds",
@@ -42,9 +42,9 @@ fn a_paused_source_does_not_hide_another_source_of_the_same_destination() {
     ];
     let values =
         || names.map(|name| value(&metrics, &format!(r#"outbox_{name}{{destination="orders"}}"#)));
-    metrics.progress(Progress::Scanned(&[failing(900.0, true)]));
+    metrics.progress(RunProgress::Scanned(&[failing(900.0, true)]));
     assert_eq!(values(), [900.0, 900.0, 0.0, 1.0, 0.0].map(Some));
-    metrics.progress(Progress::Scanned(&[failing(900.0, true), failing(400.0, false)]));
+    metrics.progress(RunProgress::Scanned(&[failing(900.0, true), failing(400.0, false)]));
     assert_eq!(values(), [900.0, 900.0, 400.0, 2.0, 1.0].map(Some));
     metrics.forget_backlog();
     assert_eq!(values(), [None; 5]);
@@ -52,7 +52,7 @@ fn a_paused_source_does_not_hide_another_source_of_the_same_destination() {
 
 #[test]
 fn a_reload_keeps_the_counts_of_a_shared_destination() {
-    let metrics = Metrics::new();
+    let metrics = PrometheusMetrics::new();
     metrics.configured(&shared_destinations());
     metrics.table.sent.get_or_create(&sent_labels("orders", "accepted")).inc();
     metrics.configured(&shared_destinations());
@@ -62,7 +62,7 @@ fn a_reload_keeps_the_counts_of_a_shared_destination() {
 
 #[test]
 fn a_source_has_a_series_only_while_it_is_among_the_worst() {
-    let metrics = Metrics::new();
+    let metrics = PrometheusMetrics::new();
     for source in ["acme", "globex"] {
         let worst = vec![Trouble { source: source.to_owned(), cause: "invalid", value: 1.0 }];
         metrics.sources(&Health { n_sources: 3, n_unvisited: 0, n_invalid: 1, worst });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use outbox_advice::Failure;
 
-use super::types::{Address, Cause, Name, Time};
+use super::types::{Address, Name, Time, VisitCause};
 
 const REMEMBER_FOR: Duration = Duration::from_secs(10);
 
@@ -17,9 +17,9 @@ pub(super) fn is_slow(took: Duration) -> bool {
     took >= Duration::from_millis(500)
 }
 
-/// What is noted for [`Cause::Sweep`] holds for every visit, and what is noted for [`Cause::Wake`] only for woken ones.
+/// What is noted for [`VisitCause::Sweep`] holds for every visit, and what is noted for [`VisitCause::Wake`] only for woken ones.
 #[derive(Default)]
-pub(super) struct Outages(HashMap<(Name, Cause), OfServer>);
+pub(super) struct Outages(HashMap<(Name, VisitCause), OfServer>);
 
 #[derive(Default)]
 struct OfServer {
@@ -36,8 +36,9 @@ struct Outage {
 
 impl Outages {
     /// Why a connection would fail now, if that is known.
-    pub(super) fn check(&self, address: &Address, cause: Cause, now: Time) -> Option<Failure> {
-        let noted = [Cause::Sweep, cause].map(|cause| self.0.get(&(address.server.clone(), cause)));
+    pub(super) fn check(&self, address: &Address, cause: VisitCause, now: Time) -> Option<Failure> {
+        let noted =
+            [VisitCause::Sweep, cause].map(|cause| self.0.get(&(address.server.clone(), cause)));
         let outages = noted.into_iter().flatten();
         let outages = outages.flat_map(|it| [it.by_login.get(&address.login), it.down.as_ref()]);
         outages.flatten().find(|it| now < it.until).map(|it| it.failure.clone())
@@ -46,7 +47,7 @@ impl Outages {
     pub(super) fn failed(
         &mut self,
         address: &Address,
-        cause: Cause,
+        cause: VisitCause,
         failure: &Failure,
         took: Duration,
         now: Time,
@@ -62,7 +63,7 @@ impl Outages {
     }
 
     pub(super) fn connected(&mut self, address: &Address) {
-        for cause in [Cause::Sweep, Cause::Wake] {
+        for cause in [VisitCause::Sweep, VisitCause::Wake] {
             if let Some(server) = self.0.get_mut(&(address.server.clone(), cause)) {
                 server.by_login.remove(&address.login);
                 server.unreachable.clear();
@@ -73,7 +74,7 @@ impl Outages {
 
     /// This process closes its connections, so a server that was full may have room again.
     pub(super) fn disconnected(&mut self, server: &Name) {
-        if let Some(server) = self.0.get_mut(&(server.clone(), Cause::Sweep)) {
+        if let Some(server) = self.0.get_mut(&(server.clone(), VisitCause::Sweep)) {
             server.by_login.retain(|_, outage| outage.failure.code != "database_busy");
         }
     }

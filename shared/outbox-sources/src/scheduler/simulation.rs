@@ -26,7 +26,7 @@ enum Kind {
     Dead,
 }
 
-struct Source {
+struct SimulatedSource {
     name: Name,
     kind: Kind,
     server: usize,
@@ -38,19 +38,19 @@ struct Source {
     budget: Option<Budget>,
 }
 
-enum Event {
+enum Happening {
     Tick,
     Commit,
-    Wake(Wake),
+    Wake(LaterWake),
     FoundWork(usize),
-    Ended(usize, Outcome),
+    Ended(usize, VisitOutcome),
 }
 
 struct World {
     scheduler: Scheduler,
     random: fastrand::Rng,
-    sources: Vec<Source>,
-    events: BTreeMap<(Time, u64), Event>,
+    sources: Vec<SimulatedSource>,
+    events: BTreeMap<(Time, u64), Happening>,
     now: Time,
     n_visiting: [usize; N_SERVERS],
     connected: HashSet<usize>,
@@ -78,7 +78,7 @@ impl World {
                 _ => Kind::Healthy,
             };
             let name = index.to_string().into();
-            Source {
+            SimulatedSource {
                 name,
                 kind,
                 server,
@@ -89,13 +89,14 @@ impl World {
             }
         };
         let (first, longest) = (Duration::from_secs(3), Duration::from_mins(1));
-        let retries = Retries { first, longest, most: 15, clock_error: Duration::ZERO };
+        let retries = WakeRetries { first, longest, most: 15, clock_error: Duration::ZERO };
         let limits = Limits { puts_off_slow, ..Limits::of_relay(N_SLOTS, N_REQUESTS, retries) };
         Self {
             scheduler: Scheduler::new(limits),
             sources: (0..N_SOURCES).map(source).collect(),
             random,
-            events: [((Time::ZERO, 0), Event::Tick), ((Time::ZERO, 1), Event::Commit)].into(),
+            events: [((Time::ZERO, 0), Happening::Tick), ((Time::ZERO, 1), Happening::Commit)]
+                .into(),
             now: Time::ZERO,
             n_visiting: [0; N_SERVERS],
             connected: HashSet::new(),
@@ -107,11 +108,11 @@ impl World {
         }
     }
 
-    fn after(&mut self, wait: Duration, event: Event) {
+    fn after(&mut self, wait: Duration, event: Happening) {
         self.events.insert((self.now + wait, self.random.u64(..)), event);
     }
 
-    fn after_about(&mut self, ms: u64, event: Event) {
+    fn after_about(&mut self, ms: u64, event: Happening) {
         let wait = Duration::from_micros(self.random.u64(ms * 500..ms * 1_500));
         self.after(wait, event);
     }
@@ -131,24 +132,26 @@ impl World {
         }
     }
 
-    fn happen(&mut self, event: Event) {
+    fn happen(&mut self, event: Happening) {
         let now = self.now;
         match event {
-            Event::Tick if now <= TICKS_UNTIL => {
+            Happening::Tick if now <= TICKS_UNTIL => {
                 self.move_some_and_list();
                 self.scheduler.tick(now);
-                self.after(Duration::from_mins(1), Event::Tick);
+                self.after(Duration::from_mins(1), Happening::Tick);
             }
-            Event::Commit if now <= WAKES_UNTIL => {
+            Happening::Commit if now <= WAKES_UNTIL => {
                 let source = &mut self.sources[self.random.usize(..N_SOURCES)];
                 source.woken_at.get_or_insert(now);
                 self.scheduler.wake(&source.name, 0, now);
-                self.after_about(25, Event::Commit);
+                self.after_about(25, Happening::Commit);
             }
-            Event::Tick | Event::Commit => {}
-            Event::Wake(wake) => _ = self.scheduler.wake(&wake.source, wake.n_failures, now),
-            Event::FoundWork(index) => self.scheduler.ask_for_turn(&self.sources[index].name, now),
-            Event::Ended(index, outcome) => {
+            Happening::Tick | Happening::Commit => {}
+            Happening::Wake(wake) => _ = self.scheduler.wake(&wake.source, wake.n_failures, now),
+            Happening::FoundWork(index) => {
+                self.scheduler.ask_for_turn(&self.sources[index].name, now)
+            }
+            Happening::Ended(index, outcome) => {
                 let source = &mut self.sources[index];
                 self.n_visiting[source.visiting.take().expect("it has a visit")] -= 1;
                 if let Some(budget) = source.budget.take() {
@@ -173,15 +176,15 @@ impl World {
         self.scheduler.list(listed, self.now);
     }
 
-    fn carry_out(&mut self, action: Action) {
+    fn carry_out(&mut self, action: HostAction) {
         match action {
-            Action::Visit(visit) => self.visit(number(&visit.source)),
-            Action::Turn(name, budget) => self.take_turn(number(&name), budget),
-            Action::Wake(wake) => self.after(wake.after, Event::Wake(wake)),
-            Action::Failed { source, .. } => {
+            HostAction::Visit(visit) => self.visit(number(&visit.source)),
+            HostAction::Turn(name, budget) => self.take_turn(number(&name), budget),
+            HostAction::Wake(wake) => self.after(wake.after, Happening::Wake(wake)),
+            HostAction::Failed { source, .. } => {
                 assert_eq!(self.sources[number(&source)].kind, Kind::Dead);
             }
-            Action::Disconnect(server) => _ = self.connected.remove(&number(&server)),
+            HostAction::Disconnect(server) => _ = self.connected.remove(&number(&server)),
         }
     }
 
@@ -199,22 +202,22 @@ impl World {
             Kind::Dead => {
                 self.n_timeouts += 1;
                 let silent =
-                    Outcome::NotConnected(Failure::new("database_unreachable", String::new()));
-                return self.after(Duration::from_secs(5), Event::Ended(index, silent));
+                    VisitOutcome::NotConnected(Failure::new("database_unreachable", String::new()));
+                return self.after(Duration::from_secs(5), Happening::Ended(index, silent));
             }
             _ if source.kind == Kind::Dead => {}
             _ => assert!(gap < Duration::from_mins(2), "a {kind:?} source starved for {gap:?}"),
         }
         match source.woken_at.take() {
             None if kind == Kind::Healthy => {
-                return self.after_about(20, Event::Ended(index, Outcome::DONE));
+                return self.after_about(20, Happening::Ended(index, VisitOutcome::DONE));
             }
             Some(at) if source.kind == Kind::Healthy && at > SETTLED_AT => {
                 _ = self.asked_at.insert(index, at);
             }
             _ => {}
         }
-        self.after_about(20, Event::FoundWork(index));
+        self.after_about(20, Happening::FoundWork(index));
     }
 
     fn take_turn(&mut self, index: usize, budget: Budget) {
@@ -228,11 +231,11 @@ impl World {
         );
         self.waits.extend(self.asked_at.remove(&index).map(|at| self.now.saturating_sub(at)));
         let (ms, outcome) = match self.kind(index) {
-            Kind::Slow => (15_000, Outcome::DONE),
-            Kind::Flooded => (1_000, Outcome::More),
-            Kind::Healthy | Kind::Dead => (40, Outcome::DONE),
+            Kind::Slow => (15_000, VisitOutcome::DONE),
+            Kind::Flooded => (1_000, VisitOutcome::More),
+            Kind::Healthy | Kind::Dead => (40, VisitOutcome::DONE),
         };
-        self.after_about(ms, Event::Ended(index, outcome));
+        self.after_about(ms, Happening::Ended(index, outcome));
     }
 }
 
@@ -241,7 +244,7 @@ fn among_slow_dead_and_flooded_sources_none_starves_no_budget_is_exceeded_and_no
     for (seed, puts_off_slow) in [(1, false), (2, true)] {
         let mut world = World::new(seed, puts_off_slow);
         world.run();
-        for Source { name, kind, woken_at, visited_at, visiting, .. } in &world.sources {
+        for SimulatedSource { name, kind, woken_at, visited_at, visiting, .. } in &world.sources {
             assert_eq!((*woken_at, *visiting), (None, None), "seed {seed}: {name} is {kind:?}");
             let last_cause = match kind {
                 Kind::Healthy => TICKS_UNTIL.saturating_sub(Duration::from_secs(2)),

@@ -4,7 +4,7 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-const RETRIES: Retries = Retries {
+const RETRIES: WakeRetries = WakeRetries {
     first: SECOND,
     longest: Duration::from_secs(4),
     most: 4,
@@ -12,12 +12,12 @@ const RETRIES: Retries = Retries {
 };
 
 /// Sources of one server. Those with the same first letter share a database.
-struct Rig {
+struct OneServer {
     scheduler: Scheduler,
     now: Time,
 }
 
-impl Rig {
+impl OneServer {
     fn new(n_slots: usize, names: &[&str]) -> Self {
         let limits = Limits { puts_off_slow: true, ..Limits::of_relay(n_slots, 64, RETRIES) };
         let mut rig = Self { scheduler: Scheduler::new(limits), now: SECOND };
@@ -36,11 +36,11 @@ impl Rig {
     fn actions(&mut self) -> String {
         let words =
             std::iter::from_fn(|| self.scheduler.next_action(self.now)).map(|it| match it {
-                Action::Visit(visit) => format!("visit {}", visit.source),
-                Action::Turn(source, budget) => format!("{source} gets {}", budget.part_of(64)),
-                Action::Wake(wake) => format!("wake {} in {:?}", wake.source, wake.after),
-                Action::Failed { source, .. } => format!("{source} failed"),
-                Action::Disconnect(_) => "disconnect".to_owned(),
+                HostAction::Visit(visit) => format!("visit {}", visit.source),
+                HostAction::Turn(source, budget) => format!("{source} gets {}", budget.part_of(64)),
+                HostAction::Wake(wake) => format!("wake {} in {:?}", wake.source, wake.after),
+                HostAction::Failed { source, .. } => format!("{source} failed"),
+                HostAction::Disconnect(_) => "disconnect".to_owned(),
             });
         words.collect::<Vec<_>>().join(", ")
     }
@@ -55,7 +55,7 @@ impl Rig {
         self.actions()
     }
 
-    fn end(&mut self, name: &str, outcome: Outcome) -> String {
+    fn end(&mut self, name: &str, outcome: VisitOutcome) -> String {
         self.scheduler.ended(&name.into(), outcome, self.now);
         self.actions()
     }
@@ -65,37 +65,37 @@ fn failure(code: &str) -> Failure {
     Failure::new(code, String::new())
 }
 
-fn unreachable() -> Outcome {
-    Outcome::NotConnected(failure("database_unreachable"))
+fn unreachable() -> VisitOutcome {
+    VisitOutcome::NotConnected(failure("database_unreachable"))
 }
 
 #[test]
 fn a_wake_passes_the_sweep_and_its_visit_counts_for_both() {
-    let mut rig = Rig::new(1, &["a", "b", "c"]);
+    let mut rig = OneServer::new(1, &["a", "b", "c"]);
     assert_eq!([rig.tick(), rig.wake("c", 0)], ["visit a", ""]);
     assert_eq!(
-        ["a", "c", "b"].map(|it| rig.end(it, Outcome::DONE)),
+        ["a", "c", "b"].map(|it| rig.end(it, VisitOutcome::DONE)),
         ["visit c", "visit b", "disconnect"]
     );
 }
 
 #[test]
 fn wakes_during_a_visit_cause_one_more() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     assert_eq!([0; 3].map(|_| rig.wake("a", 0)), ["visit a", "", ""]);
-    assert_eq!([0; 2].map(|_| rig.end("a", Outcome::DONE)), ["visit a", "disconnect"]);
+    assert_eq!([0; 2].map(|_| rig.end("a", VisitOutcome::DONE)), ["visit a", "disconnect"]);
 }
 
 #[test]
 fn a_failed_wake_is_retried_less_and_less_often_and_then_left_to_the_sweeps() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     for (n_failures, retry) in
         [(0, "wake a in 1s, "), (1, "wake a in 2s, "), (3, "wake a in 4s, "), (4, "")]
     {
         rig.now += 4 * SECOND;
         rig.wake("a", n_failures);
         assert_eq!(
-            rig.end("a", Outcome::Failed(failure("x"))),
+            rig.end("a", VisitOutcome::Failed(failure("x"))),
             format!("a failed, {retry}disconnect")
         );
     }
@@ -103,39 +103,39 @@ fn a_failed_wake_is_retried_less_and_less_often_and_then_left_to_the_sweeps() {
 
 #[test]
 fn a_wake_that_is_skipped_or_names_a_new_source_comes_back() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
-    assert_eq!(rig.end("a", Outcome::Skipped), "wake a in 1s, disconnect");
+    assert_eq!(rig.end("a", VisitOutcome::Skipped), "wake a in 1s, disconnect");
     assert_eq!([rig.wake("new", 0), rig.wake("new", 1)], ["wake new in 1s", ""]);
 }
 
 #[test]
 fn a_slow_sources_wakes_become_one_later_wake_until_a_visit_is_quick() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     rig.tick();
     rig.now += 5 * SECOND;
-    rig.end("a", Outcome::DONE);
+    rig.end("a", VisitOutcome::DONE);
     assert_eq!([rig.wake("a", 0), rig.wake("a", 0)], ["wake a in 1s", ""]);
     assert!(!rig.scheduler.is_put_off(&"a".into(), rig.now + 20 * SECOND));
     rig.scheduler.wake_failed(&"a".into());
     assert_eq!(rig.actions(), "visit a");
-    rig.end("a", Outcome::DONE);
+    rig.end("a", VisitOutcome::DONE);
     assert_eq!(rig.wake("a", 0), "visit a");
 }
 
 #[test]
 fn a_skipped_source_is_visited_once_more_if_its_wake_cannot_be_sent() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
-    rig.end("a", Outcome::Skipped);
+    rig.end("a", VisitOutcome::Skipped);
     rig.scheduler.wake_failed(&"a".into());
     assert_eq!(rig.actions(), "visit a");
-    assert_eq!(rig.end("a", Outcome::Skipped), "disconnect");
+    assert_eq!(rig.end("a", VisitOutcome::Skipped), "disconnect");
 }
 
 #[test]
 fn three_silent_databases_fail_their_server_for_ten_seconds() {
-    let mut rig = Rig::new(1, &["a", "b", "c", "d"]);
+    let mut rig = OneServer::new(1, &["a", "b", "c", "d"]);
     rig.tick();
     let ends = ["a", "b", "c"].map(|name| {
         rig.now += SECOND;
@@ -149,26 +149,26 @@ fn three_silent_databases_fail_their_server_for_ten_seconds() {
 
 #[test]
 fn databases_that_refuse_at_once_fail_only_their_own_sources() {
-    let mut rig = Rig::new(1, &["a1", "a2", "b", "c", "d"]);
+    let mut rig = OneServer::new(1, &["a1", "a2", "b", "c", "d"]);
     rig.tick();
     assert_eq!(["a1", "b", "c"].map(|name| rig.end(name, unreachable()))[2], "c failed, visit d");
-    assert_eq!(rig.end("d", Outcome::DONE), "a2 failed, disconnect");
+    assert_eq!(rig.end("d", VisitOutcome::DONE), "a2 failed, disconnect");
 }
 
 #[test]
 fn a_connection_that_was_too_slow_for_a_wake_is_still_tried_by_a_sweep() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
-    rig.end("a", Outcome::GaveUpConnecting(failure("database_unreachable")));
+    rig.end("a", VisitOutcome::GaveUpConnecting(failure("database_unreachable")));
     assert_eq!([rig.wake("a", 0), rig.tick()], ["a failed, disconnect", "visit a"]);
 }
 
 #[test]
 fn a_full_server_is_served_with_fewer_connections_and_tried_again_once_ours_are_closed() {
-    let full = || Outcome::NotConnected(failure("database_busy"));
-    let mut rig = Rig::new(2, &["a1", "a2"]);
+    let full = || VisitOutcome::NotConnected(failure("database_busy"));
+    let mut rig = OneServer::new(2, &["a1", "a2"]);
     rig.tick();
-    assert_eq!([rig.end("a2", full()), rig.end("a1", Outcome::DONE)], ["", "visit a2"]);
+    assert_eq!([rig.end("a2", full()), rig.end("a1", VisitOutcome::DONE)], ["", "visit a2"]);
     assert_eq!(
         [rig.end("a2", full()), rig.tick()],
         ["a2 failed, disconnect", "visit a1, visit a2"]
@@ -178,7 +178,7 @@ fn a_full_server_is_served_with_fewer_connections_and_tried_again_once_ours_are_
 #[test]
 fn turns_that_hang_leave_requests_for_others() {
     let names = ["a", "b", "c", "d"];
-    let mut rig = Rig::new(4, &names);
+    let mut rig = OneServer::new(4, &names);
     rig.tick();
     let turns = names.map(|name| {
         rig.scheduler.ask_for_turn(&name.into(), rig.now);
@@ -189,41 +189,41 @@ fn turns_that_hang_leave_requests_for_others() {
 
 #[test]
 fn a_backlog_gets_half_of_the_requests() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     rig.tick();
-    rig.end("a", Outcome::More);
+    rig.end("a", VisitOutcome::More);
     rig.scheduler.ask_for_turn(&"a".into(), rig.now);
     assert_eq!(rig.actions(), "a gets 32");
 }
 
 #[test]
 fn a_database_that_was_slow_to_resume_does_not_make_its_source_slow() {
-    let mut rig = Rig::new(4, &["a"]);
+    let mut rig = OneServer::new(4, &["a"]);
     rig.tick();
     rig.now += 15 * SECOND;
     rig.scheduler.connected(&"a".into(), rig.now);
-    rig.end("a", Outcome::DONE);
+    rig.end("a", VisitOutcome::DONE);
     assert_eq!(rig.wake("a", 0), "visit a");
 }
 
 #[test]
 fn a_failure_is_total_only_while_every_listed_source_fails() {
-    let mut rig = Rig::new(4, &["a", "b"]);
+    let mut rig = OneServer::new(4, &["a", "b"]);
     rig.tick();
-    rig.end("a", Outcome::Failed(failure("x")));
+    rig.end("a", VisitOutcome::Failed(failure("x")));
     assert_eq!(rig.scheduler.health().total_failure(), None);
     rig.now += 9 * SECOND;
     assert_eq!(rig.scheduler.longest_visit(rig.now), 9 * SECOND);
     assert_eq!(rig.scheduler.health().unvisited(Some(8 * SECOND), rig.now).len(), 2);
     rig.list(&["a"]);
     assert_eq!(rig.scheduler.health().total_failure(), Some(&failure("x")));
-    assert_eq!(rig.end("b", Outcome::More), "disconnect");
+    assert_eq!(rig.end("b", VisitOutcome::More), "disconnect");
 }
 
 #[test]
 fn visits_that_a_panic_left_behind_block_nothing_after_a_restart() {
-    let mut rig = Rig::new(1, &["a", "b"]);
+    let mut rig = OneServer::new(1, &["a", "b"]);
     rig.tick();
     rig.scheduler.restart();
-    assert_eq!([rig.tick(), rig.end("a", Outcome::DONE)], ["visit a", "visit b"]);
+    assert_eq!([rig.tick(), rig.end("a", VisitOutcome::DONE)], ["visit a", "visit b"]);
 }

@@ -11,17 +11,17 @@ use super::types::{Budget, Name, Time};
 
 pub(super) struct Turns {
     n_shares: usize,
-    waiting: VecDeque<Waiting>,
-    granted: HashMap<Name, Granted>,
+    waiting: VecDeque<WaitingTurn>,
+    granted: HashMap<Name, GrantedTurn>,
 }
 
-struct Waiting {
+struct WaitingTurn {
     source: Name,
     lane: Lane,
     since: Time,
 }
 
-struct Granted {
+struct GrantedTurn {
     lane: Lane,
     n_shares: usize,
     waited: Duration,
@@ -33,7 +33,7 @@ impl Turns {
     }
 
     pub(super) fn ask(&mut self, source: Name, lane: Lane, now: Time) {
-        self.waiting.push_back(Waiting { source, lane, since: now });
+        self.waiting.push_back(WaitingTurn { source, lane, since: now });
     }
 
     pub(super) fn grant(&mut self, now: Time) -> Option<(Name, Budget)> {
@@ -45,7 +45,7 @@ impl Turns {
         let allows_heavy = self.n_held(is_heavy) < three_quarters;
         let first = self.waiting.iter().position(|it| allows_heavy || !is_heavy(it.lane))?;
         let n_fair = three_quarters / (self.granted.len() + self.waiting.len());
-        let Waiting { source, lane, since } = self.waiting.remove(first)?;
+        let WaitingTurn { source, lane, since } = self.waiting.remove(first)?;
         let most = match lane {
             Lane::Backlog => self.n_shares / 2,
             Lane::Wake | Lane::Sweep if n_held == 0 => self.n_shares / 4,
@@ -53,7 +53,7 @@ impl Turns {
         };
         let n_shares = n_fair.min(most).min(three_quarters.saturating_sub(n_held)).max(1);
         let waited = now.saturating_sub(since);
-        self.granted.insert(source.clone(), Granted { lane, n_shares, waited });
+        self.granted.insert(source.clone(), GrantedTurn { lane, n_shares, waited });
         Some((source, Budget { n_shares, of: self.n_shares }))
     }
 

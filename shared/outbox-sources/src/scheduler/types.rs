@@ -36,12 +36,12 @@ pub struct Limits {
     /// Whether a slow source's wakes are put off. Otherwise they would soon occupy every instance of a function.
     pub puts_off_slow: bool,
     /// For visits that fail, other than those of a sweep.
-    pub retries: Retries,
+    pub retries: WakeRetries,
 }
 
 /// When a source is woken again after a failure. The default is never.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Retries {
+pub struct WakeRetries {
     /// The first pause. Each further one is twice as long.
     pub first: Duration,
     /// The longest pause.
@@ -61,12 +61,12 @@ impl Limits {
             n_shares: 1,
             slow_after: Duration::MAX,
             puts_off_slow: false,
-            retries: Retries::default(),
+            retries: WakeRetries::default(),
         }
     }
 
     /// For a relay that may have `n_requests` in flight.
-    pub fn of_relay(n_slots: usize, n_requests: usize, retries: Retries) -> Self {
+    pub fn of_relay(n_slots: usize, n_requests: usize, retries: WakeRetries) -> Self {
         Self {
             n_slots,
             n_visits: n_slots.max(128),
@@ -78,7 +78,7 @@ impl Limits {
     }
 }
 
-impl Retries {
+impl WakeRetries {
     pub(super) fn pause_after(self, n_failures: u8) -> Option<Duration> {
         let pause = self.first.saturating_mul(2_u32.saturating_pow(n_failures.into()));
         (usize::from(n_failures) < self.most).then(|| pause.min(self.longest))
@@ -87,10 +87,10 @@ impl Retries {
 
 /// Why a source is visited. If there are several causes, the last of these counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Cause {
+pub enum VisitCause {
     /// Every source is visited.
     Sweep,
-    /// Its last visit ended with [`Outcome::More`].
+    /// Its last visit ended with [`VisitOutcome::More`].
     Backlog,
     /// It was woken.
     Wake,
@@ -98,13 +98,13 @@ pub enum Cause {
 
 /// What the host must do.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum HostAction {
     /// Visit a source, and report the end.
     Visit(Visit),
     /// Let that source's visit start its turn.
     Turn(Name, Budget),
     /// Wake a source later.
-    Wake(Wake),
+    Wake(LaterWake),
     /// Report that a source failed, with or without a visit.
     Failed {
         /// Its name.
@@ -124,7 +124,7 @@ pub struct Visit {
     /// Its name.
     pub source: Name,
     /// Why it is visited.
-    pub cause: Cause,
+    pub cause: VisitCause,
 }
 
 /// A turn's part of the requests and the memory.
@@ -143,7 +143,7 @@ impl Budget {
 
 /// A wake that the scheduler wants to get back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wake {
+pub struct LaterWake {
     /// Whom it wakes.
     pub source: Name,
     /// When it is due.
@@ -165,7 +165,7 @@ pub enum Woken {
 
 /// How a visit ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum VisitOutcome {
     /// Nothing more is to be done now.
     Done {
         /// When to wake the source, unless the host sees to that itself.
@@ -183,7 +183,7 @@ pub enum Outcome {
     GaveUpConnecting(Failure),
 }
 
-impl Outcome {
+impl VisitOutcome {
     /// Done, with no wake to follow.
     pub const DONE: Self = Self::Done { due_in: None };
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use outbox_archive::{Archive, Listing};
+use outbox_archive::{Archive, VersionListing};
 use outbox_ops::{Erased, ErasedInS3};
 use uuid::Uuid;
 
@@ -71,7 +71,7 @@ impl Findings {
     }
 
     /// Reports what a listing could not show.
-    pub(super) fn check(&mut self, place: &ErasurePlace, listing: &Listing) {
+    pub(super) fn check(&mut self, place: &ErasurePlace, listing: &VersionListing) {
         if let Some(cause) = &listing.why_partial {
             let address = place.location();
             let problem = format!(

@@ -4,7 +4,7 @@
 
 use outbox_ops::{Failure, Migrated};
 use outbox_runtime::connect_directly;
-use outbox_runtime::settings::Role;
+use outbox_runtime::settings::SourceRole;
 use outbox_store::{
     Client, Error, Login, Schema, is_schema_newer, obstacle_to_grant, obstacles_to_new_logins,
     obstacles_to_schema,
@@ -17,7 +17,7 @@ use crate::exit::Exit;
 use crate::output::Output;
 
 pub(super) async fn run(args: &DeployCheck, output: Output) -> Result<Exit, Failure> {
-    let context = Context { role: None, ..Context::open(Role::Owner).await? };
+    let context = Context { role: None, ..Context::open(SourceRole::Owner).await? };
     let mut client = connect_directly(&context.settings.database).await?;
     let found = obstacles(&mut client, &context.schema, args).await;
     let found = found.map_err(|error| context.failure(error))?;

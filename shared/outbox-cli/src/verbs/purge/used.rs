@@ -16,7 +16,7 @@ pub(super) struct UsedTerms {
 
 impl UsedTerms {
     pub(super) fn of<'a>(
-        given: &settings::Purge,
+        given: &settings::PurgeSettings,
         terms: impl IntoIterator<Item = &'a PurgeTerms>,
         source: Option<&str>,
     ) -> Self {

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_advice::{Command, Failure};
 use outbox_engine::{FinishedRun, FullReport, Relay, RunReport};
-use outbox_service::Counted;
+use outbox_service::CountingPublisher;
 use outbox_sources::{TIME_TO_CANCEL, run_failure};
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
 use serde::Serialize;
@@ -63,7 +63,7 @@ pub(crate) async fn drain(
     let configured = context.settings.relay.destinations.clone();
     let bar = progress.clone();
     let aws = sign_in_for(&configured).await?;
-    let publisher = Counted::new(&aws, move |request| bar.inc(request.n_accepted));
+    let publisher = CountingPublisher::new(&aws, move |request| bar.inc(request.n_accepted));
     let policy = context.settings.relay.policy.clone();
     let engine = Relay::new(store.clone(), publisher, configured, policy, process_name());
 

@@ -13,9 +13,9 @@ use crate::invocation;
 
 /// A flat object with `timestamp`, `level`, `message`, `target` and the event's fields. During an
 /// invocation it starts with `faas.coldstart` and `requestId`, which Lambda and Logs Insights use.
-pub(super) struct Line(Format<Json>);
+pub(super) struct JsonLine(Format<Json>);
 
-impl Line {
+impl JsonLine {
     pub(super) fn new() -> Self {
         Self(
             Format::default()
@@ -27,7 +27,7 @@ impl Line {
     }
 }
 
-impl<S, N> FormatEvent<S, N> for Line
+impl<S, N> FormatEvent<S, N> for JsonLine
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'w> FormatFields<'w> + 'static,

@@ -44,7 +44,7 @@ pub(super) fn render(
         Measured::Count(_) => true,
         Measured::Seconds(seconds) => seconds.is_finite(),
     };
-    let line = Line {
+    let line = MetricLine {
         now,
         dimensions: dimensions
             .iter()
@@ -68,13 +68,13 @@ pub(super) fn render(
 }
 
 /// What metrique writes.
-struct Line {
+struct MetricLine {
     now: SystemTime,
     dimensions: Vec<(&'static str, String)>,
     values: Vec<(&'static Metric, Measured)>,
 }
 
-impl Entry for Line {
+impl Entry for MetricLine {
     fn write<'a>(&'a self, writer: &mut impl EntryWriter<'a>) {
         writer.timestamp(self.now);
         for (name, value) in &self.dimensions {

@@ -8,8 +8,8 @@ use super::*;
 
 const NOW: Duration = Duration::from_millis(1_796_000_000_123);
 
-fn metrics() -> Metrics {
-    Metrics {
+fn metrics() -> FunctionMetrics {
+    FunctionMetrics {
         namespace: Some("Outbox".to_owned()),
         service: "relay".to_owned(),
         omits_zeros: false,
@@ -39,7 +39,7 @@ fn ages(destinations: &[DestinationMetrics]) -> Vec<(String, f64)> {
 
 #[test]
 fn with_wake_ups_only_a_destination_with_a_backlog_gets_a_line() {
-    let metrics = Metrics { omits_zeros: true, ..metrics() };
+    let metrics = FunctionMetrics { omits_zeros: true, ..metrics() };
     let (lines, _) =
         metrics.destination_lines(&[destination("idle", 0.0), destination("late", 7.0)]);
     assert!(lines.len() == 1 && lines[0].contains("late"), "{lines:?}");
@@ -127,7 +127,7 @@ fn of_many_destinations_the_fifty_with_the_oldest_messages_have_lines() {
 
 #[test]
 fn with_metrics_off_there_are_no_lines() {
-    let off = Metrics { namespace: None, ..metrics() };
+    let off = FunctionMetrics { namespace: None, ..metrics() };
     assert_eq!(off.line(None, &[(&table::RUNS, Count(1))]), None);
     assert!(off.destination_lines(&[destination("orders", 1.0)]).0.is_empty());
 }

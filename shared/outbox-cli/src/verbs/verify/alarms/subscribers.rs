@@ -5,7 +5,7 @@ use std::time::Duration;
 use aws_sdk_cloudwatch::types::MetricAlarm;
 use aws_sdk_lambda::operation::get_policy::GetPolicyError;
 use outbox::{Destination, Target};
-use outbox_publish::stack::{Access, aws_failure};
+use outbox_publish::stack::{AccessRules, aws_failure};
 use outbox_receivers::{Receiver, Receivers, Verdict};
 use serde_json::json;
 
@@ -103,7 +103,7 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
         _ => return Some(Obstacle::Possible(unchecked)),
     };
     match access {
-        Ok(Some(Access { policy, key })) => {
+        Ok(Some(AccessRules { policy, key })) => {
             let call = ServiceCall { service: SNS, source_arn: topic, action, resource };
             let in_key = key.map(|key| Obstacle::in_key(&key, resource, SNS));
             worse(in_key, Obstacle::in_policy(policy.as_deref(), &call))
@@ -117,7 +117,7 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
 
 /// SQS may call a queue missing if it is only forbidden: in a look-up by name, and in another account. So the URL is made from
 /// that of the stack's own queue.
-async fn queue_access(stack: &Stack, arn: &str) -> Described<Access> {
+async fn queue_access(stack: &Stack, arn: &str) -> Described<AccessRules> {
     let own_url = stack.probe_queue.clone()?.unwrap_or_default();
     let (account_url, _) = own_url.rsplit_once('/').unwrap_or_default();
     if account_url.rsplit('/').next() != account_in(arn) {
@@ -128,9 +128,9 @@ async fn queue_access(stack: &Stack, arn: &str) -> Described<Access> {
 }
 
 /// Lambda gives the same error for a missing function and a missing policy.
-async fn function_access(stack: &Stack, arn: &str) -> Described<Access> {
+async fn function_access(stack: &Stack, arn: &str) -> Described<AccessRules> {
     match Box::pin(stack.lambda.get_policy().function_name(arn).send()).await {
-        Ok(found) => Ok(Some(Access { policy: found.policy, key: None })),
+        Ok(found) => Ok(Some(AccessRules { policy: found.policy, key: None })),
         Err(error) => match error.as_service_error() {
             Some(GetPolicyError::ResourceNotFoundException(_)) => Ok(None),
             _ => Err(aws_failure("lambda:GetPolicy", &error)),
