@@ -56,7 +56,7 @@ async fn main() -> anyhow::Result<()> {
         .map_err(anyhow::Error::from_boxed)
 }
 
-/// One source that fails makes the invocation fail, but only after all others have had their turn.
+/// One source that fails makes the invocation fail, but only after all others have had their visit.
 async fn purge(
     purger: &Purger<'_>,
     limits: TimeLimits,

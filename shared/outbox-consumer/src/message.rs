@@ -12,7 +12,7 @@ use crate::cloud_event::CloudEvent;
 use crate::event::SqsRecord;
 use crate::failure::Told;
 use crate::pointer::{Fetch, Pointer, SIZE_ATTRIBUTE};
-use crate::transport::{Unwrapped, MESSAGE_ID};
+use crate::transport::{MESSAGE_ID, Unwrapped};
 
 /// The attribute that names the outbox, if the relay serves many.
 const SOURCE: &str = "outbox_source";
@@ -80,7 +80,8 @@ impl Message {
     /// # Errors
     /// [`Unreadable`] says what is missing, and shows nothing of the body.
     pub fn read(record: &SqsRecord) -> Result<Self, Unreadable> {
-        let Unwrapped { body, attributes } = Unwrapped::of(record).ok_or(Unreadable::Notification)?;
+        let Unwrapped { body, attributes } =
+            Unwrapped::of(record).ok_or(Unreadable::Notification)?;
         let size = attributes.get(SIZE_ATTRIBUTE);
         let pointer = size.map(|size| Pointer::read(&body, size).ok_or(Unreadable::Pointer));
         let pointer = pointer.transpose()?;

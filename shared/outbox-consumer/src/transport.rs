@@ -24,8 +24,9 @@ impl Unwrapped {
             .filter_map(|(name, it)| Some((name.clone(), it.string_value.clone()?)))
             .collect();
         let mut contents = Self { body: record.body.clone(), attributes };
-        let is_notification =
-            |it: &RawObject<'_>| it.text("Type").as_deref() == Some("Notification") && !is_detail(it);
+        let is_notification = |it: &RawObject<'_>| {
+            it.text("Type").as_deref() == Some("Notification") && !is_detail(it)
+        };
         if let Some(notification) = contents.wrapper().filter(is_notification) {
             contents = Self::of_notification(&notification)?;
         }

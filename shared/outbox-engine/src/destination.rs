@@ -137,7 +137,7 @@ impl DestinationState {
     }
 
     fn claimable(&self) -> Option<&DueDestination> {
-        let due = self.due.as_ref().filter(|_| self.expiry.sweep.is_none());
+        let due = self.due.as_ref().filter(|_| self.expiry.to_check.is_none());
         due.filter(|due| self.breaker.allows(due.breaker == Breaker::ProbeDue))
     }
 

@@ -162,6 +162,9 @@ pub(crate) async fn release_probes(
     if !unused.is_empty()
         && let Err(error) = within(until, store.probe_unused(token, unused)).await
     {
-        tracing::warn!(error.r#type = error.code(), "could not release an unused breaker probe");
+        tracing::warn!(
+            error.r#type = error.code(),
+            "could not release a breaker's unused trial request"
+        );
     }
 }

@@ -48,8 +48,8 @@ pub(crate) struct RunLoop<'a, P, S> {
     rescan_at: Instant,
     /// After a query for groups, claims go first for as long as it took. So neither starves the other.
     claims_first_until: Instant,
-    /// After a sweep for expired messages, other work goes first for as long as it took.
-    sweep_at: Instant,
+    /// After a check for expired messages, other work goes first for as long as it took.
+    expire_at: Instant,
 }
 
 enum Step {
@@ -64,7 +64,7 @@ enum Step {
     /// Lease messages and queue them (`claim.sql`, `claim_groups.sql`).
     Claim,
     /// Mark expired messages dead (`expire.sql`).
-    Sweep,
+    Expire,
     /// Send messages whose relays died, apart from all others.
     Suspects,
     /// Wait for the sender's next result or the doorbell, or until that time.
@@ -96,7 +96,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             start_at: Some(now),
             rescan_at: now,
             claims_first_until: now,
-            sweep_at: now,
+            expire_at: now,
         }
     }
 
@@ -111,7 +111,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
                 Step::Answer => self.answer_rings().await,
                 Step::FindGroups => self.find_groups().await,
                 Step::Claim => self.claim().await,
-                Step::Sweep => self.sweep().await,
+                Step::Expire => self.expire_oldest().await,
                 Step::Suspects => self.send_suspects().await,
                 Step::Wait(until) => {
                     self.wait(until).await;
@@ -156,8 +156,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         }
         let can_claim = self.sender.destinations.any(DestinationState::wants_claim);
         let can_find = self.sender.destinations.any(DestinationState::wants_groups);
-        let can_sweep = self.sender.destinations.any(|it| it.expiry.sweep.is_some());
-        let has_work = can_claim || can_find || can_sweep;
+        let can_expire = self.sender.destinations.any(|it| it.expiry.to_check.is_some());
+        let has_work = can_claim || can_find || can_expire;
         if now >= self.suspects.check_at {
             Step::Suspects
         } else if !has_work || self.pace.is_between_rounds() {
@@ -166,8 +166,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             Step::Claim
         } else if now >= self.rescan_at {
             Step::Scan
-        } else if can_sweep && (now >= self.sweep_at || !(can_claim || can_find)) {
-            Step::Sweep
+        } else if can_expire && (now >= self.expire_at || !(can_claim || can_find)) {
+            Step::Expire
         } else if can_find {
             Step::FindGroups
         } else {

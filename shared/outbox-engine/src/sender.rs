@@ -51,7 +51,7 @@ pub(crate) struct Sender<'a, P, S> {
     running: FuturesUnordered<BoxFuture<'a, CallEnd>>,
     claims: HashMap<ClaimToken, OpenClaim>,
     /// Destinations whose queue is not empty. The first gets the next request.
-    turns: VecDeque<usize>,
+    rotation: VecDeque<usize>,
     n_requests: usize,
     n_request_bytes: usize,
     /// When `start_calls` last ran, or `None` once it has seen the stop.
@@ -104,7 +104,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             stop,
             running: FuturesUnordered::new(),
             claims: HashMap::new(),
-            turns: VecDeque::new(),
+            rotation: VecDeque::new(),
             n_requests: 0,
             n_request_bytes: 0,
             sending_at: Some(Instant::now()),
@@ -119,7 +119,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         let policy = &self.calls.policy;
         let batch_size = policy.batch_size as usize;
         let n_held: usize = self.claims.values().map(|claim| claim.n_unmarked).sum();
-        let queues = self.turns.iter().map(|&to| &self.destinations.all[to]);
+        let queues = self.rotation.iter().map(|&to| &self.destinations.all[to]);
         let n_bytes: u64 = queues.clone().flat_map(|it| &it.queue).map(|it| it.n_bytes).sum();
         let moving = queues.filter(|it| !it.breaker.is_at_limit()).flat_map(|it| &it.queue);
         let has_memory = n_held / MAX_BATCHES_HELD < batch_size && n_bytes < policy.claim_bytes;
@@ -155,7 +155,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
     /// When the last mark started, if nothing but marks is left.
     pub(crate) fn marking_since(&self) -> Option<Instant> {
-        (self.turns.is_empty() && !self.is_idle()).then_some(self.mark_started_at)
+        (self.rotation.is_empty() && !self.is_idle()).then_some(self.mark_started_at)
     }
 
     /// Ends the run. A failed mark is reported before any other error, because it means duplicates.
@@ -198,7 +198,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             self.report.count(&state.settings.name, &marks);
             open.add(marks);
             if state.queue.is_empty() {
-                self.turns.push_back(to);
+                self.rotation.push_back(to);
             }
             state.queue.push(batch);
         }
@@ -303,7 +303,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     fn start_uploads(&mut self, now: Instant) {
         let calls = self.calls;
         let stop = self.stop;
-        for &to in &self.turns {
+        for &to in &self.rotation {
             let state = &mut self.destinations.all[to];
             while let Some(mut upload) = state.next_upload(now) {
                 let settings = Arc::clone(&state.settings);
@@ -327,9 +327,9 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         let is_shared = self.destinations.all.len() > 1;
         let limit_each = |limit| if is_shared { limit - limit / 4 } else { limit };
         let mut n_passed = 0;
-        while self.n_requests < calls.policy.concurrency && n_passed < self.turns.len() {
-            let to = self.turns[0];
-            self.turns.rotate_left(1);
+        while self.n_requests < calls.policy.concurrency && n_passed < self.rotation.len() {
+            let to = self.rotation[0];
+            self.rotation.rotate_left(1);
             let limit = self.request_limit();
             // Large requests that hang must not block the other destinations, so each may still have one.
             let limit = if self.n_requests < limit { limit_each(limit) } else { 1 };
@@ -353,7 +353,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
     /// Takes the batches that will send no more out of their queues.
     fn close_batches(&mut self) {
-        self.turns.retain(|&to| {
+        self.rotation.retain(|&to| {
             let state = &mut self.destinations.all[to];
             while let Some(batch) = state.take_finished(self.sending_at) {
                 let claim = self.claims.get_mut(&batch.token).expect(OPEN);

@@ -5,17 +5,17 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-/// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts a helper's run.
+/// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts an extra relay.
 #[derive(Clone, Debug)]
 pub struct RelayEvent {
-    pub(crate) is_helper: bool,
+    pub(crate) is_extra_relay: bool,
     /// `{"command": "doctor"}` asks for checks instead of a run.
     pub is_doctor: bool,
     /// The messages of an event from SQS. Any other event has none.
     pub(crate) wakes: Vec<Wake>,
     /// Their bodies, in the same order. With sources, they say more (`bodies.rs`).
     pub(crate) bodies: Vec<String>,
-    /// The source that a doctor's or a helper's event names.
+    /// The source that the event of a doctor or an extra relay names.
     pub source: Option<String>,
     /// The admin function that the commands in a doctor's advice go through.
     pub suggest_via: Option<String>,
@@ -54,7 +54,7 @@ impl RelayEvent {
     /// Whether only the timer asked for this run: directly, by its probe, or by the wake that it sends when the database fails.
     pub(crate) fn is_of_timer(&self) -> bool {
         let own = [OwnWake::Probe {}, OwnWake::Delayed(DelayedWake::default())].map(Wake::Own);
-        !self.is_helper && self.wakes.iter().all(|wake| own.contains(wake))
+        !self.is_extra_relay && self.wakes.iter().all(|wake| own.contains(wake))
     }
 }
 
@@ -73,19 +73,20 @@ fn n_deliveries(record: &Value) -> Option<u32> {
 impl<'de> Deserialize<'de> for RelayEvent {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
-        // Any value but `false` means a helper. That is the safe reading, because a helper invokes no others.
+        // Any value but `false` means an extra relay. That is the safe reading, because it starts no others.
         let helper = event.get("outbox").and_then(|outbox| outbox.get("helper"));
-        let is_helper = helper.is_some_and(|helper| *helper != Value::Bool(false));
+        let is_extra_relay = helper.is_some_and(|helper| *helper != Value::Bool(false));
         let records = event["Records"].as_array().into_iter().flatten();
         let records = records.filter(|record| record["eventSource"] == "aws:sqs");
         let n_deliveries = records.clone().filter_map(n_deliveries).max().unwrap_or(1);
         let is_doctor = event["command"] == "doctor";
         let body = |record: &Value| record["body"].as_str().unwrap_or_default().to_owned();
         let bodies = records.clone().map(body).collect();
-        let source = event["source"].as_str().filter(|_| is_doctor || is_helper).map(str::to_owned);
+        let source =
+            event["source"].as_str().filter(|_| is_doctor || is_extra_relay).map(str::to_owned);
         let wakes = records.map(Wake::of).collect();
         let suggest_via = event["suggest_via"].as_str().map(str::to_owned);
-        Ok(Self { is_helper, is_doctor, wakes, bodies, source, suggest_via, n_deliveries })
+        Ok(Self { is_extra_relay, is_doctor, wakes, bodies, source, suggest_via, n_deliveries })
     }
 }
 
@@ -94,9 +95,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_event_is_accepted_and_only_outbox_helper_marks_a_helper() {
-        let is_helper =
-            |text: &str| serde_json::from_str::<RelayEvent>(text).expect("any event").is_helper;
+    fn any_event_is_accepted_and_only_outbox_helper_marks_an_extra_relay() {
+        let is_extra_relay = |text: &str| {
+            serde_json::from_str::<RelayEvent>(text).expect("any event").is_extra_relay
+        };
         for ordinary in [
             "null",
             "7",
@@ -110,7 +112,7 @@ mod tests {
             r#"{"outbox":{"helper":false}}"#,
             r#"{"version":"0","detail":{}}"#,
         ] {
-            assert!(!is_helper(ordinary), "{ordinary}");
+            assert!(!is_extra_relay(ordinary), "{ordinary}");
         }
         for helper in [
             r#"{"outbox":{"helper":true}}"#,
@@ -118,7 +120,7 @@ mod tests {
             r#"{"outbox":{"helper":null}}"#,
             r#"{"outbox":{"helper":{}},"more":1}"#,
         ] {
-            assert!(is_helper(helper), "{helper}");
+            assert!(is_extra_relay(helper), "{helper}");
         }
     }
 }

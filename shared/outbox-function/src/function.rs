@@ -18,10 +18,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::bodies::Received;
 use crate::event::RelayEvent;
-use crate::fan_out::ExtraRelays;
+use crate::extra_relays::ExtraRelays;
 use crate::metrics::measured;
 use crate::visits::{Instance, Visits};
-use crate::wake_ups::{WakeUps, now_ms};
+use crate::wake_sender::{WakeSender, now_ms};
 use crate::{probe, rules};
 
 /// A source is woken again as often as SQS would deliver a single outbox's wake. After that, the timer takes over.
@@ -83,10 +83,10 @@ impl RelayFunction {
             settings.relay.clone();
         let metrics = FunctionMetrics::new(settings, Program::Relay);
         let catalogue = Catalogue::new(Sources::from_env(), settings, SourceRole::Relay)?;
-        let wake_ups =
-            wake_queue().map(|url| WakeUps::new(WakeQueue::new(aws, url), metrics.clone()));
+        let wake_sender =
+            wake_queue().map(|url| WakeSender::new(WakeQueue::new(aws, url), metrics.clone()));
         // A single outbox fails its invocation instead, so SQS delivers its wakes again.
-        let sends_retries = wake_ups.is_some() && !catalogue.is_single();
+        let sends_retries = wake_sender.is_some() && !catalogue.is_single();
         let retries = if sends_retries { RETRIES } else { WakeRetries::default() };
         let limits = Limits::of_relay(catalogue.connections.n_slots, policy.concurrency, retries);
         let publisher = AwsPublisher::new(aws);
@@ -100,12 +100,12 @@ impl RelayFunction {
         Ok(Self {
             instance: Instance {
                 catalogue,
-                driver: Driver::new(Limits { puts_off_slow: sends_retries, ..limits }),
+                driver: Driver::new(Limits { postpones_slow: sends_retries, ..limits }),
                 listing: RefCell::default(),
-                fan_out: fan_out
+                extra_relays: fan_out
                     .and_then(|it| ExtraRelays::new(aws, it, visitor.destination_names())),
                 visitor,
-                wake_ups,
+                wake_sender,
                 policy,
                 stop,
             },
@@ -129,8 +129,9 @@ impl RelayFunction {
     pub async fn invoke(&self, event: &RelayEvent, deadline: Instant) -> Result<Report, Failure> {
         let started_ms = now_ms();
         let is_single = self.catalogue().is_single();
-        let is_woken = !event.wakes.is_empty() && (self.instance.wake_ups.is_some() || !is_single);
-        let is_timer = !is_woken && !event.is_helper;
+        let is_woken =
+            !event.wakes.is_empty() && (self.instance.wake_sender.is_some() || !is_single);
+        let is_timer = !is_woken && !event.is_extra_relay;
         let received = if is_woken { self.receive(event) } else { Received::default() };
         let visits = Visits::new(&self.instance, &received, is_timer, deadline);
         if is_woken && received.due().next().is_none() {
@@ -168,7 +169,7 @@ impl RelayFunction {
             return Err(failure);
         }
         metrics.relayed(&measured);
-        if self.is_enabled && self.instance.wake_ups.as_ref().is_some_and(WakeUps::works) {
+        if self.is_enabled && self.instance.wake_sender.as_ref().is_some_and(WakeSender::works) {
             self.served_until_ms.set(started_ms);
             self.n_skipped.set(0);
         }
@@ -212,9 +213,9 @@ impl RelayFunction {
 
     /// A failed send is no error if failing the invocation would not help. The timer takes over then.
     fn check_wakes(&self, event: &RelayEvent) -> Result<(), Failure> {
-        let Some(wake_ups) = &self.instance.wake_ups else { return Ok(()) };
+        let Some(wake_sender) = &self.instance.wake_sender else { return Ok(()) };
         let n_deliveries = (!event.wakes.is_empty()).then_some(event.n_deliveries);
-        match &*wake_ups.error.borrow() {
+        match &*wake_sender.error.borrow() {
             Some(error) if rules::redelivery_helps(error.code(), n_deliveries) => {
                 Err(Failure::new("wake_failed", error.to_string()))
             }

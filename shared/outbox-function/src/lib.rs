@@ -3,25 +3,25 @@
 //! **This crate is internal, and any release may change it.**
 //!
 //! ```text
-//! event.rs      reads an invocation's event
-//! function.rs   an invocation from start to end: its result and its metrics (metrics.rs)
-//! visits.rs     the visits of one invocation
-//! bodies.rs     the messages of the wake queue
-//!   rules.rs    which of them need a visit
-//! wake_ups.rs   sends them
-//! fan_out.rs    invokes helpers for a single outbox's backlog
-//! probe.rs      the destination of outbox verify
+//! event.rs          reads an invocation's event
+//! function.rs       an invocation from start to end: its result and its metrics (metrics.rs)
+//! visits.rs         the visits of one invocation
+//! bodies.rs         the messages of the wake queue
+//!   rules.rs        which of them need a visit
+//! wake_sender.rs    sends them
+//! extra_relays.rs   starts more relays for a single outbox's backlog
+//! probe.rs          the destination of outbox verify
 //! ```
 
 mod bodies;
 mod event;
-mod fan_out;
+mod extra_relays;
 mod function;
 mod metrics;
 mod probe;
 mod rules;
 mod visits;
-mod wake_ups;
+mod wake_sender;
 
 pub use event::RelayEvent;
 pub use function::{RelayFunction, Report};

@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::bodies::{Body, Received};
 use crate::event::{DelayedWake, OwnWake};
-use crate::fan_out::ExtraRelays;
+use crate::extra_relays::ExtraRelays;
 use crate::rules;
-use crate::wake_ups::{SLICE, WakeUps, now_ms};
+use crate::wake_sender::{SLICE, WakeSender, now_ms};
 
 /// Slices start one after the other, so that they leave instances for wakes and don't hit a server all at once.
 const SLICES_APART: Duration = Duration::from_secs(5);
@@ -40,8 +40,8 @@ const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 /// A woken visit waits for a connection only for this part of the time limit. Otherwise a silent server would occupy every instance.
 const CONNECT_DIVISOR: u32 = 5;
 
-/// A wake that has been put off this often gets its visit, even while its source keeps another instance waiting.
-const MOST_PUT_OFF: u8 = 2;
+/// A wake that has been postponed this often gets its visit, even while its source keeps another instance waiting.
+const MOST_POSTPONEMENTS: u8 = 2;
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -52,8 +52,8 @@ pub(crate) struct Instance {
     /// The list that the scheduler has.
     pub(crate) listing: RefCell<Arc<Listing>>,
     pub(crate) visitor: Visitor<AwsPublisher>,
-    pub(crate) wake_ups: Option<WakeUps>,
-    pub(crate) fan_out: Option<ExtraRelays>,
+    pub(crate) wake_sender: Option<WakeSender>,
+    pub(crate) extra_relays: Option<ExtraRelays>,
     pub(crate) policy: RunPolicy,
     pub(crate) stop: CancellationToken,
 }
@@ -80,8 +80,8 @@ impl<'a> Visits<'a> {
         deadline: Instant,
     ) -> Self {
         instance.driver.restart();
-        if let Some(wake_ups) = &instance.wake_ups {
-            wake_ups.error.take();
+        if let Some(wake_sender) = &instance.wake_sender {
+            wake_sender.error.take();
         }
         Self {
             instance,
@@ -98,21 +98,21 @@ impl<'a> Visits<'a> {
 
     /// Visits all sources, or only the one named. If the list can't be read, it visits those of the last list and then fails.
     pub(crate) async fn sweep(&self, only: Option<&str>) -> Result<(), Failure> {
-        let Instance { catalogue, driver, visitor, fan_out, stop, .. } = self.instance;
+        let Instance { catalogue, driver, visitor, extra_relays, stop, .. } = self.instance;
         let read = catalogue.read_for_sweep().await;
         self.use_latest_list();
         let mut names = driver.with(|scheduler, now| scheduler.sweep_order(now));
         names.retain(|name| catalogue.is_single() || only.is_none_or(|only| only == &**name));
         let valid_for = visitor.run_interval.unwrap_or(MINUTE) + MINUTE;
-        let n_helpers = match (fan_out, catalogue.single_store()) {
-            (Some(fan_out), Some(store)) if self.is_timer => {
-                fan_out.wanted(&visitor.configured(&store), self.deadline).await
+        let n_extra = match (extra_relays, catalogue.single_store()) {
+            (Some(extra_relays), Some(store)) if self.is_timer => {
+                extra_relays.wanted(&visitor.configured(&store), self.deadline).await
             }
             _ => 0,
         };
         let beside = Box::pin(async {
-            if let Some(fan_out) = fan_out {
-                fan_out.invoke_helpers(n_helpers, self.deadline, stop).await;
+            if let Some(extra_relays) = extra_relays {
+                extra_relays.start(n_extra, self.deadline, stop).await;
             }
             _ = tokio::time::timeout(self.time_left(), self.test_wake_queue()).await;
         });
@@ -155,14 +155,14 @@ impl<'a> Visits<'a> {
 
     /// Sends the early wakes again for the rest of their wait. That needs no database unless a send fails.
     pub(crate) async fn pass_on_early_wakes(&self) -> Result<(), Failure> {
-        let Some(wake_ups) = &self.instance.wake_ups else { return Ok(()) };
+        let Some(wake_sender) = &self.instance.wake_sender else { return Ok(()) };
         let pass_on = async {
             let mut result = Ok(());
             for (source, wakes) in &self.received.wakes {
                 for &wake in &wakes.early {
-                    if wake_ups.pass_on(source, wake).await.is_err() {
+                    if wake_sender.pass_on(source, wake).await.is_err() {
                         // The database must forget this wake. Otherwise later runs would rely on it.
-                        let planned = self.plan_without_visit(wake_ups, source, Some(wake.key));
+                        let planned = self.plan_without_visit(wake_sender, source, Some(wake.key));
                         result = result.and(Box::pin(planned).await);
                     }
                 }
@@ -196,28 +196,28 @@ impl<'a> Visits<'a> {
 
     /// Returns the sources that it could not hand on.
     async fn hand_on<'n>(&self, names: &'n [Name], until_ms: u64, apart: Duration) -> &'n [Name] {
-        let Some(wake_ups) = &self.instance.wake_ups else { return names };
-        let n_handed_on = wake_ups.hand_on(names, until_ms, apart).await;
+        let Some(wake_sender) = &self.instance.wake_sender else { return names };
+        let n_handed_on = wake_sender.hand_on(names, until_ms, apart).await;
         self.n_handed_on.update(|n| n + n_handed_on);
         &names[n_handed_on..]
     }
 
     /// Runs beside the timer's visits. A single outbox also gets a wake in case its run dies, since no message would come back.
     async fn test_wake_queue(&self) {
-        if let Some(wake_ups) = self.instance.wake_ups.as_ref().filter(|_| self.is_timer)
-            && wake_ups.send(&OwnWake::Probe {}, Duration::ZERO).await
+        if let Some(wake_sender) = self.instance.wake_sender.as_ref().filter(|_| self.is_timer)
+            && wake_sender.send(&OwnWake::Probe {}, Duration::ZERO).await
             && self.instance.catalogue.is_single()
-            && self.plan_without_visit(wake_ups, UNNAMED, None).await.is_err()
+            && self.plan_without_visit(wake_sender, UNNAMED, None).await.is_err()
         {
             // The run reports the failing database. This wake tries again before the next timer.
-            wake_ups.send(&OwnWake::Delayed(DelayedWake::default()), MINUTE).await;
+            wake_sender.send(&OwnWake::Delayed(DelayedWake::default()), MINUTE).await;
         }
     }
 
     /// Sends an outbox's next wake. `lost` is the key of one that is no longer on its way.
     async fn plan_without_visit(
         &self,
-        wake_ups: &WakeUps,
+        wake_sender: &WakeSender,
         source: &str,
         lost: Option<i64>,
     ) -> Result<(), Failure> {
@@ -228,46 +228,49 @@ impl<'a> Visits<'a> {
         let planned = async {
             let store = visitor.configured(&slot.store);
             let next = store.next_wake(&visitor.destination_names(), lost, 0).await?;
-            wake_ups.send_next(source, &slot.store, next, 0).await
+            wake_sender.send_next(source, &slot.store, next, 0).await
         }
         .await;
         slot.close().await;
         planned.map_err(|error| describe(&outbox.database, &error).into())
     }
 
-    /// Arranges the next wake after a turn. A source with more to send goes to the back of the wake queue at once.
+    /// Arranges the next wake after a visit. A source with more to send goes to the back of the wake queue at once.
     async fn plan(
         &self,
         source: &str,
         store: &Store,
-        turn: &VisitReport,
+        visited: &VisitReport,
     ) -> Result<VisitOutcome, outbox_store::Error> {
-        let Some(wake_ups) = &self.instance.wake_ups else { return Ok(turn.outcome.clone()) };
+        let Some(wake_sender) = &self.instance.wake_sender else {
+            return Ok(visited.outcome.clone());
+        };
         let arrived = self.received.wakes.get(source).and_then(|wakes| wakes.arrived);
-        let n_futile = rules::n_futile(arrived, turn.has_sent());
+        let n_futile = rules::n_futile(arrived, visited.has_sent());
         let key = arrived.map(|wake| wake.key);
-        let mut next = self.instance.visitor.next_wake(store, &turn.report, key, n_futile).await?;
+        let mut next =
+            self.instance.visitor.next_wake(store, &visited.report, key, n_futile).await?;
         if let Some(next) = &mut next
-            && turn.outcome == VisitOutcome::More
+            && visited.outcome == VisitOutcome::More
             && next.delay <= Duration::from_secs(1)
         {
             next.delay = Duration::ZERO;
         }
-        wake_ups.send_next(source, store, next, n_futile).await?;
-        Ok(if wake_ups.works() { VisitOutcome::DONE } else { turn.outcome.clone() })
+        wake_sender.send_next(source, store, next, n_futile).await?;
+        Ok(if wake_sender.works() { VisitOutcome::DONE } else { visited.outcome.clone() })
     }
 
-    /// Only a wake that will come again, and that has not been put off too often.
-    fn may_put_off(&self, source: &str) -> bool {
+    /// Only a wake that will come again, and that has not been postponed too often.
+    fn may_postpone(&self, source: &str) -> bool {
         source != UNNAMED
-            && self.instance.wake_ups.as_ref().is_some_and(WakeUps::works)
-            && self.received.wakes.get(source).is_some_and(|it| it.n_failures < MOST_PUT_OFF)
+            && self.instance.wake_sender.as_ref().is_some_and(WakeSender::works)
+            && self.received.wakes.get(source).is_some_and(|it| it.n_failures < MOST_POSTPONEMENTS)
     }
 
     /// Without a wake queue that works, this invocation does all that it can.
     fn is_too_late_to_sweep(&self) -> bool {
-        let Instance { wake_ups, policy, stop, .. } = self.instance;
-        let can_hand_on = wake_ups.as_ref().is_some_and(WakeUps::works);
+        let Instance { wake_sender, policy, stop, .. } = self.instance;
+        let can_hand_on = wake_sender.as_ref().is_some_and(WakeSender::works);
         stop.is_cancelled()
             || self.time_left() < policy.deadline_margin + SHORTEST_VISIT + TIME_TO_FINISH
             || (can_hand_on && self.started.elapsed() >= SWEEP_TIME)
@@ -295,17 +298,18 @@ impl Host for Visits<'_> {
             connections: &catalogue.connections,
             connect_within: (visit.cause == VisitCause::Wake)
                 .then(|| outbox.database.connect_timeout() / CONNECT_DIVISOR),
-            skips_slow: visit.cause == VisitCause::Wake && self.may_put_off(&visit.source),
+            skips_slow: visit.cause == VisitCause::Wake && self.may_postpone(&visit.source),
             is_woken: !self.is_timer,
             linger: if self.is_timer { policy.linger } else { Duration::ZERO },
             deadline: Some(self.deadline.checked_sub(reserve).unwrap_or(self.deadline)),
             stop,
         };
-        let plan =
-            async |store: &Store, turn: &VisitReport| self.plan(&visit.source, store, turn).await;
-        let turn = visitor.visit(&outbox, terms, plan).await;
-        self.totals.borrow_mut().add(&visit.source, &turn);
-        turn.outcome
+        let plan = async |store: &Store, visited: &VisitReport| {
+            self.plan(&visit.source, store, visited).await
+        };
+        let visited = visitor.visit(&outbox, terms, plan).await;
+        self.totals.borrow_mut().add(&visit.source, &visited);
+        visited.outcome
     }
 
     fn failed(&self, source: &str, failure: Failure, _: bool) {
@@ -315,11 +319,11 @@ impl Host for Visits<'_> {
     }
 
     async fn wake_later(&self, LaterWake { source, after, n_failures }: &LaterWake) {
-        let Instance { wake_ups: Some(wake_ups), driver, .. } = self.instance else { return };
-        if driver.with(|scheduler, now| scheduler.is_put_off(source, now)) {
-            tracing::warn!("the visit was slow, so this source's next wakes are put off");
+        let Instance { wake_sender: Some(wake_sender), driver, .. } = self.instance else { return };
+        if driver.with(|scheduler, now| scheduler.is_postponed(source, now)) {
+            tracing::warn!("the visit was slow, so this source's next wakes are postponed");
         }
-        if !wake_ups
+        if !wake_sender
             .send(&Body { n_failures: Some(*n_failures), ..Body::waking(source) }, *after)
             .await
         {

@@ -118,7 +118,7 @@ impl Purger<'_> {
         driver.with(|scheduler, now| {
             scheduler
                 .list(self.catalogue.last().addresses().filter(|(name, _)| is_wanted(name)), now);
-            scheduler.tick(now);
+            scheduler.sweep_all(now);
         });
         let visits = PurgeVisits {
             purger: self,

@@ -95,7 +95,11 @@ impl ReceiverFilter {
     }
 
     /// The values that satisfy a term. There are none if the term is satisfied by the field's absence.
-    fn matching_values<'a>(&self, term: &Term, root: &'a Value) -> Result<Vec<FoundValue<'a>>, Verdict> {
+    fn matching_values<'a>(
+        &self,
+        term: &Term,
+        root: &'a Value,
+    ) -> Result<Vec<FoundValue<'a>>, Verdict> {
         let miss = |kind: fn(Field) -> Miss| Verdict::Misses(vec![kind(self.field(term))]);
         let may_be_absent = term.conditions.iter().any(condition::wants_absence);
         // Filters see only leaves, so an object counts as absent.

@@ -104,6 +104,9 @@ impl Deadline {
                 return ListedItems { items, gap: None };
             }
         }
-        ListedItems { gap: Some(format!("only the first {} receivers were read", items.len())), items }
+        ListedItems {
+            gap: Some(format!("only the first {} receivers were read", items.len())),
+            items,
+        }
     }
 }

@@ -126,7 +126,7 @@ impl PurgeSchedule {
     }
 }
 
-/// Decides when it is this replica's turn.
+/// Decides when this replica purges.
 struct Replica {
     name: String,
     /// Random, so that the replicas don't take over together.

@@ -167,7 +167,7 @@ impl ServiceHost {
             self.has_warned_of_wake.set(false);
             self.driver.with(|scheduler, now| {
                 scheduler.list(listing.addresses(), now);
-                scheduler.tick(now);
+                scheduler.sweep_all(now);
             });
             let failure = unread.or_else(|| self.total_failure());
             self.follow_destinations();
@@ -276,7 +276,7 @@ impl ServiceHost {
         let length = if self.had_trouble.get() { RUN_AFTER_TROUBLE } else { RUN };
         let mut run = Box::pin(self.visit_until(outbox, visit, &stop));
         tokio::select! {
-            turn = &mut run => return turn,
+            visited = &mut run => return visited,
             () = sleep(length) => {}
             Ok(()) = destinations.changed() => {
                 tracing::info!("destinations changed, switching after the requests in flight finish");
@@ -304,15 +304,15 @@ impl ServiceHost {
             deadline: None,
             stop,
         };
-        let plan = async |store: &Store, turn: &VisitReport| {
+        let plan = async |store: &Store, visited: &VisitReport| {
             let Some(every) =
-                self.parts.sweep_every().filter(|_| turn.outcome != VisitOutcome::More)
+                self.parts.sweep_every().filter(|_| visited.outcome != VisitOutcome::More)
             else {
                 return Ok(VisitOutcome::More);
             };
             // The sweeps see to due messages that this visit could not send, and to whatever is due after the next sweep.
-            let n_futile = if turn.has_sent() { 0 } else { u8::MAX };
-            let next = visitor.next_wake(store, &turn.report, None, n_futile).await?;
+            let n_futile = if visited.has_sent() { 0 } else { u8::MAX };
+            let next = visitor.next_wake(store, &visited.report, None, n_futile).await?;
             Ok(VisitOutcome::Done {
                 due_in: next.map(|it| it.delay).filter(|delay| *delay <= 2 * every),
             })
@@ -328,32 +328,32 @@ impl Host for ServiceHost {
         let Some(outbox) = outbox.filter(|_| !self.stop.is_cancelled()) else {
             return VisitOutcome::Skipped;
         };
-        let mut turn = if outbox.is_single() {
+        let mut visited = if outbox.is_single() {
             self.follow_destinations();
-            let turn = self.run_for_a_minute(&outbox, visit).await;
-            let has_failed = turn.outcome != VisitOutcome::More;
+            let visited = self.run_for_a_minute(&outbox, visit).await;
+            let has_failed = visited.outcome != VisitOutcome::More;
             if has_failed {
                 metrics.forget_backlog();
             }
             metrics.run_ended(has_failed);
-            turn
+            visited
         } else {
             self.visit_until(&outbox, visit, &self.stop).await
         };
-        if let Some(fault) = &turn.report.own_fault {
+        if let Some(fault) = &visited.report.own_fault {
             let failure = Box::pin(own_fault(fault)).await;
             if !failure.is_transient {
                 self.give_up(failure.clone());
             }
-            turn.outcome = VisitOutcome::Failed(failure);
+            visited.outcome = VisitOutcome::Failed(failure);
         }
-        let evidence = Evidence::of(&turn);
+        let evidence = Evidence::of(&visited);
         self.had_trouble.set(evidence != Some(Evidence::Wrote));
         if let Some(evidence) = evidence {
             heartbeat.visited(&visit.source, evidence);
         }
-        self.totals.borrow_mut().add(&visit.source, &turn);
-        turn.outcome
+        self.totals.borrow_mut().add(&visit.source, &visited);
+        visited.outcome
     }
 
     fn failed(&self, source: &str, failure: Failure, is_new: bool) {

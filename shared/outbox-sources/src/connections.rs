@@ -1,6 +1,6 @@
 //! Opens and closes the connections to the sources' servers.
 //!
-//! Each server has a few *slots*, and a slot has one pool of at most two connections. So the cap on connections also holds for work
+//! Each slot of a server has one pool of at most two connections. So the cap on connections also holds for work
 //! outside the scheduler, such as the catalogue's query. A pool is kept for the next source of the same database.
 
 use std::cell::RefCell;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::connections::Connections;
 use crate::listing::UNNAMED;
 use crate::scheduler::{
-    Budget, HostAction, LaterWake, Limits, Name, Scheduler, Time, Visit, VisitOutcome,
+    HostAction, LaterWake, Limits, Name, Scheduler, Shares, Time, Visit, VisitOutcome,
 };
 
 /// What a program does for the scheduler. Whatever it logs or suggests in these calls names the source.
@@ -36,7 +36,7 @@ pub struct Driver {
     scheduler: RefCell<Scheduler>,
     /// One moment on the wall clock and on the monotonic one.
     origin: Cell<(Time, Instant)>,
-    waiting_for_turn: RefCell<HashMap<Name, oneshot::Sender<Budget>>>,
+    waiting_for_turn: RefCell<HashMap<Name, oneshot::Sender<Shares>>>,
     changed: Notify,
 }
 
@@ -65,7 +65,7 @@ impl Driver {
 
     /// Waits for a visit's turn, which lasts until the visit ends.
     #[expect(clippy::missing_panics_doc, reason = "a source has one visit at a time")]
-    pub async fn turn(&self, visit: &Visit) -> Budget {
+    pub async fn turn(&self, visit: &Visit) -> Shares {
         let (sender, receiver) = oneshot::channel();
         self.waiting_for_turn.borrow_mut().insert(visit.source.clone(), sender);
         self.with(|scheduler, now| scheduler.ask_for_turn(&visit.source, now));
@@ -109,9 +109,9 @@ impl Driver {
                 let outcome = of_source(&visit.source, Box::pin(host.visit(&visit))).await;
                 self.with(|scheduler, now| scheduler.ended(&visit.source, outcome, now));
             }
-            HostAction::Turn(source, budget) => {
+            HostAction::Turn(source, shares) => {
                 if let Some(visit) = self.waiting_for_turn.borrow_mut().remove(&source) {
-                    _ = visit.send(budget);
+                    _ = visit.send(shares);
                 }
             }
             HostAction::Wake(wake) => {

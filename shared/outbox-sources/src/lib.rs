@@ -3,7 +3,7 @@
 //! **This crate is internal, and any release may change it.**
 //!
 //! ```text
-//! scheduler.rs         makes every decision, without I/O or a clock
+//! scheduler.rs         makes every decision, and explains the words visit, sweep, lane, slot, turn and share
 //! driver.rs            carries the decisions out, for a relay, a purge or a command
 //! catalogue.rs         keeps the list of sources
 //!   reader.rs          reads it

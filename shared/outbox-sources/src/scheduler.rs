@@ -1,13 +1,16 @@
-//! Decides which source is visited next. It has no I/O and no clock: its host tells it what happened, and asks for the next [`HostAction`].
+//! Decides which source is visited next. It has no I/O and no clock: its host tells it what happened, and asks for the next
+//! [`HostAction`].
 //!
-//! A *visit* connects to a source. If there is work, it asks for a *turn*, which comes with a part of the requests and the memory.
+//! | Word | Meaning | Rules |
+//! | --- | --- | --- |
+//! | Visit | Connecting to one source, and doing its work. A source has one at a time. | this file |
+//! | Sweep | A visit to every source. | this file |
+//! | Lane | The queue in which a visit waits: for wakes, sweeps, backlogs or slow sources. | `queue.rs` |
+//! | Slot | A server's room for one visit, which may open two connections. | `queue.rs` |
+//! | Turn | The part of a visit that sends or purges. An idle source needs none. | `turns.rs` |
+//! | Share | One of the equal parts of the process's requests and memory. A turn has at least one. | `turns.rs` |
 //!
-//! ```text
-//! queue.rs     the order of visits, and the budget for connections
-//! turns.rs     the budget for requests and memory
-//! outages.rs   what is not tried again for a moment
-//! health.rs    which sources fail or are overdue
-//! ```
+//! `outages.rs` remembers what is down, and `health.rs` which sources fail or are overdue.
 
 mod health;
 mod outages;
@@ -26,15 +29,15 @@ use outbox_advice::Failure;
 
 pub use health::SourceHealth;
 use outages::Outages;
-use queue::{Lane, Queue, Ticket};
+use queue::{Lane, Queue, QueuedVisit};
 use turns::Turns;
 pub use types::{
-    Address, Budget, HostAction, LaterWake, Limits, Name, Time, Visit, VisitCause, VisitOutcome,
+    Address, HostAction, LaterWake, Limits, Name, Shares, Time, Visit, VisitCause, VisitOutcome,
     WakeRetries, Woken,
 };
 
-/// A slow source's wakes are put off for this many times the length of its visit.
-const PUT_OFF_FACTOR: u32 = 4;
+/// A slow source's wakes are postponed for this many times the length of its visit.
+const POSTPONE_FACTOR: u32 = 4;
 
 /// The state of all sources.
 pub struct Scheduler {
@@ -48,15 +51,15 @@ pub struct Scheduler {
     actions: VecDeque<HostAction>,
 }
 
-/// A source that needs a visit and has none running always has a ticket in its [`SourceState::lane`].
+/// A source that needs a visit and has none running is always queued in its [`SourceState::lane`].
 #[derive(Default)]
 struct SourceState {
     address: Address,
     needs_visit: Option<VisitCause>,
-    tickets: HashSet<Lane>,
+    queued_in: HashSet<Lane>,
     has_backlog: bool,
     /// Set if its last visit was slow.
-    put_off_until: Option<Time>,
+    postponed_until: Option<Time>,
     was_skipped: bool,
     /// Visits that have failed since its newest wake.
     n_failures: u8,
@@ -67,7 +70,7 @@ struct SourceState {
 }
 
 struct RunningVisit {
-    ticket: Ticket,
+    queued: QueuedVisit,
     address: Address,
     cause: VisitCause,
     started_at: Time,
@@ -78,7 +81,7 @@ struct RunningVisit {
 impl SourceState {
     fn lane(&self) -> Option<Lane> {
         Some(match self.needs_visit? {
-            _ if self.put_off_until.is_some() => Lane::Slow,
+            _ if self.postponed_until.is_some() => Lane::Slow,
             _ if self.has_backlog => Lane::Backlog,
             VisitCause::Wake => Lane::Wake,
             VisitCause::Sweep | VisitCause::Backlog => Lane::Sweep,
@@ -113,7 +116,7 @@ impl Scheduler {
     }
 
     /// Asks for a visit of every source.
-    pub fn tick(&mut self, now: Time) {
+    pub fn sweep_all(&mut self, now: Time) {
         for name in self.sweep_order(now) {
             self.sweep(&name);
         }
@@ -143,18 +146,18 @@ impl Scheduler {
         };
         let is_woken = source.needs_visit == Some(VisitCause::Wake);
         source.n_failures = if is_woken { source.n_failures.min(n_failures) } else { n_failures };
-        if self.is_put_off(name, now) && self.retry(name, now) {
+        if self.is_postponed(name, now) && self.retry(name, now) {
             return Woken::Later;
         }
         self.request(name, VisitCause::Wake);
         Woken::Now
     }
 
-    /// An [`HostAction::Wake`] could not be carried out. A source that was only put off or skipped is visited after all.
+    /// An [`HostAction::Wake`] could not be carried out. A source that was only postponed or skipped is visited after all.
     pub fn wake_failed(&mut self, name: &Name) {
         let Some(source) = self.sources.get_mut(name) else { return };
         source.wake_at = Time::ZERO;
-        let is_waiting = source.was_skipped || source.put_off_until.is_some();
+        let is_waiting = source.was_skipped || source.postponed_until.is_some();
         if is_waiting && self.health.failure(name).is_none() {
             self.sweep(name);
         }
@@ -170,18 +173,18 @@ impl Scheduler {
     /// A visit has found work. An [`HostAction::Turn`] will follow.
     pub fn ask_for_turn(&mut self, name: &Name, now: Time) {
         if let Some(visit) = self.visits.get(name) {
-            self.turns.ask(name.clone(), visit.ticket.lane, now);
+            self.turns.ask(name.clone(), visit.queued.lane, now);
         }
     }
 
-    /// A visit has ended.
+    /// A visit has ended. This frees its slot and its shares, and decides when the next one follows.
     pub fn ended(&mut self, name: &Name, outcome: VisitOutcome, now: Time) {
         let Some(visit) = self.visits.remove(name) else { return };
         let took = now.saturating_sub(visit.started_at + self.turns.end(name));
         if self.sources.contains_key(name) {
             self.follow_up(&visit, outcome, took, now);
         }
-        self.release(&visit.ticket, now);
+        self.release(&visit.queued, now);
     }
 
     /// Forgets all visits and failures, but not what is slow or down. A function calls it first, as a panic may have left visits behind.
@@ -189,7 +192,7 @@ impl Scheduler {
         if !self.queue.is_empty() || !self.actions.is_empty() {
             for source in self.sources.values_mut() {
                 source.needs_visit = None;
-                source.tickets.clear();
+                source.queued_in.clear();
                 source.wake_at = Time::ZERO;
             }
         }
@@ -205,12 +208,12 @@ impl Scheduler {
 impl Scheduler {
     /// What to do now. Call it until it returns `None`.
     pub fn next_action(&mut self, now: Time) -> Option<HostAction> {
-        if let Some((source, budget)) = self.turns.grant(now) {
-            return Some(HostAction::Turn(source, budget));
+        if let Some((source, shares)) = self.turns.grant(now) {
+            return Some(HostAction::Turn(source, shares));
         }
         while self.actions.is_empty() {
-            let ticket = self.queue.next_admitted()?;
-            self.start(ticket, now);
+            let queued = self.queue.next_admitted()?;
+            self.start(queued, now);
         }
         self.actions.pop_front()
     }
@@ -228,10 +231,10 @@ impl Scheduler {
         first.into_iter().chain(others).map(|(_, name)| name.clone()).collect()
     }
 
-    /// Whether that source's wakes are sent again for later, because it is slow.
-    pub fn is_put_off(&self, name: &Name, now: Time) -> bool {
-        let until = self.sources.get(name).and_then(|source| source.put_off_until);
-        self.limits.puts_off_slow && until.is_some_and(|until| now < until)
+    /// Whether that source's wakes are postponed, because it is slow.
+    pub fn is_postponed(&self, name: &Name, now: Time) -> bool {
+        let until = self.sources.get(name).and_then(|source| source.postponed_until);
+        self.limits.postpones_slow && until.is_some_and(|until| now < until)
     }
 
     /// Which sources fail or are overdue.
@@ -260,47 +263,47 @@ impl Scheduler {
         if !self.visits.contains_key(name)
             && let Some(source) = self.sources.get_mut(name)
             && let Some(lane) = source.lane()
-            && source.tickets.insert(lane)
+            && source.queued_in.insert(lane)
         {
             self.queue.push(name.clone(), &source.address.server, lane);
         }
     }
 
-    fn start(&mut self, ticket: Ticket, now: Time) {
-        let name = ticket.source.clone();
-        let Some((address, cause)) = self.redeem(&ticket) else {
-            return self.release(&ticket, now);
+    fn start(&mut self, queued: QueuedVisit, now: Time) {
+        let name = queued.source.clone();
+        let Some((address, cause)) = self.take_request(&queued) else {
+            return self.release(&queued, now);
         };
         if let Some(failure) = self.outages.check(&address, cause, now) {
             self.fail(&name, cause, failure, now);
-            return self.release(&ticket, now);
+            return self.release(&queued, now);
         }
         let mut had_company = false;
         for other in self.visits.values_mut().filter(|other| other.address == address) {
             other.had_company = true;
             had_company = true;
         }
-        let visit = RunningVisit { ticket, address, cause, started_at: now, had_company };
+        let visit = RunningVisit { queued, address, cause, started_at: now, had_company };
         self.visits.insert(name.clone(), visit);
         self.actions.push_back(HostAction::Visit(Visit { source: name, cause }));
     }
 
-    /// `None` if the ticket is out of date: its source was removed or moved, or has changed lanes.
-    fn redeem(&mut self, ticket: &Ticket) -> Option<(Address, VisitCause)> {
-        let source = self.sources.get_mut(&ticket.source)?;
-        source.tickets.remove(&ticket.lane);
-        let is_valid = source.lane() == Some(ticket.lane)
-            && source.address.server == ticket.server
-            && !self.visits.contains_key(&ticket.source);
+    /// Takes the source's request for a visit. `None` if the source was removed or moved, or has changed lanes since it was queued.
+    fn take_request(&mut self, queued: &QueuedVisit) -> Option<(Address, VisitCause)> {
+        let source = self.sources.get_mut(&queued.source)?;
+        source.queued_in.remove(&queued.lane);
+        let is_valid = source.lane() == Some(queued.lane)
+            && source.address.server == queued.server
+            && !self.visits.contains_key(&queued.source);
         Some((source.address.clone(), source.needs_visit.take_if(|_| is_valid)?))
     }
 
-    fn release(&mut self, ticket: &Ticket, now: Time) {
-        self.enqueue(&ticket.source);
-        self.queue.release(ticket, now);
-        if self.queue.n_visits(&ticket.server) == 0 {
-            self.outages.disconnected(&ticket.server);
-            self.actions.push_back(HostAction::Disconnect(ticket.server.clone()));
+    fn release(&mut self, queued: &QueuedVisit, now: Time) {
+        self.enqueue(&queued.source);
+        self.queue.release(queued, now);
+        if self.queue.n_visits(&queued.server) == 0 {
+            self.outages.disconnected(&queued.server);
+            self.actions.push_back(HostAction::Disconnect(queued.server.clone()));
         }
     }
 
@@ -311,7 +314,7 @@ impl Scheduler {
         took: Duration,
         now: Time,
     ) {
-        let name = &visit.ticket.source;
+        let name = &visit.queued.source;
         let source = self.sources.get_mut(name).expect("it is listed");
         let was_repeated = std::mem::take(&mut source.is_repeated);
         source.was_skipped = matches!(outcome, VisitOutcome::Skipped);
@@ -320,8 +323,8 @@ impl Scheduler {
             outcome,
             VisitOutcome::Done { .. } | VisitOutcome::More | VisitOutcome::Failed(_)
         ) {
-            source.put_off_until =
-                (took >= self.limits.slow_after).then(|| now + took * PUT_OFF_FACTOR);
+            source.postponed_until =
+                (took >= self.limits.slow_after).then(|| now + took * POSTPONE_FACTOR);
             self.outages.connected(&visit.address);
         }
         if matches!(outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
@@ -341,12 +344,12 @@ impl Scheduler {
                 if visit.had_company && !was_repeated && !outages::is_slow(took) =>
             {
                 source.is_repeated = true;
-                self.queue.give_up_slot(&visit.ticket.server, now);
+                self.queue.give_up_slot(&visit.queued.server, now);
                 self.request(name, visit.cause);
             }
             VisitOutcome::NotConnected(failure) => {
                 self.outages.failed(&visit.address, VisitCause::Sweep, &failure, took, now);
-                self.queue.restore_slots(&visit.ticket.server);
+                self.queue.restore_slots(&visit.queued.server);
                 self.fail(name, visit.cause, failure, now);
             }
             VisitOutcome::GaveUpConnecting(failure) => {

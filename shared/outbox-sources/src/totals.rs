@@ -189,14 +189,14 @@ mod tests {
         for (source, drained, are_all_drained) in
             [("a", false, false), ("b", true, false), ("a", true, true)]
         {
-            let mut turn = VisitReport {
+            let mut visited = VisitReport {
                 report: FullReport::default(),
                 outcome: VisitOutcome::DONE,
                 is_recorded: true,
                 is_read_only: false,
             };
-            turn.report.counts.drained = drained;
-            totals.add(&source.into(), &turn);
+            visited.report.counts.drained = drained;
+            totals.add(&source.into(), &visited);
             assert_eq!(totals.of_sources().counts.drained, are_all_drained);
         }
     }

@@ -146,20 +146,20 @@ impl<P: Publish + Clone> Visitor<P> {
         let store = slot.store.clone().with_run_interval(self.run_interval);
         store.record_runs_as_woken(terms.is_woken);
         let served = Box::pin(self.serve(outbox, &store, &terms)).await;
-        let mut turn = served.unwrap_or_else(|error| VisitReport {
+        let mut visited = served.unwrap_or_else(|error| VisitReport {
             is_read_only: error.is_read_only(),
             ..VisitReport::without_work(failed(outbox, &error))
         });
-        if matches!(turn.outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
-            let planned = self.query(&terms, Box::pin(plan(&store, &turn))).await;
-            turn.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
+        if matches!(visited.outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
+            let planned = self.query(&terms, Box::pin(plan(&store, &visited))).await;
+            visited.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
         }
         store.finish_cancels(self.time_left(&terms).min(TIME_TO_CANCEL)).await;
-        slot.leave(turn.failure()).await;
-        turn
+        slot.leave(visited.failure()).await;
+        visited
     }
 
-    /// When the outbox needs its next visit after that turn. See [`Store::next_wake`].
+    /// When the outbox needs its next visit after this one. See [`Store::next_wake`].
     pub async fn next_wake(
         &self,
         store: &Store,
@@ -191,7 +191,7 @@ impl<P: Publish + Clone> Visitor<P> {
             Ok(engine) => engine,
             Err(failure) => return Ok(VisitReport::without_work(VisitOutcome::Failed(failure))),
         };
-        let turn = if outbox.is_single() {
+        let visited = if outbox.is_single() {
             VisitReport::of(
                 outbox,
                 engine.run_and_report(terms.linger, terms.deadline, terms.stop).await,
@@ -208,7 +208,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if engines.len() > ENGINES_KEPT {
             engines.pop_front();
         }
-        Ok(turn)
+        Ok(visited)
     }
 
     async fn take_turn(
@@ -218,11 +218,11 @@ impl<P: Publish + Clone> Visitor<P> {
         store: &Store,
         terms: &VisitTerms<'_>,
     ) -> VisitReport {
-        let budget = terms.driver.turn(terms.visit).await;
+        let shares = terms.driver.turn(terms.visit).await;
         let claim_bytes = usize::try_from(self.policy.claim_bytes).unwrap_or(usize::MAX);
         engine.set_policy(RunPolicy {
-            concurrency: budget.part_of(self.policy.concurrency),
-            claim_bytes: budget.part_of(claim_bytes) as u64,
+            concurrency: shares.part_of(self.policy.concurrency),
+            claim_bytes: shares.part_of(claim_bytes) as u64,
             // A turn scans after each claim anyway, and a poll during a mark would open a second connection.
             poll: LONGEST_VISIT,
             ..self.policy.clone()
@@ -231,27 +231,27 @@ impl<P: Publish + Clone> Visitor<P> {
         let mut length = TURN;
         loop {
             let started = Instant::now();
-            let mut turn = VisitReport::of(
+            let mut visited = VisitReport::of(
                 outbox,
                 engine.take_turn(store.clone(), length, deadline, terms.stop).await,
             );
-            let was_cut = !turn.report.counts.drained && started.elapsed() >= length;
+            let was_cut = !visited.report.counts.drained && started.elapsed() >= length;
             length *= 2;
-            if turn.failure().is_some() {
-                return turn;
-            } else if turn.report.counts.oldest_due_seconds.is_none() {
+            if visited.failure().is_some() {
+                return visited;
+            } else if visited.report.counts.oldest_due_seconds.is_none() {
                 // Among many sources, a missing age would look like none at all.
                 let failure = transient(
                     "timeout",
                     "the age of its oldest message could not be read".to_owned(),
                 );
-                turn.outcome = VisitOutcome::Failed(failure);
-            } else if was_cut && turn.has_sent() {
-                turn.outcome = VisitOutcome::More;
+                visited.outcome = VisitOutcome::Failed(failure);
+            } else if was_cut && visited.has_sent() {
+                visited.outcome = VisitOutcome::More;
             } else if was_cut && Instant::now() + length < deadline {
                 continue; // A database that is far away or slow needs a longer turn to send anything at all.
             }
-            return turn;
+            return visited;
         }
     }
 
@@ -400,16 +400,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turn_has_sent_if_any_message_was_dispatched_retried_or_given_up() {
+    fn a_visit_has_sent_if_any_message_was_dispatched_retried_or_given_up() {
         for (counts, has_sent) in [
             (RunReport { dispatched: 1, ..RunReport::default() }, true),
             (RunReport { retried: 1, ..RunReport::default() }, true),
             (RunReport { dead: 1, ..RunReport::default() }, true),
             (RunReport { claimed: 1, released: 1, ..RunReport::default() }, false),
         ] {
-            let mut turn = VisitReport::without_work(VisitOutcome::DONE);
-            turn.report.counts = counts;
-            assert_eq!(turn.has_sent(), has_sent, "{turn:?}");
+            let mut visited = VisitReport::without_work(VisitOutcome::DONE);
+            visited.report.counts = counts;
+            assert_eq!(visited.has_sent(), has_sent, "{visited:?}");
         }
     }
 }

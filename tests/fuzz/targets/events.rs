@@ -63,11 +63,11 @@ fn any_event_starts_a_run_and_only_one_that_names_a_helper_a_helpers() {
         let event = Dice::new(bytes).nearly(&EVENTS);
         let _: AnyEvent = read(&event);
         let _: purge_event::PurgeEvent = read(&event);
-        let event::RelayEvent { is_helper, .. } = read(&event);
+        let event::RelayEvent { is_extra_relay, .. } = read(&event);
         let helper = serde_json::from_slice::<Value>(&event).ok();
         let helper = helper.and_then(|event| event.pointer("/outbox/helper").cloned());
         // Behind its end the runtime may read more; then this reading sees none, and that one may.
-        assert!(is_helper || helper.is_none_or(|helper| helper == Value::Bool(false)));
+        assert!(is_extra_relay || helper.is_none_or(|helper| helper == Value::Bool(false)));
     });
 }
 

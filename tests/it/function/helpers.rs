@@ -42,7 +42,7 @@ async fn a_run_that_finds_much_to_do_invokes_helpers_of_its_own_function() {
         assert_eq!(one.kind, "Event");
         assert!(one.path.ends_with("/functions/relay/invocations"), "{}", one.path);
     }
-    let logged = async || relay.process.logged("helpers invoked");
+    let logged = async || relay.process.logged("extra relays started");
     let logged = eventually("the line of the helpers", logged).await;
     assert_eq!(logged["helpers"], 3, "{logged}");
 
@@ -144,7 +144,7 @@ async fn a_run_that_gets_no_help_does_the_work_alone() {
         assert_eq!(dispatched(&relay, &json!({})).await, 10, "{code}");
         assert!(began.elapsed() < Duration::from_secs(20), "{code}");
         assert_eq!(lambda.invoked().len(), 1, "{code}: nobody else is asked for");
-        let logged = async || relay.process.logged("could not invoke all helpers");
+        let logged = async || relay.process.logged("could not start all extra relays");
         let logged = eventually("the warning", logged).await;
         assert_eq!(logged["error.type"], code, "{logged}");
     }

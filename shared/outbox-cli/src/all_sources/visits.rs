@@ -51,7 +51,7 @@ async fn sweep(names: &SourceNames, catalogue: Option<&Catalogue>, visits: &Comm
     let driver = Driver::new(Limits::of_sweep(names.n_at_once));
     driver.with(|scheduler, now| {
         scheduler.list(listed.into_iter(), now);
-        scheduler.tick(now);
+        scheduler.sweep_all(now);
     });
     driver.run(visits, catalogue.map(|it| &it.connections)).await;
 }

@@ -70,11 +70,12 @@ pub(super) async fn respond(
     head: Parts,
     body: Incoming,
 ) -> Response<String> {
-    let mut response = route(console, head, body).await.unwrap_or_else(|HttpRefusal(status, error)| {
-        let mut response = ok(JSON, json!({ "error": error }).to_string());
-        *response.status_mut() = status;
-        response
-    });
+    let mut response =
+        route(console, head, body).await.unwrap_or_else(|HttpRefusal(status, error)| {
+            let mut response = ok(JSON, json!({ "error": error }).to_string());
+            *response.status_mut() = status;
+            response
+        });
     for (name, value) in HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
@@ -185,7 +186,11 @@ fn survey(console: &Rc<Console>, body: &Value) -> HttpAnswer {
 }
 
 /// The console runs every verb but `migrate`. [`Request::effect`] says which of them change something.
-async fn allow(console: &Console, request: &Request, source: Option<&str>) -> Result<(), HttpRefusal> {
+async fn allow(
+    console: &Console,
+    request: &Request,
+    source: Option<&str>,
+) -> Result<(), HttpRefusal> {
     if matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true }) {
         return refuse(StatusCode::BAD_REQUEST, "the console does not migrate: run outbox migrate");
     }

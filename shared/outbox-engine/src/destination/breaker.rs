@@ -1,7 +1,7 @@
 //! A run's copy of a destination's circuit breaker.
 //!
-//! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its probes. The copy
-//! reacts to answers at once, and keeps the changes that are still to be written.
+//! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its trial requests. The SQL and
+//! the code call those *probes*. The copy reacts to answers at once, and keeps the changes that are still to be written.
 
 mod request_limit;
 

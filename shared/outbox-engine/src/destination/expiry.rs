@@ -7,8 +7,8 @@ use outbox::{Destinations, Mark, Message, Packer};
 use outbox_store::{Ages, DueDestination};
 use tokio::time::Instant;
 
-/// The pause after a sweep that found all there was. Without it, a paused destination with steady traffic would keep a run busy.
-const SWEEP_EVERY: Duration = Duration::from_secs(1);
+/// The pause after a check that found all expired messages. Without it, a paused destination with steady traffic would keep a run busy.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Expired messages are counted for this long, and then logged as one line.
 const LOG_EVERY: Duration = Duration::from_secs(10);
@@ -61,26 +61,27 @@ impl FromIterator<(i64, Instant)> for Deadlines {
     }
 }
 
-/// When to sweep a destination for expired messages, and when to log them.
+/// When to check a destination for expired messages, and when to log them.
 #[derive(Default)]
 pub(crate) struct Expiry {
-    /// Set to the `max_age` while a sweep is due. Nothing is claimed until it is done.
-    pub(crate) sweep: Option<Duration>,
-    swept_at: Option<Instant>,
+    /// Set to the `max_age` while a check is due. Nothing is claimed until it is done.
+    pub(crate) to_check: Option<Duration>,
+    checked_at: Option<Instant>,
     n_unlogged: u64,
     logged_at: Option<Instant>,
 }
 
 impl Expiry {
     pub(crate) fn scanned(&mut self, due: &DueDestination, max_age: Option<Duration>, at: Instant) {
-        let is_time = self.swept_at.is_none_or(|swept_at| at >= swept_at + SWEEP_EVERY);
-        self.sweep = max_age.filter(|age| is_time && due.oldest_due_seconds >= age.as_secs_f64());
+        let is_time = self.checked_at.is_none_or(|checked_at| at >= checked_at + CHECK_EVERY);
+        self.to_check =
+            max_age.filter(|age| is_time && due.oldest_due_seconds >= age.as_secs_f64());
     }
 
-    /// The sweep has found all expired messages.
-    pub(crate) fn swept(&mut self, now: Instant) {
-        self.sweep = None;
-        self.swept_at = Some(now);
+    /// The check has found all expired messages.
+    pub(crate) fn checked(&mut self, now: Instant) {
+        self.to_check = None;
+        self.checked_at = Some(now);
     }
 
     pub(crate) fn count(&mut self, destination: &str, n_expired: u64, now: Instant) {

@@ -2,8 +2,8 @@
 //!
 //! Only the database decides that, by its own clock (`expire.sql`). The run has it check in two places:
 //!
-//! - A *sweep* checks a destination's oldest messages, if a scan shows that they are too old. It reads no payload, and also
-//!   reaches what no claim would: behind a pause, an open breaker, or another message of the group.
+//! - A destination's oldest messages are checked if a scan shows that they are too old. That reads no payload. It also finds the
+//!   messages that no claim would reach, behind a pause, an open breaker or another message of their group.
 //! - After a claim, the messages past their deadline are checked before the rest is queued.
 //!
 //! A message that expires in the queue is released with the rest of its group, and then found in one of these places.
@@ -23,18 +23,18 @@ use crate::mark;
 use crate::progress::RunProgress;
 use crate::store::RelayStore;
 
-/// Messages that one sweep looks at, over all destinations. That takes about a tenth of a second.
-const PER_SWEEP: usize = 2_000;
+/// Messages that one check reads, over all destinations. That takes about a tenth of a second.
+const PER_CHECK: usize = 2_000;
 
-/// Messages that a sweep looks at for each destination, however many destinations there are.
+/// Messages that a check reads for each destination, however many destinations there are.
 const SMALLEST_SHARE: u16 = 10;
 
 impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
-    pub(super) async fn sweep(&mut self) -> Result<(), Error> {
+    pub(super) async fn expire_oldest(&mut self) -> Result<(), Error> {
         let all = self.sender.destinations.all.iter();
         let max_ages: Vec<_> =
-            all.filter_map(|it| Some((it.settings.name.clone(), it.expiry.sweep?))).collect();
-        let share = u16::try_from(PER_SWEEP / max_ages.len()).unwrap_or(0).max(SMALLEST_SHARE);
+            all.filter_map(|it| Some((it.settings.name.clone(), it.expiry.to_check?))).collect();
+        let share = u16::try_from(PER_CHECK / max_ages.len()).unwrap_or(0).max(SMALLEST_SHARE);
         let started = Instant::now();
         let expired = self.expire(&max_ages, Candidates::Oldest(share)).await?;
         let counts = count_by_destination(&expired);
@@ -42,11 +42,11 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         for (name, _) in &max_ages {
             if counts.get(name.as_str()).is_none_or(|&n| n < share.into()) {
                 let index = self.sender.destinations.index(name);
-                self.sender.destinations.all[index].expiry.swept(now);
+                self.sender.destinations.all[index].expiry.checked(now);
             }
         }
         self.pace.queried(now);
-        self.sweep_at = now + (now - started);
+        self.expire_at = now + (now - started);
         Ok(())
     }
 

@@ -379,7 +379,9 @@ impl RelayStore for MemoryStore {
         max_ages: &[(String, Duration)],
         candidates: Candidates<'_>,
     ) -> StoreResult<Vec<(i64, String)>> {
-        let Candidates::Claimed(_, ids) = candidates else { unreachable!("no sweep is due") };
+        let Candidates::Claimed(_, ids) = candidates else {
+            unreachable!("no check of the oldest is due")
+        };
         let max_ages: BTreeMap<_, _> = max_ages.iter().cloned().collect();
         self.answer(StoreQuery::Expire, |tables| {
             let rows = tables.rows.values_mut().filter(|row| {

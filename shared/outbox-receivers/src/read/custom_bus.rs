@@ -20,7 +20,11 @@ use crate::verdict::{Inactive, Place};
 const DEFAULT_RETRIES: u32 = 5;
 const DEFAULT_MAX_AGE_SECONDS: u32 = 300;
 
-pub(crate) async fn read(aws: &SdkConfig, bus_arn: &str, deadline: Deadline) -> ListedItems<Receiver> {
+pub(crate) async fn read(
+    aws: &SdkConfig,
+    bus_arn: &str,
+    deadline: Deadline,
+) -> ListedItems<Receiver> {
     let client = Client::new(aws);
     let page = |token| {
         let call = client.list_subscribers().event_bus_arn(bus_arn).set_next_token(token);

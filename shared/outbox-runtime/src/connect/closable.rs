@@ -50,7 +50,7 @@ impl Connectors {
     /// [`Error::CaFile`] if the certificate authorities cannot be read.
     pub fn pool(&mut self, database: &Database) -> Result<ClosablePool, Error> {
         let tls = self.tls(&database.security)?;
-        let connector = Connector::with_tls(database, self.credentials.source(database), tls);
+        let connector = Connector::with_tls(database, self.credentials.of(database), tls);
         let tasks = Tasks::default();
         let cancel = connector.cancel();
         let pool = pool_on(database, Tracked { connector, tasks: tasks.clone() });

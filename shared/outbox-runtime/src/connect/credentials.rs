@@ -127,9 +127,9 @@ fn absent(key: &str, setting: &str) -> CredentialsError {
     ))
 }
 
-/// The source that the settings name. It makes no request until it is used.
-pub(crate) fn source(database: &Database) -> Arc<dyn Credentials> {
-    SharedCredentials::default().source(database)
+/// The credentials that the settings name. Nothing is fetched until they are used.
+pub(crate) fn of(database: &Database) -> Arc<dyn Credentials> {
+    SharedCredentials::default().of(database)
 }
 
 /// What the credentials of many databases share, so that each secret is fetched once and no database needs its own AWS client.
@@ -143,7 +143,7 @@ pub(crate) struct SharedCredentials {
 }
 
 impl SharedCredentials {
-    pub(crate) fn source(&mut self, database: &Database) -> Arc<dyn Credentials> {
+    pub(crate) fn of(&mut self, database: &Database) -> Arc<dyn Credentials> {
         match &database.auth {
             Auth::Password => Arc::new(Settled),
             Auth::Iam => Arc::new(iam::Iam::new(&database.connection, Arc::clone(&self.aws))),

@@ -56,7 +56,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn pool(database: &Database) -> Result<Pool, Error> {
-    pool_with(database, credentials::source(database))
+    pool_with(database, credentials::of(database))
 }
 
 /// The same with another source of credentials.
@@ -72,7 +72,7 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
-    Ok(store_on(database, schema, Connector::new(database, credentials::source(database))?))
+    Ok(store_on(database, schema, Connector::new(database, credentials::of(database))?))
 }
 
 pub(super) fn store_on(database: &Database, schema: Schema, connector: Connector) -> Store {
@@ -129,7 +129,7 @@ pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) ->
 /// # Cancellation
 /// Leaves nothing behind: a half-open connection is closed.
 pub async fn connect(database: &Database) -> Result<Client, Error> {
-    let connector = Connector::new(database, credentials::source(database))?;
+    let connector = Connector::new(database, credentials::of(database))?;
     let opened = connector.open(&database.connection).await;
     let (client, _task) = opened.map_err(|error| explain_failure(database, &error))?;
     Ok(client)

@@ -22,7 +22,7 @@ pub async fn connect_directly(database: &Database) -> Result<Client, Error> {
     // A server remembers this startup option. A pooler refuses or drops it, in any mode.
     let connection = with_option(&database.connection, "outbox.direct=on");
 
-    let connector = Connector::new(database, credentials::source(database))?;
+    let connector = Connector::new(database, credentials::of(database))?;
     let (client, _task) = connector.open(&connection).await.map_err(|error| {
         if refuses_options(&error) { pooled(database) } else { explain_failure(database, &error) }
     })?;

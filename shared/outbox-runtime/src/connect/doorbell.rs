@@ -15,7 +15,7 @@ use crate::settings::Database;
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn store_with_doorbell(database: &Database, schema: Schema) -> Result<Store, Error> {
-    let (credentials, tls) = (credentials::source(database), tls::connector(&database.security)?);
+    let (credentials, tls) = (credentials::of(database), tls::connector(&database.security)?);
     let of_pool = Connector::with_tls(database, Arc::clone(&credentials), tls.clone());
     let store = store_on(database, schema, of_pool);
     let database = database.clone();

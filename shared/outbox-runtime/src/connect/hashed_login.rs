@@ -26,7 +26,7 @@ impl HashedLogin {
     /// # Errors
     /// [`Error::Credentials`] if the secret can't be read, or holds no login.
     pub async fn fetch(database: &Database) -> Result<Self, Error> {
-        let secret = credentials::source(database);
+        let secret = credentials::of(database);
         let config = tokio::time::timeout(database.connect_timeout, secret.login())
             .await
             .map_err(|_| of_unopened(database, &Unopened::CredentialsLate))?

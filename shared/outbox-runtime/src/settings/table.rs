@@ -167,7 +167,7 @@ pub(super) const FANOUT_THRESHOLD: Setting = Setting::whole("OUTBOX_FANOUT_THRES
 
 pub(super) const MAX_HELPERS: Setting = Setting::whole("OUTBOX_MAX_HELPERS", 1..=10)
     .about("Maximum extra relays that one run starts.")
-    .unit("helpers")
+    .unit("relays")
     .default("4");
 
 pub(super) const FUNCTION_TIMEOUT: Setting =

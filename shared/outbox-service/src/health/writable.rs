@@ -20,12 +20,18 @@ pub(crate) enum Evidence {
 
 impl Evidence {
     /// `None` if the visit says nothing about the database.
-    pub(crate) fn of(turn: &VisitReport) -> Option<Self> {
-        match turn.outcome {
-            _ if turn.is_read_only => Some(Self::ReadOnly),
+    pub(crate) fn of(visited: &VisitReport) -> Option<Self> {
+        match visited.outcome {
+            _ if visited.is_read_only => Some(Self::ReadOnly),
             VisitOutcome::Skipped => None,
-            VisitOutcome::Failed(_) if turn.is_recorded && turn.report.own_fault.is_some() => None,
-            VisitOutcome::Done { .. } | VisitOutcome::More if turn.is_recorded => Some(Self::Wrote),
+            VisitOutcome::Failed(_)
+                if visited.is_recorded && visited.report.own_fault.is_some() =>
+            {
+                None
+            }
+            VisitOutcome::Done { .. } | VisitOutcome::More if visited.is_recorded => {
+                Some(Self::Wrote)
+            }
             _ => Some(Self::Trouble),
         }
     }

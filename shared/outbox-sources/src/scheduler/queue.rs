@@ -1,11 +1,11 @@
-//! The order of visits. A ticket passes three gates, and each lets a limited number in, first come first served:
+//! The order of visits. A visit must get under three limits, and waits at each of them first come first served:
 //!
-//! 1. Its lane on its server. So a wake never queues behind a whole sweep, or behind a hundred backlogs.
-//! 2. Its lane in the process. That bounds the sockets and the memory. The oldest ticket goes first here, so that the sources of a
-//!    crowded server don't wait twice.
-//! 3. Its server's slots. That bounds the connections to the server.
+//! 1. That of its lane on its server. So a wake never queues behind a whole sweep, or behind a hundred backlogs.
+//! 2. That of its lane in the process, which bounds the sockets and the memory. The oldest visit goes first here, so that the sources
+//!    of a crowded server don't wait twice.
+//! 3. Its server's slots, which bound the connections to the server.
 //!
-//! Only a limited number of tickets can pass another, so no source starves.
+//! Only a limited number of visits can overtake another, so no source starves.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -26,8 +26,8 @@ pub(super) enum Lane {
 }
 
 impl Lane {
-    /// Backlogs and slow sources share their gates, so that together they leave one slot of each server free.
-    fn gate(self) -> usize {
+    /// Backlogs and slow sources count against the same limits, so that together they leave one slot of each server free.
+    fn limiter(self) -> usize {
         match self {
             Self::Wake => 0,
             Self::Sweep => 1,
@@ -36,7 +36,7 @@ impl Lane {
     }
 }
 
-pub(super) struct Ticket {
+pub(super) struct QueuedVisit {
     pub(super) source: Name,
     pub(super) server: Name,
     pub(super) lane: Lane,
@@ -45,31 +45,32 @@ pub(super) struct Ticket {
 
 pub(super) struct Queue {
     n_slots: usize,
-    /// Only those that have a ticket.
+    /// Only those with a visit that waits or runs.
     servers: HashMap<Name, Server>,
-    lanes: [Gate; 3],
-    admitted: VecDeque<Ticket>,
-    n_tickets: u64,
+    lanes: [Limiter; 3],
+    admitted: VecDeque<QueuedVisit>,
+    n_queued: u64,
 }
 
 struct Server {
-    lanes: [Gate; 3],
-    slots: Gate,
+    lanes: [Limiter; 3],
+    slots: Limiter,
     has_fewer_slots_until: Time,
 }
 
-struct Gate {
+/// Lets up to `limit` visits in, and makes the others wait.
+struct Limiter {
     limit: usize,
     n_inside: usize,
-    waiting: VecDeque<Ticket>,
+    waiting: VecDeque<QueuedVisit>,
 }
 
-impl Gate {
+impl Limiter {
     fn new(limit: usize) -> Self {
         Self { limit: limit.max(1), n_inside: 0, waiting: VecDeque::new() }
     }
 
-    fn admit(&mut self) -> impl Iterator<Item = Ticket> {
+    fn admit(&mut self) -> impl Iterator<Item = QueuedVisit> {
         let n_admitted = self.limit.saturating_sub(self.n_inside).min(self.waiting.len());
         self.n_inside += n_admitted;
         self.waiting.drain(..n_admitted)
@@ -78,32 +79,36 @@ impl Gate {
 
 impl Queue {
     pub(super) fn new(Limits { n_slots, n_visits, n_shares, .. }: Limits) -> Self {
-        let lanes = [n_visits, n_visits, n_shares].map(Gate::new);
-        Self { n_slots, servers: HashMap::new(), lanes, admitted: VecDeque::new(), n_tickets: 0 }
+        let lanes = [n_visits, n_visits, n_shares].map(Limiter::new);
+        Self { n_slots, servers: HashMap::new(), lanes, admitted: VecDeque::new(), n_queued: 0 }
     }
 
     pub(super) fn push(&mut self, source: Name, name: &Name, lane: Lane) {
-        self.n_tickets += 1;
-        let ticket = Ticket { source, server: name.clone(), lane, number: self.n_tickets };
+        self.n_queued += 1;
+        let visit = QueuedVisit { source, server: name.clone(), lane, number: self.n_queued };
         let n_slots = self.n_slots;
         let server = self.servers.entry(name.clone()).or_insert_with(|| Server {
-            lanes: [n_slots, n_slots, n_slots.saturating_sub(1)].map(Gate::new),
-            slots: Gate::new(n_slots),
+            lanes: [n_slots, n_slots, n_slots.saturating_sub(1)].map(Limiter::new),
+            slots: Limiter::new(n_slots),
             has_fewer_slots_until: Time::ZERO,
         });
-        server.lanes[lane.gate()].waiting.push_back(ticket);
+        server.lanes[lane.limiter()].waiting.push_back(visit);
         self.move_up(name, lane);
     }
 
-    /// A ticket that has a slot. It must be released.
-    pub(super) fn next_admitted(&mut self) -> Option<Ticket> {
+    /// A visit that has got its slot. It must be released.
+    pub(super) fn next_admitted(&mut self) -> Option<QueuedVisit> {
         self.admitted.pop_front()
     }
 
-    pub(super) fn release(&mut self, Ticket { server: name, lane, .. }: &Ticket, now: Time) {
-        self.lanes[lane.gate()].n_inside -= 1;
+    pub(super) fn release(
+        &mut self,
+        QueuedVisit { server: name, lane, .. }: &QueuedVisit,
+        now: Time,
+    ) {
+        self.lanes[lane.limiter()].n_inside -= 1;
         let server = self.server(name);
-        server.lanes[lane.gate()].n_inside -= 1;
+        server.lanes[lane.limiter()].n_inside -= 1;
         server.slots.n_inside -= 1;
         if now >= server.has_fewer_slots_until {
             self.restore_slots(name);
@@ -134,23 +139,23 @@ impl Queue {
     }
 
     fn move_up(&mut self, server: &Name, lane: Lane) {
-        let server = self.servers.get_mut(server).expect(HAS_TICKET);
+        let server = self.servers.get_mut(server).expect(IS_KEPT);
         self.admitted.extend(server.slots.admit());
-        let in_process = &mut self.lanes[lane.gate()];
-        for ticket in server.lanes[lane.gate()].admit() {
-            let n_older = in_process.waiting.partition_point(|it| it.number < ticket.number);
-            in_process.waiting.insert(n_older, ticket);
+        let in_process = &mut self.lanes[lane.limiter()];
+        for visit in server.lanes[lane.limiter()].admit() {
+            let n_older = in_process.waiting.partition_point(|it| it.number < visit.number);
+            in_process.waiting.insert(n_older, visit);
         }
-        for ticket in in_process.admit() {
-            let slots = &mut self.servers.get_mut(&ticket.server).expect(HAS_TICKET).slots;
-            slots.waiting.push_back(ticket);
+        for visit in in_process.admit() {
+            let slots = &mut self.servers.get_mut(&visit.server).expect(IS_KEPT).slots;
+            slots.waiting.push_back(visit);
             self.admitted.extend(slots.admit());
         }
     }
 
     fn server(&mut self, name: &Name) -> &mut Server {
-        self.servers.get_mut(name).expect(HAS_TICKET)
+        self.servers.get_mut(name).expect(IS_KEPT)
     }
 }
 
-const HAS_TICKET: &str = "a server is kept while it has a ticket";
+const IS_KEPT: &str = "a server is kept while it has a visit";

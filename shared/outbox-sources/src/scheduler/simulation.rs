@@ -12,8 +12,8 @@ const N_BYTES: usize = 16 << 20;
 
 /// By then the scheduler has met every slow source.
 const SETTLED_AT: Time = Duration::from_mins(1);
-/// The last tick. Any later visit has a wake or a backlog as its cause.
-const TICKS_UNTIL: Time = Duration::from_mins(3);
+/// The last sweep. Any later visit has a wake or a backlog as its cause.
+const SWEEPS_UNTIL: Time = Duration::from_mins(3);
 const WAKES_UNTIL: Time = Duration::from_secs(220);
 /// The dead servers come back, and the floods end.
 const HEALED_AT: Time = Duration::from_mins(4);
@@ -35,11 +35,11 @@ struct SimulatedSource {
     visited_at: Time,
     /// The server of its running visit.
     visiting: Option<usize>,
-    budget: Option<Budget>,
+    shares: Option<Shares>,
 }
 
 enum Happening {
-    Tick,
+    Sweep,
     Commit,
     Wake(LaterWake),
     FoundWork(usize),
@@ -67,7 +67,7 @@ fn number(name: &str) -> usize {
 }
 
 impl World {
-    fn new(seed: u64, puts_off_slow: bool) -> Self {
+    fn new(seed: u64, postpones_slow: bool) -> Self {
         let mut random = fastrand::Rng::with_seed(seed);
         let source = |index: usize| {
             let server = index % N_SERVERS;
@@ -85,17 +85,17 @@ impl World {
                 woken_at: None,
                 visited_at: Time::ZERO,
                 visiting: None,
-                budget: None,
+                shares: None,
             }
         };
         let (first, longest) = (Duration::from_secs(3), Duration::from_mins(1));
         let retries = WakeRetries { first, longest, most: 15, clock_error: Duration::ZERO };
-        let limits = Limits { puts_off_slow, ..Limits::of_relay(N_SLOTS, N_REQUESTS, retries) };
+        let limits = Limits { postpones_slow, ..Limits::of_relay(N_SLOTS, N_REQUESTS, retries) };
         Self {
             scheduler: Scheduler::new(limits),
             sources: (0..N_SOURCES).map(source).collect(),
             random,
-            events: [((Time::ZERO, 0), Happening::Tick), ((Time::ZERO, 1), Happening::Commit)]
+            events: [((Time::ZERO, 0), Happening::Sweep), ((Time::ZERO, 1), Happening::Commit)]
                 .into(),
             now: Time::ZERO,
             n_visiting: [0; N_SERVERS],
@@ -135,10 +135,10 @@ impl World {
     fn happen(&mut self, event: Happening) {
         let now = self.now;
         match event {
-            Happening::Tick if now <= TICKS_UNTIL => {
+            Happening::Sweep if now <= SWEEPS_UNTIL => {
                 self.move_some_and_list();
-                self.scheduler.tick(now);
-                self.after(Duration::from_mins(1), Happening::Tick);
+                self.scheduler.sweep_all(now);
+                self.after(Duration::from_mins(1), Happening::Sweep);
             }
             Happening::Commit if now <= WAKES_UNTIL => {
                 let source = &mut self.sources[self.random.usize(..N_SOURCES)];
@@ -146,7 +146,7 @@ impl World {
                 self.scheduler.wake(&source.name, 0, now);
                 self.after_about(25, Happening::Commit);
             }
-            Happening::Tick | Happening::Commit => {}
+            Happening::Sweep | Happening::Commit => {}
             Happening::Wake(wake) => _ = self.scheduler.wake(&wake.source, wake.n_failures, now),
             Happening::FoundWork(index) => {
                 self.scheduler.ask_for_turn(&self.sources[index].name, now)
@@ -154,9 +154,9 @@ impl World {
             Happening::Ended(index, outcome) => {
                 let source = &mut self.sources[index];
                 self.n_visiting[source.visiting.take().expect("it has a visit")] -= 1;
-                if let Some(budget) = source.budget.take() {
-                    self.n_requests -= budget.part_of(N_REQUESTS);
-                    self.n_bytes -= budget.part_of(N_BYTES);
+                if let Some(shares) = source.shares.take() {
+                    self.n_requests -= shares.part_of(N_REQUESTS);
+                    self.n_bytes -= shares.part_of(N_BYTES);
                 }
                 self.scheduler.ended(&source.name, outcome, now);
             }
@@ -179,7 +179,7 @@ impl World {
     fn carry_out(&mut self, action: HostAction) {
         match action {
             HostAction::Visit(visit) => self.visit(number(&visit.source)),
-            HostAction::Turn(name, budget) => self.take_turn(number(&name), budget),
+            HostAction::Turn(name, shares) => self.take_turn(number(&name), shares),
             HostAction::Wake(wake) => self.after(wake.after, Happening::Wake(wake)),
             HostAction::Failed { source, .. } => {
                 assert_eq!(self.sources[number(&source)].kind, Kind::Dead);
@@ -196,7 +196,7 @@ impl World {
         self.n_visiting[source.server] += 1;
         assert!(self.n_visiting[source.server] <= N_SLOTS, "too many connections");
         // No visit is owed once the last sweep is over.
-        let owed_until = self.now.min(TICKS_UNTIL + Duration::from_mins(1));
+        let owed_until = self.now.min(SWEEPS_UNTIL + Duration::from_mins(1));
         let gap = owed_until.saturating_sub(std::mem::replace(&mut source.visited_at, self.now));
         match kind {
             Kind::Dead => {
@@ -220,12 +220,12 @@ impl World {
         self.after_about(20, Happening::FoundWork(index));
     }
 
-    fn take_turn(&mut self, index: usize, budget: Budget) {
-        self.sources[index].budget = Some(budget);
-        self.n_requests += budget.part_of(N_REQUESTS);
-        self.n_bytes += budget.part_of(N_BYTES);
+    fn take_turn(&mut self, index: usize, shares: Shares) {
+        self.sources[index].shares = Some(shares);
+        self.n_requests += shares.part_of(N_REQUESTS);
+        self.n_bytes += shares.part_of(N_BYTES);
         assert!(
-            budget.part_of(N_REQUESTS) > 0
+            shares.part_of(N_REQUESTS) > 0
                 && self.n_requests <= N_REQUESTS
                 && self.n_bytes <= N_BYTES
         );
@@ -240,15 +240,15 @@ impl World {
 }
 
 #[test]
-fn among_slow_dead_and_flooded_sources_none_starves_no_budget_is_exceeded_and_no_wake_is_lost() {
-    for (seed, puts_off_slow) in [(1, false), (2, true)] {
-        let mut world = World::new(seed, puts_off_slow);
+fn among_slow_dead_and_flooded_sources_none_starves_no_limit_is_exceeded_and_no_wake_is_lost() {
+    for (seed, postpones_slow) in [(1, false), (2, true)] {
+        let mut world = World::new(seed, postpones_slow);
         world.run();
         for SimulatedSource { name, kind, woken_at, visited_at, visiting, .. } in &world.sources {
             assert_eq!((*woken_at, *visiting), (None, None), "seed {seed}: {name} is {kind:?}");
             let last_cause = match kind {
-                Kind::Healthy => TICKS_UNTIL.saturating_sub(Duration::from_secs(2)),
-                Kind::Slow => TICKS_UNTIL.saturating_sub(Duration::from_mins(1)),
+                Kind::Healthy => SWEEPS_UNTIL.saturating_sub(Duration::from_secs(2)),
+                Kind::Slow => SWEEPS_UNTIL.saturating_sub(Duration::from_mins(1)),
                 Kind::Flooded => HEALED_AT.saturating_sub(Duration::from_secs(5)),
                 Kind::Dead => Time::ZERO,
             };

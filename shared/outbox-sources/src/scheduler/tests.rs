@@ -19,7 +19,7 @@ struct OneServer {
 
 impl OneServer {
     fn new(n_slots: usize, names: &[&str]) -> Self {
-        let limits = Limits { puts_off_slow: true, ..Limits::of_relay(n_slots, 64, RETRIES) };
+        let limits = Limits { postpones_slow: true, ..Limits::of_relay(n_slots, 64, RETRIES) };
         let mut rig = Self { scheduler: Scheduler::new(limits), now: SECOND };
         rig.list(names);
         rig
@@ -37,7 +37,7 @@ impl OneServer {
         let words =
             std::iter::from_fn(|| self.scheduler.next_action(self.now)).map(|it| match it {
                 HostAction::Visit(visit) => format!("visit {}", visit.source),
-                HostAction::Turn(source, budget) => format!("{source} gets {}", budget.part_of(64)),
+                HostAction::Turn(source, shares) => format!("{source} gets {}", shares.part_of(64)),
                 HostAction::Wake(wake) => format!("wake {} in {:?}", wake.source, wake.after),
                 HostAction::Failed { source, .. } => format!("{source} failed"),
                 HostAction::Disconnect(_) => "disconnect".to_owned(),
@@ -45,8 +45,8 @@ impl OneServer {
         words.collect::<Vec<_>>().join(", ")
     }
 
-    fn tick(&mut self) -> String {
-        self.scheduler.tick(self.now);
+    fn sweep_all(&mut self) -> String {
+        self.scheduler.sweep_all(self.now);
         self.actions()
     }
 
@@ -72,7 +72,7 @@ fn unreachable() -> VisitOutcome {
 #[test]
 fn a_wake_passes_the_sweep_and_its_visit_counts_for_both() {
     let mut rig = OneServer::new(1, &["a", "b", "c"]);
-    assert_eq!([rig.tick(), rig.wake("c", 0)], ["visit a", ""]);
+    assert_eq!([rig.sweep_all(), rig.wake("c", 0)], ["visit a", ""]);
     assert_eq!(
         ["a", "c", "b"].map(|it| rig.end(it, VisitOutcome::DONE)),
         ["visit c", "visit b", "disconnect"]
@@ -112,11 +112,11 @@ fn a_wake_that_is_skipped_or_names_a_new_source_comes_back() {
 #[test]
 fn a_slow_sources_wakes_become_one_later_wake_until_a_visit_is_quick() {
     let mut rig = OneServer::new(4, &["a"]);
-    rig.tick();
+    rig.sweep_all();
     rig.now += 5 * SECOND;
     rig.end("a", VisitOutcome::DONE);
     assert_eq!([rig.wake("a", 0), rig.wake("a", 0)], ["wake a in 1s", ""]);
-    assert!(!rig.scheduler.is_put_off(&"a".into(), rig.now + 20 * SECOND));
+    assert!(!rig.scheduler.is_postponed(&"a".into(), rig.now + 20 * SECOND));
     rig.scheduler.wake_failed(&"a".into());
     assert_eq!(rig.actions(), "visit a");
     rig.end("a", VisitOutcome::DONE);
@@ -136,21 +136,21 @@ fn a_skipped_source_is_visited_once_more_if_its_wake_cannot_be_sent() {
 #[test]
 fn three_silent_databases_fail_their_server_for_ten_seconds() {
     let mut rig = OneServer::new(1, &["a", "b", "c", "d"]);
-    rig.tick();
+    rig.sweep_all();
     let ends = ["a", "b", "c"].map(|name| {
         rig.now += SECOND;
         rig.end(name, unreachable())
     });
     assert_eq!(ends[2], "c failed, d failed, disconnect");
-    assert!(!rig.tick().contains("visit"));
+    assert!(!rig.sweep_all().contains("visit"));
     rig.now += 10 * SECOND;
-    assert_eq!(rig.tick(), "visit a");
+    assert_eq!(rig.sweep_all(), "visit a");
 }
 
 #[test]
 fn databases_that_refuse_at_once_fail_only_their_own_sources() {
     let mut rig = OneServer::new(1, &["a1", "a2", "b", "c", "d"]);
-    rig.tick();
+    rig.sweep_all();
     assert_eq!(["a1", "b", "c"].map(|name| rig.end(name, unreachable()))[2], "c failed, visit d");
     assert_eq!(rig.end("d", VisitOutcome::DONE), "a2 failed, disconnect");
 }
@@ -160,17 +160,17 @@ fn a_connection_that_was_too_slow_for_a_wake_is_still_tried_by_a_sweep() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
     rig.end("a", VisitOutcome::GaveUpConnecting(failure("database_unreachable")));
-    assert_eq!([rig.wake("a", 0), rig.tick()], ["a failed, disconnect", "visit a"]);
+    assert_eq!([rig.wake("a", 0), rig.sweep_all()], ["a failed, disconnect", "visit a"]);
 }
 
 #[test]
 fn a_full_server_is_served_with_fewer_connections_and_tried_again_once_ours_are_closed() {
     let full = || VisitOutcome::NotConnected(failure("database_busy"));
     let mut rig = OneServer::new(2, &["a1", "a2"]);
-    rig.tick();
+    rig.sweep_all();
     assert_eq!([rig.end("a2", full()), rig.end("a1", VisitOutcome::DONE)], ["", "visit a2"]);
     assert_eq!(
-        [rig.end("a2", full()), rig.tick()],
+        [rig.end("a2", full()), rig.sweep_all()],
         ["a2 failed, disconnect", "visit a1, visit a2"]
     );
 }
@@ -179,7 +179,7 @@ fn a_full_server_is_served_with_fewer_connections_and_tried_again_once_ours_are_
 fn turns_that_hang_leave_requests_for_others() {
     let names = ["a", "b", "c", "d"];
     let mut rig = OneServer::new(4, &names);
-    rig.tick();
+    rig.sweep_all();
     let turns = names.map(|name| {
         rig.scheduler.ask_for_turn(&name.into(), rig.now);
         rig.actions()
@@ -190,7 +190,7 @@ fn turns_that_hang_leave_requests_for_others() {
 #[test]
 fn a_backlog_gets_half_of_the_requests() {
     let mut rig = OneServer::new(4, &["a"]);
-    rig.tick();
+    rig.sweep_all();
     rig.end("a", VisitOutcome::More);
     rig.scheduler.ask_for_turn(&"a".into(), rig.now);
     assert_eq!(rig.actions(), "a gets 32");
@@ -199,7 +199,7 @@ fn a_backlog_gets_half_of_the_requests() {
 #[test]
 fn a_database_that_was_slow_to_resume_does_not_make_its_source_slow() {
     let mut rig = OneServer::new(4, &["a"]);
-    rig.tick();
+    rig.sweep_all();
     rig.now += 15 * SECOND;
     rig.scheduler.connected(&"a".into(), rig.now);
     rig.end("a", VisitOutcome::DONE);
@@ -209,7 +209,7 @@ fn a_database_that_was_slow_to_resume_does_not_make_its_source_slow() {
 #[test]
 fn a_failure_is_total_only_while_every_listed_source_fails() {
     let mut rig = OneServer::new(4, &["a", "b"]);
-    rig.tick();
+    rig.sweep_all();
     rig.end("a", VisitOutcome::Failed(failure("x")));
     assert_eq!(rig.scheduler.health().total_failure(), None);
     rig.now += 9 * SECOND;
@@ -223,7 +223,7 @@ fn a_failure_is_total_only_while_every_listed_source_fails() {
 #[test]
 fn visits_that_a_panic_left_behind_block_nothing_after_a_restart() {
     let mut rig = OneServer::new(1, &["a", "b"]);
-    rig.tick();
+    rig.sweep_all();
     rig.scheduler.restart();
-    assert_eq!([rig.tick(), rig.end("a", VisitOutcome::DONE)], ["visit a", "visit b"]);
+    assert_eq!([rig.sweep_all(), rig.end("a", VisitOutcome::DONE)], ["visit a", "visit b"]);
 }

@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
 use super::queue::Lane;
-use super::types::{Budget, Name, Time};
+use super::types::{Name, Shares, Time};
 
 pub(super) struct Turns {
     n_shares: usize,
@@ -36,7 +36,7 @@ impl Turns {
         self.waiting.push_back(WaitingTurn { source, lane, since: now });
     }
 
-    pub(super) fn grant(&mut self, now: Time) -> Option<(Name, Budget)> {
+    pub(super) fn grant(&mut self, now: Time) -> Option<(Name, Shares)> {
         let n_held = self.n_held(|_| true);
         if n_held == self.n_shares {
             return None;
@@ -54,7 +54,7 @@ impl Turns {
         let n_shares = n_fair.min(most).min(three_quarters.saturating_sub(n_held)).max(1);
         let waited = now.saturating_sub(since);
         self.granted.insert(source.clone(), GrantedTurn { lane, n_shares, waited });
-        Some((source, Budget { n_shares, of: self.n_shares }))
+        Some((source, Shares { n_shares, of: self.n_shares }))
     }
 
     /// How long that source's visit has waited for its turn.

@@ -33,8 +33,8 @@ pub struct Limits {
     pub n_shares: usize,
     /// A source whose visit takes this long is slow.
     pub slow_after: Duration,
-    /// Whether a slow source's wakes are put off. Otherwise they would soon occupy every instance of a function.
-    pub puts_off_slow: bool,
+    /// Whether a slow source's wakes are postponed. Otherwise they would soon occupy every instance of a function.
+    pub postpones_slow: bool,
     /// For visits that fail, other than those of a sweep.
     pub retries: WakeRetries,
 }
@@ -60,7 +60,7 @@ impl Limits {
             n_visits: n_slots.max(32),
             n_shares: 1,
             slow_after: Duration::MAX,
-            puts_off_slow: false,
+            postpones_slow: false,
             retries: WakeRetries::default(),
         }
     }
@@ -72,7 +72,7 @@ impl Limits {
             n_visits: n_slots.max(128),
             n_shares: n_requests.clamp(1, 16),
             slow_after: Duration::from_secs(4),
-            puts_off_slow: false,
+            postpones_slow: false,
             retries,
         }
     }
@@ -102,7 +102,7 @@ pub enum HostAction {
     /// Visit a source, and report the end.
     Visit(Visit),
     /// Let that source's visit start its turn.
-    Turn(Name, Budget),
+    Turn(Name, Shares),
     /// Wake a source later.
     Wake(LaterWake),
     /// Report that a source failed, with or without a visit.
@@ -118,7 +118,7 @@ pub enum HostAction {
     Disconnect(Name),
 }
 
-/// The right to use two connections to a source.
+/// A visit that has its slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Visit {
     /// Its name.
@@ -127,14 +127,14 @@ pub struct Visit {
     pub cause: VisitCause,
 }
 
-/// A turn's part of the requests and the memory.
+/// How many of the process's shares a turn has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct Shares {
     pub(super) n_shares: usize,
     pub(super) of: usize,
 }
 
-impl Budget {
+impl Shares {
     /// The turn's part of something that the whole process may use.
     pub fn part_of(self, whole: usize) -> usize {
         whole.saturating_mul(self.n_shares) / self.of

@@ -21,14 +21,14 @@ pub(crate) const SLICE: usize = 1_000;
 /// The last slice of a sweep starts within this time.
 const SLICES_WITHIN: Duration = Duration::from_secs(50);
 
-pub(crate) struct WakeUps {
+pub(crate) struct WakeSender {
     queue: WakeQueue,
     metrics: FunctionMetrics,
     /// The first send of this invocation that failed.
     pub(crate) error: RefCell<Option<WakeError>>,
 }
 
-impl WakeUps {
+impl WakeSender {
     pub(crate) fn new(queue: WakeQueue, metrics: FunctionMetrics) -> Self {
         Self { queue, metrics, error: RefCell::default() }
     }

@@ -1,7 +1,7 @@
-//! Fan-out: a run with a large backlog invokes more copies of this function, its helpers.
+//! A run with a large backlog starts extra relays, by invoking this function again. The settings and the event call them *helpers*.
 //!
-//! Helpers are invoked asynchronously, once, at the start of a run. Their number stays bounded: a helper invokes no others,
-//! a run invokes no more than the settings allow, and Lambda does not retry the event. A spare helper finds nothing to claim.
+//! They are invoked asynchronously, once, at the start of a run. Their number stays bounded: an extra relay starts no others, a run
+//! starts no more than the settings allow, and Lambda does not retry the event. One that isn't needed finds nothing to claim.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +16,12 @@ use outbox_store::Store;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-/// The longest that counting the backlog, or invoking the helpers, may take.
+/// The longest that counting the backlog, or starting the relays, may take.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// Neither takes more than one part in this many of the run's time.
 const TIME_SHARE: u32 = 4;
 
-/// Invokes helpers.
 pub(crate) struct ExtraRelays {
     client: Client,
     /// The name and version of this function.
@@ -52,35 +51,30 @@ impl ExtraRelays {
         Some(Self { client, function, settings, destinations })
     }
 
-    /// How many helpers the backlog needs. Returns 0 if it can't be counted in time.
+    /// How many relays the backlog needs. Returns 0 if it can't be counted in time.
     pub(crate) async fn wanted(&self, store: &Store, deadline: Instant) -> u32 {
         let FanOut { threshold, max_helpers } = self.settings;
         let most = i64::from(threshold) * (i64::from(max_helpers) + 1);
         let counted = store.claimable(&self.destinations, most, i64::from(threshold));
         let code = match tokio::time::timeout(time_limit(deadline), counted).await {
-            Ok(Ok(n_due)) => return helpers_for(n_due, self.settings),
+            Ok(Ok(n_due)) => return n_needed(n_due, self.settings),
             Ok(Err(error)) => error.code().to_owned(),
             Err(_) => "timeout".to_owned(),
         };
         tracing::warn!(
             error.r#type = code,
-            "could not count the due messages, so no helpers were invoked"
+            "could not count the due messages, so no extra relays were started"
         );
         0
     }
 
-    /// Invokes that many helpers, unless the run is stopped first. A failure is logged, and the run does the work alone.
-    pub(crate) async fn invoke_helpers(
-        &self,
-        helpers: u32,
-        deadline: Instant,
-        stop: &CancellationToken,
-    ) {
-        if helpers == 0 {
+    /// Starts that many, unless the run is stopped first. A failure is logged, and the run does the work alone.
+    pub(crate) async fn start(&self, n_relays: u32, deadline: Instant, stop: &CancellationToken) {
+        if n_relays == 0 {
             return;
         }
         let all = async {
-            for _ in 0..helpers {
+            for _ in 0..n_relays {
                 self.invoke().await?;
             }
             Ok(())
@@ -89,15 +83,18 @@ impl ExtraRelays {
             stop.run_until_cancelled(tokio::time::timeout(time_limit(deadline), all)).await;
         match invoked.map(|in_time| in_time.unwrap_or_else(|_| Err("timeout".to_owned()))) {
             None => {}
-            Some(Ok(())) => tracing::info!(helpers, "helpers invoked"),
+            Some(Ok(())) => tracing::info!(helpers = n_relays, "extra relays started"),
             Some(Err(code)) => {
-                tracing::warn!(error.r#type = code, helpers, "could not invoke all helpers");
+                tracing::warn!(
+                    error.r#type = code,
+                    helpers = n_relays,
+                    "could not start all extra relays"
+                );
             }
         }
     }
 
-    /// # Errors
-    /// Lambda's code, or `connection`.
+    /// Fails with Lambda's code, or with `connection`.
     async fn invoke(&self) -> Result<(), String> {
         let event = json!({ "outbox": { "helper": true } });
         let request = self.client.invoke().function_name(&self.function);
@@ -116,8 +113,8 @@ fn time_limit(deadline: Instant) -> Duration {
     LONGEST_WAIT.min(deadline.saturating_duration_since(Instant::now()) / TIME_SHARE)
 }
 
-/// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it, gets a helper.
-fn helpers_for(n_due: u64, settings: FanOut) -> u32 {
+/// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it, gets an extra relay.
+fn n_needed(n_due: u64, settings: FanOut) -> u32 {
     let further = n_due.saturating_sub(1) / u64::from(settings.threshold.max(1));
     u32::try_from(further).unwrap_or(u32::MAX).min(settings.max_helpers)
 }
@@ -127,10 +124,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_helper_comes_for_each_further_threshold_and_never_more_than_allowed() {
+    fn an_extra_relay_starts_for_each_further_threshold_and_never_more_than_allowed() {
         let settings = FanOut { threshold: 1_000, max_helpers: 3 };
-        let helpers = [0, 1_000, 1_001, 2_000, 2_001, 3_500, 9_000, u64::MAX]
-            .map(|n| helpers_for(n, settings));
-        assert_eq!(helpers, [0, 0, 1, 1, 2, 3, 3, 3]);
+        let n_relays =
+            [0, 1_000, 1_001, 2_000, 2_001, 3_500, 9_000, u64::MAX].map(|n| n_needed(n, settings));
+        assert_eq!(n_relays, [0, 0, 1, 1, 2, 3, 3, 3]);
     }
 }
