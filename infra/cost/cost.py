@@ -78,7 +78,7 @@ WAIT_OF_A_CONNECTION, CPU_OF_A_CONNECTION = 0.05, 0.0025
 # Eight requests of ten messages at once, each answered in 20 ms.
 WAIT_OF_A_MESSAGE = 0.02 / 80
 LOG_BYTES_OF_A_TURN = 400
-# Of shared/outbox-function and shared/outbox-sources.
+# Of shared/outbox-function/src/limits.rs and shared/outbox-sources.
 SOURCES_OF_A_SLICE, SECONDS_OF_A_SLICE, IDLE_VISITS_AT_ONCE = 1_000, 20, 4
 
 

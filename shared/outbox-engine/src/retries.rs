@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 
+/// The nth retry waits n times the pause. That makes 7.5 seconds in all, to outlast a quick failover.
 const MAX_RETRIES: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 

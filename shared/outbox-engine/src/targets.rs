@@ -14,6 +14,7 @@ const RECORD_EVERY: Duration = Duration::from_hours(1);
 /// The wait after a failure, or after a row was skipped.
 const RETRY_AFTER: Duration = Duration::from_mins(5);
 
+/// No message depends on the record, so it may delay the end of a run only briefly.
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 //! It fails only for what concerns all sources. One source among many that fails is logged, counted as unvisited, and tried again.
 
 use std::cell::{Cell, RefCell};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use outbox_advice::Failure;
 use outbox_engine::FullReport;
@@ -11,7 +11,7 @@ use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{self, SourceRole, Sources, wake_queue};
 use outbox_runtime::{FunctionMetrics, Program, SdkConfig, Settings, claimed_by, new_stack};
 use outbox_sources::scheduler::{Limits, WakeRetries};
-use outbox_sources::{Catalogue, Driver, TroubledSource, Visitor, about_source};
+use outbox_sources::{Catalogue, Driver, MOST_NAMED, TroubledSource, Visitor, about_source};
 use outbox_wake::WakeQueue;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
@@ -19,24 +19,11 @@ use tokio_util::sync::CancellationToken;
 use crate::bodies::Received;
 use crate::event::RelayEvent;
 use crate::extra_relays::ExtraRelays;
+use crate::limits::{MOST_SKIPPED, NEAR_FAILURE_QUEUE, RETRIES};
 use crate::metrics::measured;
 use crate::visits::{Instance, Visits};
 use crate::wake_sender::{WakeSender, now_ms};
 use crate::{probe, rules};
-
-/// A source is woken again as often as SQS would deliver a single outbox's wake. After that, the timer takes over.
-const RETRIES: WakeRetries = WakeRetries {
-    first: Duration::from_secs(3),
-    longest: Duration::from_mins(1),
-    most: 15,
-    clock_error: Duration::from_millis(rules::CLOCK_ERROR_MS),
-};
-
-/// Newer wakes may be queued behind old ones, so only this many invocations in a row go without a run.
-const MOST_SKIPPED: u64 = 3;
-
-/// Failed sources that a report names.
-const MOST_NAMED: usize = 20;
 
 /// The relay function, for as long as its instance lives.
 pub struct RelayFunction {
@@ -202,7 +189,7 @@ impl RelayFunction {
     ) -> Result<(), Failure> {
         let mut result = result.and_then(|()| self.check_wakes(event));
         // Later runs rely on the early wakes, so they must not end in the failure queue.
-        if result.is_ok() || event.n_deliveries >= rules::NEAR_FAILURE_QUEUE {
+        if result.is_ok() || event.n_deliveries >= NEAR_FAILURE_QUEUE {
             let passed_on = Box::pin(visits.pass_on_early_wakes()).await;
             result = result.and(passed_on).and_then(|()| self.check_wakes(event));
         }

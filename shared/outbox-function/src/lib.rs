@@ -10,6 +10,7 @@
 //!   rules.rs        which of them need a visit
 //! wake_sender.rs    sends them
 //! extra_relays.rs   starts more relays for a single outbox's backlog
+//! limits.rs         the numbers for sweeps and wakes
 //! probe.rs          the destination of outbox verify
 //! ```
 
@@ -17,6 +18,7 @@ mod bodies;
 mod event;
 mod extra_relays;
 mod function;
+mod limits;
 mod metrics;
 mod probe;
 mod rules;

@@ -4,19 +4,7 @@ use outbox::FailureClass;
 use outbox_publish::CODES;
 
 use crate::event::{DelayedWake, OwnWake, Wake};
-
-/// How far the clocks of SQS and of two containers may differ.
-pub(crate) const CLOCK_ERROR_MS: u64 = 1_000;
-
-/// The relay plans at most a day ahead, so a later time is not its own.
-const LONGEST_WAIT_MS: u64 = 24 * 3_600_000;
-
-/// From this delivery on, a failed send no longer fails the invocation. Otherwise a missing route to SQS would
-/// make every wake fail 15 times, and hold up the producers' wakes.
-const MAX_DELIVERIES_FOR_A_SEND: u32 = 3;
-
-/// The template moves a wake to the failure queue after 15 deliveries.
-pub(crate) const NEAR_FAILURE_QUEUE: u32 = 12;
+use crate::limits::{CLOCK_ERROR_MS, LONGEST_WAIT_MS, MAX_DELIVERIES_FOR_A_SEND};
 
 /// What an outbox's wakes in one invocation need.
 #[derive(Debug, Default, PartialEq, Eq)]

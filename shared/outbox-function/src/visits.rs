@@ -10,8 +10,8 @@ use outbox_publish::AwsPublisher;
 use outbox_runtime::describe;
 use outbox_sources::scheduler::{LaterWake, Name, Visit, VisitCause, VisitOutcome, Woken};
 use outbox_sources::{
-    Catalogue, Driver, Host, Listing, Totals, UNNAMED, VisitReport, VisitTerms, Visitor,
-    about_source,
+    Catalogue, Driver, Host, Listing, TIME_TO_ANSWER, Totals, UNNAMED, VisitReport, VisitTerms,
+    Visitor, about_source,
 };
 use outbox_store::Store;
 use tokio_util::sync::CancellationToken;
@@ -19,29 +19,12 @@ use tokio_util::sync::CancellationToken;
 use crate::bodies::{Body, Received};
 use crate::event::{DelayedWake, OwnWake};
 use crate::extra_relays::ExtraRelays;
+use crate::limits::{
+    CONNECT_DIVISOR, MOST_POSTPONEMENTS, SHORTEST_VISIT, SLICE, SLICES_APART, SWEEP_TIME,
+    TIME_TO_FINISH,
+};
 use crate::rules;
-use crate::wake_sender::{SLICE, WakeSender, now_ms};
-
-/// Slices start one after the other, so that they leave instances for wakes and don't hit a server all at once.
-const SLICES_APART: Duration = Duration::from_secs(5);
-
-/// With a wake queue, an invocation hands on what it has not begun by then.
-const SWEEP_TIME: Duration = Duration::from_secs(20);
-
-/// A sweep starts no visit with less time than this, beyond the engine's own margin.
-const SHORTEST_VISIT: Duration = Duration::from_secs(2);
-
-/// Visits to sources end this long before the invocation does, which leaves time for the last sends to the wake queue.
-const TIME_TO_FINISH: Duration = Duration::from_secs(1);
-
-/// Time left to answer the invocation.
-const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
-
-/// A woken visit waits for a connection only for this part of the time limit. Otherwise a silent server would occupy every instance.
-const CONNECT_DIVISOR: u32 = 5;
-
-/// A wake that has been postponed this often gets its visit, even while its source keeps another instance waiting.
-const MOST_POSTPONEMENTS: u8 = 2;
+use crate::wake_sender::{WakeSender, now_ms};
 
 const MINUTE: Duration = Duration::from_mins(1);
 

@@ -14,12 +14,7 @@ use serde::Serialize;
 
 use crate::bodies::{Body, Slice};
 use crate::event::DelayedWake;
-
-/// The sources that one invocation takes on. It hands the others to the wake queue.
-pub(crate) const SLICE: usize = 1_000;
-
-/// The last slice of a sweep starts within this time.
-const SLICES_WITHIN: Duration = Duration::from_secs(50);
+use crate::limits::{SLICE, SLICES_WITHIN};
 
 pub(crate) struct WakeSender {
     queue: WakeQueue,

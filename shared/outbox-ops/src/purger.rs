@@ -11,7 +11,7 @@ use outbox_archive::Archive;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::{SdkConfig, settings};
 use outbox_sources::scheduler::{Limits, Visit, VisitCause, VisitOutcome};
-use outbox_sources::{Catalogue, Driver, Host, Outbox, about_source};
+use outbox_sources::{Catalogue, Driver, Host, MOST_NAMED, Outbox, about_source};
 use outbox_store::{Error, Store, TimeLimits};
 use tokio::sync::OnceCell;
 
@@ -28,9 +28,6 @@ const SHORTEST_TURN: Duration = Duration::from_secs(3);
 
 /// Each holds up to 32 MB of messages.
 const ARCHIVING_AT_ONCE: usize = 2;
-
-/// An outage fails every source of a server, and must not flood the log.
-const MOST_LOGGED: usize = 20;
 
 const ROLE: Option<&str> = Some("outbox_admin");
 
@@ -140,7 +137,7 @@ impl Purger<'_> {
     /// If any outbox failed.
     pub fn log(&self, ended: &Purged) -> Result<(), Failure> {
         let archive = self.settings.archive.as_ref().map_or("none".to_owned(), ToString::to_string);
-        for (name, Failure { code, message, .. }) in ended.failures.iter().take(MOST_LOGGED) {
+        for (name, Failure { code, message, .. }) in ended.failures.iter().take(MOST_NAMED) {
             let PurgeReport { purged, archived, objects, duration_ms, .. } = ended.report(name);
             about_source(name, || {
                 tracing::error!(

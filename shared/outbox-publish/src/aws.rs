@@ -9,7 +9,7 @@ use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use futures_util::{StreamExt, stream};
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody, Target};
-use outbox_s3::Objects;
+use outbox_s3::{CONNECT_TIMEOUT, MAX_ATTEMPTS, Objects};
 use tracing::Instrument;
 
 use crate::bus::Buses;
@@ -21,14 +21,6 @@ use crate::{
     Inspection, Properties, Publish, address, custom_bus, inspect, send_permission, sns, span, sqs,
     store,
 };
-
-/// The SDK's attempts for one call, enough for a lost connection or a short 5xx. Longer failures go
-/// to the relay's backoff, which all relays share and which costs no function time.
-const MAX_ATTEMPTS: u32 = 3;
-
-/// Connecting takes milliseconds within a region. Seconds mean that no packet comes back, as in a
-/// VPC without a route to the service.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time for one attempt. A batch is answered in tens of milliseconds, and a megabyte on a slow link within
 /// seconds.

@@ -42,6 +42,7 @@ pub use via::{database_setting, via};
 pub use wake::{probe_queue, run_interval, wake_queue};
 
 pub(crate) use auth::Auth;
+pub(crate) use database::DEFAULT_PORT;
 use reader::Reader;
 pub(crate) use security::Security;
 pub(crate) use sources::CONNECTIONS;
@@ -178,7 +179,7 @@ impl Settings {
 /// Only the name's length is checked. The store quotes it, so any character is safe.
 fn schema(reader: &mut Reader) -> String {
     let schema = reader.text_or_default(&table::SCHEMA).to_owned();
-    if schema.len() > 63 {
+    if schema.len() > value::MAX_NAME_BYTES {
         reader.refuse(&table::SCHEMA, "is too long for a Postgres name");
     } else if schema.contains("://") {
         reader.refuse(&table::SCHEMA, "is a URL, not a schema name");

@@ -39,13 +39,15 @@ pub type HeadError = SdkError<HeadBucketError, HttpResponse>;
 /// A bucket's lifecycle rules could not be read.
 pub type LifecycleError = SdkError<GetBucketLifecycleConfigurationError, HttpResponse>;
 
-/// The SDK's attempts for one call, enough for a lost connection or a short 503. The caller handles
-/// longer failures.
-const MAX_ATTEMPTS: u32 = 3;
+/// The SDK's attempts for one call, here and in the publisher. They cover a lost connection or a short 5xx. Longer failures go to the
+/// caller's backoff, which costs no function time.
+#[doc(hidden)]
+pub const MAX_ATTEMPTS: u32 = 3;
 
 /// Connecting takes milliseconds within a region. Seconds mean that no packet comes back, as in a
-/// VPC without a gateway endpoint for S3.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// VPC without a route to the service.
+#[doc(hidden)]
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time for one attempt: 16 MiB at 1 MiB a second, some ten times slower than the slowest function.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(16);

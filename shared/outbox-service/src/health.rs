@@ -14,15 +14,12 @@ use std::time::{Duration, Instant};
 use outbox_advice::Failure;
 use outbox_sources::scheduler::Name;
 
+use crate::limits::STUCK_AFTER;
 pub(crate) use writable::Evidence;
 use writable::Writable;
 
 /// For connecting, and again for the answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Covers a run of one minute, the pause after a failure and the database's timeouts. The lease is
-/// added, because a failed mark is retried until the lease ends.
-const STUCK_AFTER: Duration = Duration::from_mins(5);
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 

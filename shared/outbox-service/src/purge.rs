@@ -29,6 +29,7 @@ const BREATHER: Duration = Duration::from_secs(10);
 /// Another replica takes over when the purge is late by one to three times this. It must exceed [`LONGEST`].
 const GRACE: Duration = Duration::from_mins(10);
 
+/// The wait after a failure.
 const RETRY_AFTER: Duration = Duration::from_mins(5);
 
 /// Purges until the process ends. That may interrupt a purge, which deletes nothing that isn't archived.

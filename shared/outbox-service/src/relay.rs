@@ -15,9 +15,7 @@ use outbox_ops::address;
 use outbox_runtime::SdkConfig;
 use outbox_runtime::aws_access::own_fault;
 use outbox_runtime::settings::wake_queue;
-use outbox_sources::scheduler::{
-    LaterWake, Limits, Name, Visit, VisitCause, VisitOutcome, WakeRetries, Woken,
-};
+use outbox_sources::scheduler::{LaterWake, Limits, Name, Visit, VisitCause, VisitOutcome, Woken};
 use outbox_sources::{
     Catalogue, Driver, EMPTY_CATALOGUE, Host, Outbox, Totals, UNNAMED, VisitReport, VisitTerms,
     Visitor, wake,
@@ -30,33 +28,14 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::health::{Evidence, Heartbeat};
+use crate::limits::{
+    OVERDUE_AFTER, PAUSE_AFTER_FAILED_RECEIVE, REPORT_EVERY, RETRIES, RUN, RUN_AFTER_TROUBLE,
+};
 use crate::metrics::PrometheusMetrics;
 use crate::publisher::CountingPublisher;
 use crate::reload::Watched;
 
-/// A single outbox's run is stopped after this, so that there is a report a minute.
-const RUN: Duration = Duration::from_mins(1);
-
-/// A run after a failed one is shorter. Its row shows the probes and `outbox status` that the relay works again.
-const RUN_AFTER_TROUBLE: Duration = Duration::from_secs(5);
-
-const RETRIES: WakeRetries = WakeRetries {
-    first: Duration::from_secs(1),
-    longest: Duration::from_secs(30),
-    most: usize::MAX,
-    clock_error: Duration::ZERO,
-};
-
-const PAUSE_AFTER_FAILED_RECEIVE: Duration = Duration::from_secs(5);
-
-/// A source counts as unvisited if its visit is this late.
-const OVERDUE_AFTER: Duration = Duration::from_mins(2);
-
-/// How often the heartbeat and the gauges are renewed.
-const REPORT_EVERY: Duration = Duration::from_secs(1);
-
-/// Destinations that a log line names.
-const MOST_NAMED: usize = 20;
+const MOST_DESTINATIONS_LOGGED: usize = 20;
 
 pub(crate) struct RelayParts {
     pub(crate) catalogue: Catalogue,
@@ -389,8 +368,8 @@ pub(crate) fn listed(destinations: &Destinations) -> String {
         None => it.name.clone(), // Each source has its own target.
     };
     let mut to: Vec<String> = destinations.iter().map(named).collect();
-    let n_more = to.len().saturating_sub(MOST_NAMED);
-    to.truncate(MOST_NAMED);
+    let n_more = to.len().saturating_sub(MOST_DESTINATIONS_LOGGED);
+    to.truncate(MOST_DESTINATIONS_LOGGED);
     to.extend((n_more > 0).then(|| format!("{n_more} more")));
     to.join(", ")
 }

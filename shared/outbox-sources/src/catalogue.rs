@@ -10,15 +10,12 @@ use outbox_runtime::{Database, Settings, logs};
 use outbox_store::{ListedSource, Schema, Store};
 
 use crate::connections::Connections;
-use crate::listing::{Listing, Outbox, Resembles, UNNAMED};
+use crate::listing::{Listing, MOST_NAMED, Outbox, Resembles, UNNAMED};
 use crate::reader::ListReader;
 use crate::rivals::Rivals;
 
 /// The code of a list without a valid source.
 pub const EMPTY_CATALOGUE: &str = "empty_catalogue";
-
-/// Wrong entries that are logged for one list. `outbox status` names them all.
-const MOST_LOGGED: usize = 20;
 
 /// How long wakes rely on a list that has their sources.
 const KEEP_FOR: Duration = Duration::from_mins(1);
@@ -153,7 +150,7 @@ impl Catalogue {
         let before = self.last();
         let listing = self.read().await?;
         let new = listing.broken.iter().filter(|(name, _)| !before.broken.contains_key(*name));
-        for (name, error) in new.take(MOST_LOGGED) {
+        for (name, error) in new.take(MOST_NAMED) {
             logs::about_source(name, || tracing::error!(error, "source is defined wrongly"));
         }
         if listing.outboxes.is_empty() {

@@ -37,8 +37,8 @@ pub mod wake;
 pub use catalogue::{Catalogue, EMPTY_CATALOGUE};
 pub use connections::{Connections, Slot};
 pub use driver::{Driver, Host, about_source, of_source};
-pub use listing::{Listing, Outbox, UNNAMED};
+pub use listing::{Listing, MOST_NAMED, Outbox, UNNAMED};
 #[cfg(feature = "relay")]
 pub use totals::{Health, Totals, TroubledSource};
 #[cfg(feature = "relay")]
-pub use visitor::{TIME_TO_CANCEL, VisitReport, VisitTerms, Visitor, run_failure};
+pub use visitor::{TIME_TO_ANSWER, TIME_TO_CANCEL, VisitReport, VisitTerms, Visitor, run_failure};

@@ -16,6 +16,9 @@ use crate::wake::DEFAULT_SOURCE;
 /// The name of a single outbox. No listed source can have it.
 pub const UNNAMED: &str = "";
 
+/// Failed or invalid sources that a sweep logs, or a report names. An outage can fail thousands, and `outbox status` names them all.
+pub const MOST_NAMED: usize = 20;
+
 /// What is wrong with a row that would take over the outbox of the settings.
 pub(crate) const UNFINISHED: &str = "its host, database or schema is NULL or empty, so it leads to the \
     outbox of the settings. Fill them in; only the source default may leave them empty there";

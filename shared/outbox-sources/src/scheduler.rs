@@ -10,9 +10,10 @@
 //! | Turn | The part of a visit that sends or purges. An idle source needs none. | `turns.rs` |
 //! | Share | One of the equal parts of the process's requests and memory. A turn has at least one. | `turns.rs` |
 //!
-//! `outages.rs` remembers what is down, and `health.rs` which sources fail or are overdue.
+//! `outages.rs` remembers what is down, and `health.rs` which sources fail or are overdue. `limits.rs` has the numbers.
 
 mod health;
+mod limits;
 mod outages;
 mod queue;
 #[cfg(test)]
@@ -28,16 +29,14 @@ use std::time::Duration;
 use outbox_advice::Failure;
 
 pub use health::SourceHealth;
+pub use limits::{Limits, WakeRetries};
+use limits::{POSTPONE_FACTOR, SLOW_FAILURE};
 use outages::Outages;
 use queue::{Lane, Queue, QueuedVisit};
 use turns::Turns;
 pub use types::{
-    Address, HostAction, LaterWake, Limits, Name, Shares, Time, Visit, VisitCause, VisitOutcome,
-    WakeRetries, Woken,
+    Address, HostAction, LaterWake, Name, Shares, Time, Visit, VisitCause, VisitOutcome, Woken,
 };
-
-/// A slow source's wakes are postponed for this many times the length of its visit.
-const POSTPONE_FACTOR: u32 = 4;
 
 /// The state of all sources.
 pub struct Scheduler {
@@ -341,7 +340,7 @@ impl Scheduler {
             VisitOutcome::Failed(failure) => self.fail(name, visit.cause, failure, now),
             // A database that refuses a further connection may still serve those that it has.
             VisitOutcome::NotConnected(_)
-                if visit.had_company && !was_repeated && !outages::is_slow(took) =>
+                if visit.had_company && !was_repeated && took < SLOW_FAILURE =>
             {
                 source.is_repeated = true;
                 self.queue.give_up_slot(&visit.queued.server, now);

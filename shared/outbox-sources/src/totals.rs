@@ -7,17 +7,17 @@ use outbox_advice::Failure;
 use outbox_engine::FullReport;
 use outbox_store::DueDestination;
 
-use crate::listing::{Listing, UNNAMED};
+use crate::listing::{Listing, MOST_NAMED, UNNAMED};
 use crate::scheduler::{Name, VisitOutcome};
 use crate::visitor::VisitReport;
 
-/// Failures that get a log line of their own, in one sweep. `outbox status` names them all.
-const MOST_LOGGED: usize = 20;
+/// Sources that are named for each cause. Each is a series of the service's metrics.
+const NAMED_FOR_A_CAUSE: usize = 10;
 
-/// Sources that are named for each cause.
-const MOST_NAMED: usize = 10;
+/// A shorter wait is normal, and would in time give every source a series.
+const LONG_WAIT_SECONDS: f64 = 60.0;
 
-/// How long a source is named after a message of its died.
+/// How long a source is named after one of its messages died.
 const DEAD_NAMED_FOR: Duration = Duration::from_mins(10);
 
 /// The counts of all visits, and the backlog of each source after its latest visit.
@@ -87,7 +87,7 @@ impl Totals {
     /// Logs the failure of the source in scope, unless this sweep has logged too many.
     pub fn log_failure(&mut self, failure: &Failure) {
         self.n_logged += 1;
-        if self.n_logged <= MOST_LOGGED {
+        if self.n_logged <= MOST_NAMED {
             tracing::error!(error.r#type = failure.code, error = failure.message, "source failed");
         }
     }
@@ -155,9 +155,8 @@ impl Totals {
     }
 }
 
-/// A shorter wait is normal, and would in time give every source a series.
 fn long_wait(due: &DueDestination) -> Option<f64> {
-    (due.oldest_due_seconds >= 60.0).then_some(due.oldest_due_seconds)
+    (due.oldest_due_seconds >= LONG_WAIT_SECONDS).then_some(due.oldest_due_seconds)
 }
 
 fn largest<'a>(
@@ -173,7 +172,7 @@ fn first<'a>(
     cause: &'static str,
     values: impl Iterator<Item = (&'a str, f64)>,
 ) -> Vec<TroubledSource> {
-    let named = values.take(MOST_NAMED);
+    let named = values.take(NAMED_FOR_A_CAUSE);
     named
         .map(|(source, value)| TroubledSource { source: source.to_owned(), cause, value })
         .collect()

@@ -22,13 +22,14 @@ use crate::driver::Driver;
 use crate::listing::Outbox;
 use crate::scheduler::{Visit, VisitOutcome};
 
+/// A longer turn would drain a backlog a little faster, but keep a slot from the other sources for longer.
 const TURN: Duration = Duration::from_secs(1);
 
 /// A visit gives up whatever is still under way after this long.
 const LONGEST_VISIT: Duration = Duration::from_secs(40);
 
-/// A query leaves this much time before the deadline.
-const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
+/// Queries and sends end this long before the deadline, so that the function can still answer.
+pub const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 
 /// How long a relay waits for the server to cancel a statement that has timed out.
 pub const TIME_TO_CANCEL: Duration = Duration::from_secs(1);

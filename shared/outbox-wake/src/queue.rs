@@ -10,10 +10,14 @@ use aws_sdk_sqs::types::{DeleteMessageBatchRequestEntry, SendMessageBatchRequest
 use aws_types::SdkConfig;
 use tokio::time::error::Elapsed;
 
+/// For one request, with its retry.
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 
 /// The longest delay that SQS allows.
 const MAX_DELAY_SECONDS: i32 = 900;
+
+/// The longest that SQS lets a receive wait.
+const MAX_WAIT_SECONDS: u8 = 20;
 
 /// The most messages that SQS takes in one request.
 pub(crate) const MAX_BATCH: usize = 10;
@@ -113,9 +117,10 @@ impl WakeQueue {
     #[doc(hidden)]
     pub async fn take(&self) -> Result<Vec<String>, WakeError> {
         let receive = self.client.receive_message().queue_url(&self.url);
-        let receive = receive.max_number_of_messages(10).wait_time_seconds(20).send();
-        let received =
-            tokio::time::timeout(Duration::from_secs(20) + TIME_LIMIT, Box::pin(receive));
+        let receive =
+            receive.max_number_of_messages(10).wait_time_seconds(MAX_WAIT_SECONDS.into()).send();
+        let time = Duration::from_secs(MAX_WAIT_SECONDS.into()) + TIME_LIMIT;
+        let received = tokio::time::timeout(time, Box::pin(receive));
         let messages = received.await?.map_err(refusal)?.messages.unwrap_or_default();
         if messages.is_empty() {
             return Ok(Vec::new());

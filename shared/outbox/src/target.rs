@@ -3,7 +3,7 @@
 use thiserror::Error;
 
 use crate::bus::{self, Bus};
-use crate::limits::{MAX_CUSTOM_BUS_ENTRIES, MAX_ENTRIES};
+use crate::limits::{DEFAULT_TOPIC_BYTES, MAX_CUSTOM_BUS_ENTRIES, MAX_ENTRIES, MAX_MESSAGE_BYTES};
 
 const ALLOWED: &str = "an SQS queue URL, an SQS queue ARN, an SNS topic ARN or an event bus ARN, \
                        for example \"arn:aws:sqs:eu-west-1:123456789012:orders\"";
@@ -144,8 +144,8 @@ impl Target {
     /// (attribute `MaximumMessageSize`, August 2025) or a bus, 256 KiB for a topic.
     pub fn default_max_bytes(&self) -> usize {
         match self {
-            Self::Topic { .. } if self.bus().is_none() => 262_144,
-            Self::Queue { .. } | Self::Topic { .. } => 1_048_576,
+            Self::Topic { .. } if self.bus().is_none() => DEFAULT_TOPIC_BYTES,
+            Self::Queue { .. } | Self::Topic { .. } => MAX_MESSAGE_BYTES,
         }
     }
 

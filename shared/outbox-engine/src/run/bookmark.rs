@@ -34,6 +34,7 @@ const LONGEST_STALE_PAUSE: Duration = Duration::from_secs(5);
 /// If queries still fail on a value after this many repairs, the cause is not the bookmark.
 const MOST_REPAIRS: u32 = 3;
 
+/// After a scan that takes this long, the bookmark counts as stale.
 const SLOW_SCAN: Duration = Duration::from_millis(150);
 
 /// The server gives a query up after this long.

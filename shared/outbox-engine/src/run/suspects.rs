@@ -28,8 +28,10 @@ use crate::store::RelayStore;
 pub(crate) const LEVELS: [(Level, u32); 3] =
     [(LOST_TO_BE_ALONE..=i32::MAX, 1), (3..=3, 7), (2..=2, 50)];
 
+/// A message that has lost this many claims in a row is sent alone.
 const LOST_TO_BE_ALONE: i32 = 4;
 
+/// How often a busy run interrupts its work to look for suspects.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
 /// How long suspects wait for other messages to finish. After that they are released, and the run goes on.

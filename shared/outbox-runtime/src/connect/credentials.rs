@@ -16,7 +16,7 @@ use aws_config::SdkConfig;
 use tokio::sync::OnceCell;
 use tokio_postgres::Config;
 
-use crate::settings::{Auth, Database};
+use crate::settings::{Auth, DEFAULT_PORT, Database};
 
 /// The future that a source of credentials returns.
 pub type Asked<'a, T> = Pin<Box<dyn Future<Output = Result<T, CredentialsError>> + Send + 'a>>;
@@ -82,7 +82,7 @@ impl Login {
             config.host(self.address.host.as_ref().ok_or_else(|| absent("host", "HOST"))?);
         }
         if config.get_ports().is_empty() {
-            config.port(self.address.port.unwrap_or(5432));
+            config.port(self.address.port.unwrap_or(DEFAULT_PORT));
         }
         if config.get_dbname().is_none() {
             config.dbname(self.address.database.as_ref().ok_or_else(|| absent("dbname", "NAME"))?);

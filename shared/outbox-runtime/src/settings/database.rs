@@ -15,6 +15,8 @@ use crate::settings::security::Security;
 use crate::settings::setting::Setting;
 use crate::settings::table;
 
+pub(crate) const DEFAULT_PORT: u16 = 5432;
+
 /// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its whole run.
 const RESUME_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -73,7 +75,7 @@ impl Database {
     pub fn server(&self) -> String {
         let ports = self.connection.get_ports();
         let hosts = self.connection.get_hosts().iter().enumerate().map(|(i, host)| {
-            let port = ports.get(i).or(ports.first()).unwrap_or(&5432);
+            let port = ports.get(i).or(ports.first()).unwrap_or(&DEFAULT_PORT);
             match host {
                 Host::Tcp(name) if name.contains(':') => format!("[{name}]:{port}"),
                 Host::Tcp(name) => format!("{name}:{port}"),

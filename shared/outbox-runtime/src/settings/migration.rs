@@ -8,6 +8,7 @@ use crate::settings::auth::{Auth, is_arn};
 use crate::settings::database::{Database, is_host};
 use crate::settings::reader::Reader;
 use crate::settings::setting::Setting;
+use crate::settings::value::is_identifier;
 use crate::settings::{SourceEntry, SourceRole, table};
 
 /// How the admin function migrates, and which logins it sets up.
@@ -116,11 +117,11 @@ pub(super) fn check(reader: &mut Reader) {
     if !reader.text(&table::MIGRATION_HOST).is_none_or(is_host) {
         reader.refuse(&table::MIGRATION_HOST, "is not a single host without port or path");
     }
-    if !reader.text(&table::MIGRATION_RELAY_USER).is_none_or(is_name) {
+    if !reader.text(&table::MIGRATION_RELAY_USER).is_none_or(is_identifier) {
         reader.refuse(&table::MIGRATION_RELAY_USER, "is not a login's name");
     }
     for list in [&table::MIGRATION_PRODUCERS, &table::MIGRATION_CONSUMERS] {
-        if !logins(reader, list).iter().all(|name| is_name(name)) {
+        if !logins(reader, list).iter().all(|name| is_identifier(name)) {
             reader.refuse(list, "is not a list of logins");
         }
     }
@@ -129,11 +130,6 @@ pub(super) fn check(reader: &mut Reader) {
 fn logins(reader: &Reader, list: &Setting) -> Vec<String> {
     let names = reader.text(list).into_iter().flat_map(|list| list.split(','));
     names.map(|name| name.trim().to_owned()).collect()
-}
-
-/// Names are logged, so a URL with its password must not pass.
-fn is_name(name: &str) -> bool {
-    (1..=63).contains(&name.len()) && !name.contains("://")
 }
 
 #[cfg(test)]

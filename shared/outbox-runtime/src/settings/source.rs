@@ -9,6 +9,7 @@ use tokio_postgres::config::{Host, SslMode};
 use crate::settings::auth::is_arn;
 use crate::settings::database::is_host;
 use crate::settings::security::is_local;
+use crate::settings::value::is_identifier;
 use crate::settings::{Auth, Database, Security, Settings};
 
 const FIELDS: &str = "name, host, port, database, schema, and relay_, admin_ or owner_ followed by user, password or secret_arn";
@@ -265,10 +266,9 @@ impl Fields {
         }
     }
 
-    /// Errors show these names, so a URL with its password must not pass.
     fn identifier(&mut self, field: &str) -> Result<Option<String>, String> {
         match self.take(field)? {
-            Some(name) if name.len() > 63 || name.contains("://") => {
+            Some(name) if !is_identifier(&name) => {
                 Err(format!("{field} is not a name of at most 63 bytes"))
             }
             name => Ok(name),

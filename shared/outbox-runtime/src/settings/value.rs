@@ -1,4 +1,12 @@
-//! Removes the quotes, spaces and line ends that tools add to values.
+//! Removes the quotes, spaces and line ends that tools add to values, and checks names.
+
+/// Postgres cuts off longer names.
+pub(super) const MAX_NAME_BYTES: usize = 63;
+
+/// Whether it can name a login, database or schema. Names are logged, so a URL with its password must not pass.
+pub(super) fn is_identifier(name: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains("://")
+}
 
 /// A value without surrounding spaces, line ends and quotes. `docker --env-file` keeps quotes,
 /// `echo` adds a line feed, and Windows editors add a carriage return or a byte order mark.

@@ -1,13 +1,12 @@
 //! Whether the relay can write to a database. Only the row of a visit proves it, because a replica answers queries too.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use outbox_sources::VisitReport;
 use outbox_sources::scheduler::{Name, VisitOutcome};
 
-/// Longer than a restart or a failover of the database. ECS replaces a relay that is not ready, which would not help then.
-const LONGEST_OUTAGE: Duration = Duration::from_mins(2);
+use crate::limits::LONGEST_OUTAGE;
 
 /// What a visit has shown about its database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +73,8 @@ impl Writable {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -5,17 +5,8 @@ use std::time::Duration;
 
 use outbox_advice::Failure;
 
+use super::limits::{DATABASES_TO_BE_DOWN, OUTAGE, SLOW_FAILURE};
 use super::types::{Address, Name, Time, VisitCause};
-
-const REMEMBER_FOR: Duration = Duration::from_secs(10);
-
-/// A server counts as down when this many of its databases in a row can't be reached. One alone may hang behind a pooler.
-const DATABASES_TO_BE_DOWN: usize = 3;
-
-/// A quicker failure is a refusal, and doesn't count against the server. It costs little, and a pooler may refuse only some databases.
-pub(super) fn is_slow(took: Duration) -> bool {
-    took >= Duration::from_millis(500)
-}
 
 /// What is noted for [`VisitCause::Sweep`] holds for every visit, and what is noted for [`VisitCause::Wake`] only for woken ones.
 #[derive(Default)]
@@ -53,10 +44,13 @@ impl Outages {
         now: Time,
     ) {
         let server = self.0.entry((address.server.clone(), cause)).or_default();
-        let outage = || Outage { failure: failure.clone(), until: now + REMEMBER_FOR };
+        let outage = || Outage { failure: failure.clone(), until: now + OUTAGE };
         server.by_login.insert(address.login, outage());
         // Where secrets name the hosts, these databases may be on different servers.
-        if failure.code == "database_unreachable" && is_slow(took) && !address.server.is_empty() {
+        if failure.code == "database_unreachable"
+            && took >= SLOW_FAILURE
+            && !address.server.is_empty()
+        {
             server.unreachable.insert(address.database);
             server.down = (server.unreachable.len() >= DATABASES_TO_BE_DOWN).then(outage);
         }

@@ -8,12 +8,9 @@
 //! Only a limited number of visits can overtake another, so no source starves.
 
 use std::collections::{HashMap, VecDeque};
-use std::time::Duration;
 
-use super::types::{Limits, Name, Time};
-
-/// How long a server keeps fewer slots after it has refused a connection.
-const FEWER_SLOTS_FOR: Duration = Duration::from_secs(10);
+use super::limits::{Limits, OUTAGE};
+use super::types::{Name, Time};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Lane {
@@ -131,7 +128,7 @@ impl Queue {
     pub(super) fn give_up_slot(&mut self, server: &Name, now: Time) {
         let server = self.server(server);
         server.slots.limit = (server.slots.n_inside - 1).max(1);
-        server.has_fewer_slots_until = now + FEWER_SLOTS_FOR;
+        server.has_fewer_slots_until = now + OUTAGE;
     }
 
     pub(super) fn restore_slots(&mut self, server: &Name) {

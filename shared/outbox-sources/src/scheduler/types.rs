@@ -22,69 +22,6 @@ pub struct Address {
     pub login: u64,
 }
 
-/// What a process may use.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// Visits at once on each server.
-    pub n_slots: usize,
-    /// Visits of sweeps at once, over all servers. Wakes get as many.
-    pub n_visits: usize,
-    /// Requests and memory are divided into this many shares. A turn has at least one.
-    pub n_shares: usize,
-    /// A source whose visit takes this long is slow.
-    pub slow_after: Duration,
-    /// Whether a slow source's wakes are postponed. Otherwise they would soon occupy every instance of a function.
-    pub postpones_slow: bool,
-    /// For visits that fail, other than those of a sweep.
-    pub retries: WakeRetries,
-}
-
-/// When a source is woken again after a failure. The default is never.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct WakeRetries {
-    /// The first pause. Each further one is twice as long.
-    pub first: Duration,
-    /// The longest pause.
-    pub longest: Duration,
-    /// Retries in a row.
-    pub most: usize,
-    /// How early a wake can arrive.
-    pub clock_error: Duration,
-}
-
-impl Limits {
-    /// For work that visits each source once, or until it is done.
-    pub fn of_sweep(n_slots: usize) -> Self {
-        Self {
-            n_slots,
-            n_visits: n_slots.max(32),
-            n_shares: 1,
-            slow_after: Duration::MAX,
-            postpones_slow: false,
-            retries: WakeRetries::default(),
-        }
-    }
-
-    /// For a relay that may have `n_requests` in flight.
-    pub fn of_relay(n_slots: usize, n_requests: usize, retries: WakeRetries) -> Self {
-        Self {
-            n_slots,
-            n_visits: n_slots.max(128),
-            n_shares: n_requests.clamp(1, 16),
-            slow_after: Duration::from_secs(4),
-            postpones_slow: false,
-            retries,
-        }
-    }
-}
-
-impl WakeRetries {
-    pub(super) fn pause_after(self, n_failures: u8) -> Option<Duration> {
-        let pause = self.first.saturating_mul(2_u32.saturating_pow(n_failures.into()));
-        (usize::from(n_failures) < self.most).then(|| pause.min(self.longest))
-    }
-}
-
 /// Why a source is visited. If there are several causes, the last of these counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum VisitCause {

@@ -1,16 +1,12 @@
 //! Why a map of destinations was refused: each error names the destination, the value, what is allowed and an example.
 
-use std::ops::RangeInclusive;
-
 use thiserror::Error;
 
 use crate::claim_check::ClaimCheckError;
 use crate::envelope::SourceError;
 use crate::json::problem_in;
+use crate::limits::MAX_BYTES_RANGE;
 use crate::target::TargetError;
-
-/// Range of `max_bytes`: what AWS lets a queue's or topic's `MaximumMessageSize` be.
-pub(super) const MAX_BYTES_RANGE: RangeInclusive<usize> = 1_024..=1_048_576;
 
 const EXAMPLE: &str = r#"{"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}"#;
 

@@ -11,11 +11,12 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::error::{DestinationError, MAX_BYTES_RANGE};
+use super::error::DestinationError;
 use crate::claim_check::ClaimCheck;
 use crate::destination::{Destination, OnDead};
 use crate::duration::ambiguous_duration;
 use crate::envelope::{Envelope, Source};
+use crate::limits::MAX_BYTES_RANGE;
 use crate::shape::{DEFAULT_SHAPE, Detail, Shape};
 use crate::target::{Target, TargetError};
 

@@ -18,6 +18,7 @@ use tokio_postgres::config::Host;
 use url::form_urlencoded::Serializer;
 
 use crate::connect::aws::advice;
+use crate::settings::DEFAULT_PORT;
 
 use super::{Asked, Credentials, CredentialsError, Login};
 
@@ -45,7 +46,7 @@ impl Iam {
             Some(Host::Tcp(name)) => name.clone(),
             _ => String::new(),
         };
-        let port = connection.get_ports().first().unwrap_or(&5432);
+        let port = connection.get_ports().first().unwrap_or(&DEFAULT_PORT);
         let user = connection.get_user().unwrap_or_default().to_owned();
         Self { address: format!("{host}:{port}"), region: region_of(&host), user, aws }
     }
