@@ -2,14 +2,14 @@
 
 use thiserror::Error;
 
-/// An error of a run. Whatever the run had claimed becomes claimable again when its lease has run out.
+/// An error of a run. The run's messages can be claimed again after their lease.
 #[derive(Debug, Error)]
 pub enum Error {
     /// Nothing could be claimed. No message was touched by the failed step.
     #[error("could not claim messages from the outbox: {0}")]
     Claim(#[source] outbox_store::Error),
-    /// Outcomes could not be written within the run's time. What the broker accepted goes out a second time, with
-    /// the same ids, when the lease has run out.
+    /// Outcomes could not be written within the run's time. Messages that the broker accepted are sent again
+    /// after the lease, with the same ids.
     #[error("could not record the results of {n_messages} messages: {source}")]
     Mark {
         /// Messages whose outcome was not written.

@@ -24,12 +24,12 @@ pub struct RunReport {
     pub dead: u64,
     /// Not marked, because the lease was lost to another relay.
     pub fenced: u64,
-    /// Handed back unsent.
+    /// Released unsent.
     pub released: u64,
     /// Whether nothing was left to claim when the run ended. It is also false if the run used the bookmark without checking it.
     pub drained: bool,
     /// Age of the oldest due message at the end, in seconds by the database's clock; 0 if none is due, and absent if
-    /// the database could not be asked.
+    /// the query for it failed.
     pub oldest_due_seconds: Option<f64>,
     /// How long the run took, in milliseconds.
     pub duration_ms: u64,

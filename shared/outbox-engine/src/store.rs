@@ -128,51 +128,44 @@ impl Listen for Listener {
     }
 }
 
+/// Implements these methods by calling the method of [`Store`] with the same name.
+macro_rules! forward {
+    ($($name:ident($($argument:ident: $kind:ty),*) -> $output:ty;)*) => {$(
+        async fn $name(&self, $($argument: $kind),*) -> StoreResult<$output> {
+            Store::$name(self, $($argument),*).await
+        }
+    )*};
+}
+
 impl RelayStore for Store {
     type Listener = Listener;
 
-    async fn open_doorbell(&self) -> StoreResult<Option<Listener>> {
-        Store::open_doorbell(self).await
+    forward! {
+        open_doorbell() -> Option<Listener>;
+        record_bodies(address: &str) -> Uuid;
+        move_bookmark(is_stale: bool) -> bool;
+        drop_bookmark() -> bool;
+        check_table() -> TableCheck;
+        check_part_of_table(first_id: i64) -> TableCheck;
+        is_idle() -> bool;
+        scan() -> (Vec<DueDestination>, Bookmark);
+        groups(from: &[GroupsFrom], n_groups: u32) -> Vec<Visited>;
+        expire(max_ages: &[(String, Duration)], candidates: Candidates<'_>) -> Vec<(i64, String)>;
+        isolate(token: ClaimToken, id: i64) -> ();
+        mark(token: ClaimToken, marks: &Marks) -> Tally;
+        unlocked(marks: &Marks) -> HashSet<i64>;
+        recovered(destinations: &[String]) -> Vec<String>;
+        requests_failed(failed: &[FailedRequests]) -> Vec<String>;
+        probe_unused(token: ClaimToken, destinations: &[String]) -> ();
+        record_targets(all: &Destinations) -> bool;
     }
 
     async fn check_version(&self) -> StoreResult<()> {
         self.adopt_unless_recent().await
     }
 
-    async fn record_bodies(&self, address: &str) -> StoreResult<Uuid> {
-        Store::record_bodies(self, address).await
-    }
-
-    async fn move_bookmark(&self, is_stale: bool) -> StoreResult<bool> {
-        Store::move_bookmark(self, is_stale).await
-    }
-
-    async fn drop_bookmark(&self) -> StoreResult<bool> {
-        Store::drop_bookmark(self).await
-    }
-
-    async fn check_table(&self) -> StoreResult<TableCheck> {
-        Store::check_table(self).await
-    }
-
-    async fn check_part_of_table(&self, first_id: i64) -> StoreResult<TableCheck> {
-        Store::check_part_of_table(self, first_id).await
-    }
-
     fn is_woken(&self) -> bool {
         Store::is_woken(self)
-    }
-
-    async fn is_idle(&self) -> StoreResult<bool> {
-        Store::is_idle(self).await
-    }
-
-    async fn scan(&self) -> StoreResult<(Vec<DueDestination>, Bookmark)> {
-        Store::scan(self).await
-    }
-
-    async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> StoreResult<Vec<Visited>> {
-        Store::groups(self, from, n_groups).await
     }
 
     async fn claim(
@@ -188,44 +181,8 @@ impl RelayStore for Store {
         Store::claim_with_ages(self, wanted, lost_claims, terms).await
     }
 
-    async fn expire(
-        &self,
-        max_ages: &[(String, Duration)],
-        candidates: Candidates<'_>,
-    ) -> StoreResult<Vec<(i64, String)>> {
-        Store::expire(self, max_ages, candidates).await
-    }
-
-    async fn isolate(&self, token: ClaimToken, id: i64) -> StoreResult<()> {
-        Store::isolate(self, token, id).await
-    }
-
-    async fn mark(&self, token: ClaimToken, marks: &Marks) -> StoreResult<Tally> {
-        Store::mark(self, token, marks).await
-    }
-
-    async fn unlocked(&self, marks: &Marks) -> StoreResult<HashSet<i64>> {
-        Store::unlocked(self, marks).await
-    }
-
-    async fn recovered(&self, destinations: &[String]) -> StoreResult<Vec<String>> {
-        Store::recovered(self, destinations).await
-    }
-
-    async fn requests_failed(&self, failed: &[FailedRequests]) -> StoreResult<Vec<String>> {
-        Store::requests_failed(self, failed).await
-    }
-
-    async fn probe_unused(&self, token: ClaimToken, destinations: &[String]) -> StoreResult<()> {
-        Store::probe_unused(self, token, destinations).await
-    }
-
     async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> StoreResult<bool> {
         Store::record_run_with(self, run, &run.report.by_destination).await
-    }
-
-    async fn record_targets(&self, all: &Destinations) -> StoreResult<bool> {
-        Store::record_targets(self, all).await
     }
 
     fn is_lock_timeout(&self, error: &Error) -> bool {

@@ -19,7 +19,7 @@ pub struct RelayEvent {
     pub source: Option<String>,
     /// The admin function that the commands in a doctor's advice go through.
     pub suggest_via: Option<String>,
-    /// How often SQS has delivered the most delivered of them, counting this time.
+    /// The highest delivery count among the messages, including this delivery.
     pub(crate) n_deliveries: u32,
 }
 

@@ -58,9 +58,6 @@ struct SourcesReport {
 
 impl RelayFunction {
     /// It connects to nothing, so a database that is down fails invocations and never the start.
-    ///
-    /// # Errors
-    /// If a setting can't be used.
     pub fn new(
         settings: &Settings,
         aws: &SdkConfig,
@@ -109,10 +106,7 @@ impl RelayFunction {
         &self.instance.catalogue
     }
 
-    /// Serves one invocation.
-    ///
-    /// # Errors
-    /// Why it failed, which is logged already.
+    /// Serves one invocation. If it fails, that is logged already.
     pub async fn invoke(&self, event: &RelayEvent, deadline: Instant) -> Result<Report, Failure> {
         let started_ms = now_ms();
         let is_single = self.catalogue().is_single();
@@ -173,14 +167,14 @@ impl RelayFunction {
         Received::for_single(event, now_ms(), if may_skip { self.served_until_ms.get() } else { 0 })
     }
 
-    /// Fails if the relay can't send at all, or if it has tried all its sources in vain.
+    /// Fails if the relay can't send at all, or if all its visits have failed.
     fn judge(&self, sum: &FullReport, was_in_vain: bool) -> Result<(), Failure> {
         let failure = self.instance.driver.with(|it, _| it.health().any_failure().cloned());
         let own = sum.own_fault.as_ref().map(|it| Failure::new(&it.code, it.detail.clone()));
         failure.filter(|_| was_in_vain).or(own).map_or(Ok(()), Err)
     }
 
-    /// Early wakes are passed on last, because each redelivery after that adds a copy of them.
+    /// Passes the early wakes on as the last step. If the invocation failed after that, SQS would deliver them again and double them.
     async fn finish(
         &self,
         visits: &Visits<'_>,

@@ -243,14 +243,14 @@ impl<'a> Visits<'a> {
         Ok(if wake_sender.works() { VisitOutcome::DONE } else { visited.outcome.clone() })
     }
 
-    /// Only a wake that will come again, and that has not been postponed too often.
+    /// A wake may be postponed only if it can be sent again, and only a few times.
     fn may_postpone(&self, source: &str) -> bool {
         source != UNNAMED
             && self.instance.wake_sender.as_ref().is_some_and(WakeSender::works)
             && self.received.wakes.get(source).is_some_and(|it| it.n_failures < MOST_POSTPONEMENTS)
     }
 
-    /// Without a wake queue that works, this invocation does all that it can.
+    /// Without a working wake queue, the sweep goes on until the deadline.
     fn is_too_late_to_sweep(&self) -> bool {
         let Instance { wake_sender, policy, stop, .. } = self.instance;
         let can_hand_on = wake_sender.as_ref().is_some_and(WakeSender::works);

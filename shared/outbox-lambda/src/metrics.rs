@@ -26,7 +26,7 @@ pub struct RunMetrics {
     pub dead: u64,
     /// Messages not marked, because the lease was lost to another relay.
     pub lease_lost: u64,
-    /// Messages handed back unsent.
+    /// Messages released unsent.
     pub released: u64,
     /// Age of the oldest due message of all, in seconds; 0 if none is due, `None` if unknown.
     pub oldest_due_seconds: Option<f64>,

@@ -52,17 +52,11 @@ pub struct Purge {
 
 impl Settings {
     /// Reads the process's environment.
-    ///
-    /// # Errors
-    /// [`SettingsError`] lists every problem, one line each, and shows no secret.
     pub fn from_env(program: Program) -> Result<Self, SettingsError> {
         Self::from_vars(program, std::env::vars_os())
     }
 
     /// Reads these variables; of two with the same name, the later one counts.
-    ///
-    /// # Errors
-    /// [`SettingsError`] lists every problem, one line each, and shows no secret.
     pub fn from_vars<N, V>(
         program: Program,
         vars: impl IntoIterator<Item = (N, V)>,

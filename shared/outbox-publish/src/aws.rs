@@ -37,8 +37,16 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 /// connections than a function may open.
 const RESENT_AT_ONCE: usize = 10;
 
-fn retries() -> RetryConfig {
-    RetryConfig::standard().with_max_attempts(MAX_ATTEMPTS)
+/// The configuration for that SDK's client. The SDKs' builders share no trait.
+macro_rules! configured {
+    ($sdk:ident, $config:expr) => {
+        $sdk::config::Builder::from($config)
+            .retry_config(RetryConfig::standard().with_max_attempts(MAX_ATTEMPTS))
+            .timeout_config(timeouts())
+            .interceptor(NoteRetries)
+            .interceptor(WithoutRunTrace)
+            .build()
+    };
 }
 
 fn timeouts() -> TimeoutConfig {
@@ -63,24 +71,13 @@ impl LazyBuses {
     }
 
     fn classic(&self) -> &Buses {
-        self.classic.get_or_init(|| {
-            let config = aws_sdk_eventbridge::config::Builder::from(&self.config)
-                .retry_config(retries())
-                .timeout_config(timeouts())
-                .interceptor(NoteRetries)
-                .interceptor(WithoutRunTrace);
-            Buses::new(config.build())
-        })
+        self.classic.get_or_init(|| Buses::new(configured!(aws_sdk_eventbridge, &self.config)))
     }
 
     fn custom(&self) -> &aws_sdk_eventbridgev2::Client {
         self.custom.get_or_init(|| {
-            let config = aws_sdk_eventbridgev2::config::Builder::from(&self.config)
-                .retry_config(retries())
-                .timeout_config(timeouts())
-                .interceptor(NoteRetries)
-                .interceptor(WithoutRunTrace);
-            aws_sdk_eventbridgev2::Client::from_conf(config.build())
+            let config = configured!(aws_sdk_eventbridgev2, &self.config);
+            aws_sdk_eventbridgev2::Client::from_conf(config)
         })
     }
 }
@@ -103,19 +100,9 @@ impl AwsPublisher {
     /// for targets that name none. Its retries and timeouts are replaced by this crate's.
     #[must_use]
     pub fn new(config: &SdkConfig) -> Self {
-        let sqs = aws_sdk_sqs::config::Builder::from(config)
-            .retry_config(retries())
-            .timeout_config(timeouts())
-            .interceptor(NoteRetries)
-            .interceptor(WithoutRunTrace);
-        let sns = aws_sdk_sns::config::Builder::from(config)
-            .retry_config(retries())
-            .timeout_config(timeouts())
-            .interceptor(NoteRetries)
-            .interceptor(WithoutRunTrace);
         Self {
-            sqs: aws_sdk_sqs::Client::from_conf(sqs.build()),
-            sns: aws_sdk_sns::Client::from_conf(sns.build()),
+            sqs: aws_sdk_sqs::Client::from_conf(configured!(aws_sdk_sqs, config)),
+            sns: aws_sdk_sns::Client::from_conf(configured!(aws_sdk_sns, config)),
             buses: Arc::new(LazyBuses::new(config)),
             s3: Arc::default(),
             config: config.clone(),

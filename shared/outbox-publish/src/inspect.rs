@@ -12,7 +12,7 @@ use crate::address;
 use crate::request_error::RequestError;
 
 /// The most subscriptions whose delivery and filter are read. Each takes one call.
-const MAX_ASKED_SUBSCRIPTIONS: usize = 25;
+const MOST_SUBSCRIPTIONS_READ: usize = 25;
 
 /// What is known of a queue or topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,16 +97,16 @@ pub(crate) async fn queue(
     if let Some(config) = address::of(client, queue_url, region) {
         call = call.config_override(config);
     }
-    let told = call.send().await?.attributes.unwrap_or_default();
-    let told: HashMap<String, String> =
-        told.into_iter().map(|(name, value)| (name.as_str().to_owned(), value)).collect();
-    Ok(Properties { keeping: Some(keeping(&told)), ..common(&told) })
+    let attributes = call.send().await?.attributes.unwrap_or_default();
+    let attributes: HashMap<String, String> =
+        attributes.into_iter().map(|(name, value)| (name.as_str().to_owned(), value)).collect();
+    Ok(Properties { keeping: Some(keeping(&attributes)), ..common(&attributes) })
 }
 
-fn keeping(told: &HashMap<String, String>) -> Keeping {
-    let seconds = |name| Some(Duration::from_secs(told.get(name)?.parse().ok()?));
+fn keeping(attributes: &HashMap<String, String>) -> Keeping {
+    let seconds = |name| Some(Duration::from_secs(attributes.get(name)?.parse().ok()?));
     Keeping {
-        dead_letter_queue: told.get("RedrivePolicy").map(|policy| dead_letter_queue(policy)),
+        dead_letter_queue: attributes.get("RedrivePolicy").map(|policy| dead_letter_queue(policy)),
         retention: seconds("MessageRetentionPeriod"),
         delay: seconds("DelaySeconds"),
         visibility_timeout: seconds("VisibilityTimeout"),
@@ -128,7 +128,7 @@ pub(crate) async fn topic(
 ) -> Result<Inspection, RequestError> {
     let config = || Config::builder().region(Region::new(region.to_owned()));
     let call = client.get_topic_attributes().topic_arn(topic_arn).customize();
-    let told = call.config_override(config()).send().await?.attributes.unwrap_or_default();
+    let attributes = call.config_override(config()).send().await?.attributes.unwrap_or_default();
 
     let call = client.list_subscriptions_by_topic().topic_arn(topic_arn).customize();
     let listed = call.config_override(config()).send().await.ok();
@@ -136,22 +136,22 @@ pub(crate) async fn topic(
     let confirmed: Option<Vec<_>> =
         listed.map(|listed| listed.into_iter().filter(is_confirmed).collect());
 
-    let told_count = told.get("SubscriptionsConfirmed").and_then(|count| count.parse().ok());
-    let subscriptions = confirmed.as_ref().map(Vec::len).or(told_count);
-    let asked = match confirmed {
-        Some(confirmed) => ask_subscriptions(client, config, confirmed).await,
+    let reported_count = attributes.get("SubscriptionsConfirmed").and_then(|count| count.parse().ok());
+    let subscriptions = confirmed.as_ref().map(Vec::len).or(reported_count);
+    let forms = match confirmed {
+        Some(confirmed) => read_subscriptions(client, config, confirmed).await,
         None => None,
     };
     let count = |is_one: fn(&SubscriptionForm) -> bool| {
-        asked.as_ref().map(|asked| asked.iter().filter(|delivery| is_one(delivery)).count())
+        forms.as_ref().map(|forms| forms.iter().filter(|form| is_one(form)).count())
     };
     let properties = Properties {
         subscriptions,
-        raw_queues: count(|delivery| delivery.is_queue && delivery.is_raw),
-        body_filters: count(|delivery| delivery.filters_by_body).unwrap_or_default(),
-        ..common(&told)
+        raw_queues: count(|form| form.is_queue && form.is_raw),
+        body_filters: count(|form| form.filters_by_body).unwrap_or_default(),
+        ..common(&attributes)
     };
-    let queues = count(|delivery| delivery.is_queue);
+    let queues = count(|form| form.is_queue);
     Ok(Inspection { properties, queues, ..Inspection::default() })
 }
 
@@ -172,38 +172,38 @@ fn is_queue(subscription: &Subscription) -> bool {
 }
 
 /// Reads the subscriptions, queues first. `None` if any request fails.
-async fn ask_subscriptions(
+async fn read_subscriptions(
     client: &aws_sdk_sns::Client,
     config: impl Fn() -> aws_sdk_sns::config::Builder,
     mut confirmed: Vec<Subscription>,
 ) -> Option<Vec<SubscriptionForm>> {
     confirmed.sort_by_key(|subscription| !is_queue(subscription));
-    let asked = confirmed.into_iter().take(MAX_ASKED_SUBSCRIPTIONS).map(async |subscription| {
+    let reads = confirmed.into_iter().take(MOST_SUBSCRIPTIONS_READ).map(async |subscription| {
         let is_queue = is_queue(&subscription);
         let call = client.get_subscription_attributes();
         let call = call.set_subscription_arn(subscription.subscription_arn).customize();
-        let told = call.config_override(config()).send().await.ok()?.attributes?;
-        let is = |name: &str, value: &str| told.get(name).is_some_and(|told| told == value);
+        let attributes = call.config_override(config()).send().await.ok()?.attributes?;
+        let is = |name: &str, value: &str| attributes.get(name).is_some_and(|it| it == value);
         Some(SubscriptionForm {
             is_queue,
             is_raw: is("RawMessageDelivery", "true"),
             // The scope stays set after its policy is removed.
-            filters_by_body: told.contains_key("FilterPolicy")
+            filters_by_body: attributes.contains_key("FilterPolicy")
                 && is("FilterPolicyScope", "MessageBody"),
         })
     });
-    future::join_all(asked).await.into_iter().collect()
+    future::join_all(reads).await.into_iter().collect()
 }
 
 /// The attributes that have the same names in both services.
-fn common(told: &HashMap<String, String>) -> Properties {
-    let is_true = |name| told.get(name).is_some_and(|value| value == "true");
+fn common(attributes: &HashMap<String, String>) -> Properties {
+    let is_true = |name| attributes.get(name).is_some_and(|value| value == "true");
     Properties {
-        max_bytes: told.get("MaximumMessageSize").and_then(|bytes| bytes.parse().ok()),
+        max_bytes: attributes.get("MaximumMessageSize").and_then(|bytes| bytes.parse().ok()),
         is_fifo: is_true("FifoQueue") || is_true("FifoTopic"),
         content_based_deduplication: is_true("ContentBasedDeduplication"),
         has_sqs_key: is_true("SqsManagedSseEnabled"),
-        kms_key: told.get("KmsMasterKeyId").filter(|key| !key.is_empty()).cloned(),
+        kms_key: attributes.get("KmsMasterKeyId").filter(|key| !key.is_empty()).cloned(),
         ..Properties::default()
     }
 }

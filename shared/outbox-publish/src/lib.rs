@@ -6,16 +6,16 @@
 //!
 //! ```text
 //! AwsPublisher::publish          aws.rs            which service, and what if the request is refused
-//!   -> span::of                  span.rs           the span of the call, where spans are taken in
+//!   -> span::of                  span.rs           the span of the call, if spans are exported
 //!   -> sqs::send, sns::send      sqs.rs, sns.rs    entries to the wire, one call
 //!        to                      address.rs        the queue's own region or VPC endpoint
 //!   -> Buses::send               bus.rs            the same for a Classic bus
 //!   -> custom_bus::send          custom_bus.rs     the same for a Custom Event Bus
 //!   -> BatchResponse             answer.rs         the answer's two lists to one outcome per entry
 //!   -> RequestError              request_error.rs  no answer, or a refusal of the whole request
-//!        both ask                classify.rs       error code to failure class, text to bounded text
-//!             by           codes.rs         the table of codes
-//!   -> without_echoes            echo.rs           no text keeps what it repeats of a message
+//!        both use                classify.rs       error code to failure class, text to bounded text
+//!                                codes.rs          the table of codes
+//!   -> without_echoes            echo.rs           removes quotes of messages from error texts
 //! AwsPublisher::store            store.rs          a large body to S3, before its message is sent
 //! ```
 //!

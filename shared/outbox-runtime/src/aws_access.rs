@@ -9,9 +9,6 @@ use crate::connect::aws::{self, aws_config};
 
 /// Loads the region, endpoints and credentials, and checks that they exist. `in_need` names what
 /// needs a region, if anything does.
-///
-/// # Errors
-/// If the region or the credentials are missing.
 pub async fn sign_in(in_need: Option<&str>) -> Result<SdkConfig, Failure> {
     let aws = aws_config().await;
     check_region(&aws, in_need)?;
@@ -19,10 +16,7 @@ pub async fn sign_in(in_need: Option<&str>) -> Result<SdkConfig, Failure> {
     Ok(aws)
 }
 
-/// Checks the region.
-///
-/// # Errors
-/// If `in_need` names something that needs a region, and none is set.
+/// Fails if `in_need` names something that needs a region, and none is set.
 pub fn check_region(aws: &SdkConfig, in_need: Option<&str>) -> Result<(), Failure> {
     if let (Some(in_need), None) = (in_need, aws.region()) {
         let profile = std::env::var("AWS_PROFILE").unwrap_or_default();
@@ -37,7 +31,7 @@ pub fn check_region(aws: &SdkConfig, in_need: Option<&str>) -> Result<(), Failur
     Ok(())
 }
 
-/// The same for all that these destinations need.
+/// Like [`sign_in`], for these destinations.
 pub async fn sign_in_for(destinations: &Destinations) -> Result<SdkConfig, Failure> {
     sign_in(needing_region(destinations).as_deref()).await
 }

@@ -10,17 +10,16 @@ use crate::settings::Program;
 const DAY: Duration = Duration::from_hours(24);
 
 /// The current invocation. A container runs one at a time, so every log line belongs to it.
-static CURRENT: Mutex<Container> = Mutex::new(Container { in_hand: None, is_cold: true });
+static CURRENT: Mutex<Container> = Mutex::new(Container { current: None, is_cold: true });
 
 struct Container {
-    in_hand: Option<Arc<Current>>,
+    current: Option<Arc<Current>>,
     is_cold: bool,
 }
 
 /// The fields that each log line of an invocation has.
 #[derive(Debug)]
 pub(crate) struct Current {
-    /// Lambda's id of it.
     pub(crate) request_id: String,
     /// Whether it is the first of its container.
     pub(crate) is_cold_start: bool,
@@ -32,11 +31,11 @@ pub(crate) struct Current {
 pub struct Invocation(());
 
 impl Invocation {
-    /// Begins the invocation of this id.
+    /// Begins an invocation with Lambda's request id.
     pub fn begin(request_id: &str) -> Self {
         let mut state = state();
         let is_cold_start = std::mem::replace(&mut state.is_cold, false);
-        state.in_hand =
+        state.current =
             Some(Arc::new(Current { request_id: request_id.to_owned(), is_cold_start }));
         Self(())
     }
@@ -44,13 +43,13 @@ impl Invocation {
 
 impl Drop for Invocation {
     fn drop(&mut self) {
-        state().in_hand = None;
+        state().current = None;
     }
 }
 
 /// The current invocation. `None` between invocations, and outside Lambda.
 pub(crate) fn current() -> Option<Arc<Current>> {
-    state().in_hand.clone()
+    state().current.clone()
 }
 
 fn state() -> MutexGuard<'static, Container> {
@@ -67,17 +66,20 @@ impl<'de> Deserialize<'de> for AnyEvent {
     }
 }
 
+/// The function's name in Lambda, or else the program's.
+pub(crate) fn function_name(program: Program) -> String {
+    std::env::var("AWS_LAMBDA_FUNCTION_NAME").unwrap_or_else(|_| program.name().to_owned())
+}
+
 /// The name that operators see on claimed rows and runs, such as `relay/1f3a9c2e`. It has up to 31
 /// characters of the function's name, and the container's part of the log stream's name.
 pub fn claimed_by(program: Program) -> String {
-    let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
-    let function = function.unwrap_or_else(|_| program.name().to_owned());
     let log_stream = std::env::var("AWS_LAMBDA_LOG_STREAM_NAME").unwrap_or_default();
     let container: String = match log_stream.rsplit(['/', ']']).next() {
         Some(name) if !name.is_empty() => name.chars().take(8).collect(),
         _ => std::process::id().to_string(),
     };
-    let function: String = function.chars().take(31).collect();
+    let function: String = function_name(program).chars().take(31).collect();
     format!("{function}/{container}")
 }
 

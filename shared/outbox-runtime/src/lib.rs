@@ -1,22 +1,8 @@
-//! What every program of ours needs: settings, connections and telemetry.
+//! What every program of ours needs.
 //!
 //! **This crate is internal, and any release may change it.** Other programs use `outbox-lambda`.
 //!
-//! A program reads its [`Settings`] once, starts its logs with [`logs::init`], and builds a [`pool`]. The pool connects only
-//! when it is used, so a database that is down doesn't fail a cold start. [`aws_config()`] finds the region, endpoints and
-//! credentials. When the store fails, [`describe()`] returns a code and one sentence. A function reports its runs as [`FunctionMetrics`].
-//!
-//! ```no_run
-//! use outbox_runtime::{Program, Settings, logs};
-//!
-//! # async fn start() -> Result<(), outbox_runtime::Error> {
-//! let settings = Settings::from_env(Program::Relay)?;
-//! logs::init(&settings.logs, logs::Stream::Stdout);
-//! let pool = outbox_runtime::pool(&settings.database)?;
-//! let aws = outbox_runtime::aws_config().await;
-//! # Ok(())
-//! # }
-//! ```
+//! `settings` reads the environment, `connect` reaches the database and AWS, and `telemetry` has logs, metrics and traces.
 //!
 //! Nothing here prints a password or a connection URL, at any log level: not in a message, not in an
 //! error's text or source, not in a `Debug` form.

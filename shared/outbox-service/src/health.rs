@@ -77,9 +77,6 @@ impl RelayState {
 }
 
 /// Asks the relay on this machine.
-///
-/// # Errors
-/// If none answers.
 pub fn probe(port: u16) -> Result<RelayState, Failure> {
     let no_relay = |why: &str| {
         Failure::problem(format!("no relay answers on port {port} ({why})"))

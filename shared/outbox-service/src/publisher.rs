@@ -9,11 +9,8 @@ use outbox_runtime::SdkConfig;
 
 /// How a request to AWS ended.
 pub struct Answered<'a> {
-    /// Its name.
     pub destination: &'a str,
-    /// Messages that were accepted.
     pub n_accepted: u64,
-    /// The others.
     pub n_failed: u64,
     /// With the SDK's retries.
     pub took: Duration,
@@ -27,7 +24,6 @@ pub struct CountingPublisher {
 }
 
 impl CountingPublisher {
-    /// It calls `count` after each request.
     pub fn new(aws: &SdkConfig, count: impl Fn(&Answered<'_>) + Send + Sync + 'static) -> Self {
         Self { publisher: AwsPublisher::new(aws), count: Arc::new(count) }
     }

@@ -125,7 +125,7 @@ impl RelayParts {
     }
 }
 
-/// What the scheduler is told.
+/// The inputs of the scheduler, and the reports.
 impl ServiceHost {
     async fn sweep(&self) {
         let RelayParts { catalogue, metrics, .. } = &self.parts;
@@ -250,7 +250,7 @@ impl ServiceHost {
             // The first run ends before it claims anything. Its row shows the relay to `outbox status` at once.
             stop.cancel();
         }
-        // The copy sees a change here, and the original still sees it before the next run.
+        // Watch a copy, so that `follow_destinations` still sees the change before the next run.
         let mut destinations = self.destinations.borrow().clone();
         let length = if self.had_trouble.get() { RUN_AFTER_TROUBLE } else { RUN };
         let mut run = Box::pin(self.visit_until(outbox, visit, &stop));
@@ -289,7 +289,7 @@ impl ServiceHost {
             else {
                 return Ok(VisitOutcome::More);
             };
-            // The sweeps see to due messages that this visit could not send, and to whatever is due after the next sweep.
+            // No wake is needed for messages that this visit could not send, or that are due after the next sweep. Sweeps find them.
             let n_futile = if visited.has_sent() { 0 } else { u8::MAX };
             let next = visitor.next_wake(store, &visited.report, None, n_futile).await?;
             Ok(VisitOutcome::Done {

@@ -20,7 +20,7 @@ pub const EMPTY_CATALOGUE: &str = "empty_catalogue";
 /// How long wakes rely on a list that has their sources.
 const KEEP_FOR: Duration = Duration::from_mins(1);
 
-/// A command for all sources then reads the list only now and then, and not once for each source.
+/// How long an operator's commands rely on a list. A command for all sources then doesn't read it once for each source.
 const KEEP_FOR_OPERATORS: Duration = Duration::from_secs(10);
 
 /// Wakes for an unknown source read the list again, but no more often than this.
@@ -35,7 +35,6 @@ const WAIT_IN_FULL_EVERY: Duration = Duration::from_mins(3);
 
 /// The sources of a program, and its connections to them.
 pub struct Catalogue {
-    /// The connections to the sources.
     pub connections: Connections,
     /// Which of a source's logins it uses.
     pub role: SourceRole,
@@ -85,9 +84,6 @@ impl Catalogue {
     }
 
     /// A list of one unnamed source. Give `listed` if the settings are those of a source that `--source` has chosen.
-    ///
-    /// # Errors
-    /// If the schema's name is invalid, or the certificate authorities can't be read.
     pub fn single(
         settings: &Settings,
         role: SourceRole,
@@ -115,7 +111,6 @@ impl Catalogue {
         })
     }
 
-    /// Whether it was made for a single outbox.
     pub fn is_single(&self) -> bool {
         self.sources.is_none()
     }

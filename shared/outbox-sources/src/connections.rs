@@ -20,7 +20,7 @@ use crate::listing::Outbox;
 /// A session caches the plans of every schema that it has served. So a pool is replaced after this many sources.
 const USES_OF_A_POOL: u32 = 32;
 
-/// Over all servers. That bounds the sockets.
+/// Over all servers, so that idle pools can't use up the sockets.
 const MOST_IDLE_POOLS: usize = 64;
 
 /// The codes of an outbox that has the wrong version, schema name or source.
@@ -66,9 +66,6 @@ impl Connections {
     }
 
     /// Waits for a slot on the outbox's server, and connects.
-    ///
-    /// # Errors
-    /// If it can't connect.
     pub async fn enter(&self, outbox: &Outbox) -> Result<Slot<'_>, Failure> {
         if let Some(store) = &outbox.kept {
             return Ok(Slot { store: store.clone(), lent: None, lender: self });

@@ -25,13 +25,13 @@ pub trait Host {
     /// Reports a source that failed. `is_new` is false if it failed the same way last time.
     fn failed(&self, source: &str, failure: Failure, is_new: bool);
 
-    /// Sees to it that the wake comes back in time. Only hosts with retries get any.
+    /// Arranges for the wake to come back when it is due. Only hosts with retries get any.
     fn wake_later(&self, _wake: &LaterWake) -> impl Future<Output = ()> {
         async {}
     }
 }
 
-/// A scheduler at work.
+/// Runs a scheduler.
 pub struct Driver {
     scheduler: RefCell<Scheduler>,
     /// One moment on the wall clock and on the monotonic one.
@@ -41,7 +41,6 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// A driver without sources.
     pub fn new(limits: Limits) -> Self {
         Self {
             scheduler: RefCell::new(Scheduler::new(limits)),

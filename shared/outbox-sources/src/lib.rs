@@ -19,6 +19,8 @@
 //!
 //! Its futures are not spawned. They run side by side in their caller's task.
 
+#![expect(missing_docs, reason = "an internal crate explains only what its names don't say")]
+
 mod catalogue;
 mod connect_times;
 mod connections;

@@ -36,11 +36,9 @@ pub(crate) struct Resembles {
 
 /// Where a source's outbox is, and how this program signs in there.
 pub struct Outbox {
-    /// The source as it was given.
     pub source: SourceEntry,
     /// Its database, with the login of the program's role.
     pub database: Database,
-    /// Its schema.
     pub schema: Schema,
     /// Give it to every store of this outbox, with [`Store::for_source`].
     pub listed: Option<Arc<dyn ListedSource>>,
@@ -59,12 +57,10 @@ pub struct Listing {
 }
 
 impl Outbox {
-    /// The source's name.
     pub fn name(&self) -> &str {
         self.source.name()
     }
 
-    /// Whether it is the only outbox, and not one of a list.
     pub fn is_single(&self) -> bool {
         self.kept.is_some()
     }
@@ -120,8 +116,8 @@ fn place(database: &Database, schema: &str) -> OutboxPlace {
     (if has_host { database.address() } else { database.to_string() }, schema.to_owned())
 }
 
-/// A NULL is meant if all rows have the same ones. It is also meant in a row that names its schema, if a row with the same NULLs names
-/// another schema. Any other NULL may be a tenant that is not set up yet.
+/// Notes which sources may lead to an outbox that is not theirs. A row with NULLs may be a tenant that is not set up yet. Its NULLs
+/// count as intended if all rows have the same ones, or if a row with the same NULLs has a schema other than that of the settings.
 fn note_resemblances(outboxes: &mut [Outbox], base: &Database, schema: &str) {
     let mut meant: HashSet<_> = outboxes
         .iter()
@@ -216,10 +212,7 @@ impl Listing {
         self.outboxes.contains_key(name) || self.broken.contains_key(name)
     }
 
-    /// The source of that name.
-    ///
-    /// # Errors
-    /// If there is none, or it is defined wrongly.
+    /// Fails if there is no such source, or if it is defined wrongly.
     pub fn find(&self, name: &str) -> Result<Arc<Outbox>, Failure> {
         if let Some(problem) = self.broken.get(name) {
             return Err(Failure::usage(format!("the source {name} is defined wrongly: {problem}")));

@@ -67,7 +67,7 @@ impl Rivals {
         first_seen.entry(table).or_insert_with(|| name.to_owned()).clone()
     }
 
-    /// A list that was read after this call began. Callers that wait together share one reading.
+    /// A list that was read after this call began. Callers that wait at the same time share one query.
     async fn fresh_listing(&self) -> Result<Arc<Listing>, Failure> {
         let asked_at = Instant::now();
         let mut last = self.last_reading.lock().await;

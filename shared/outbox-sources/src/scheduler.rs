@@ -90,7 +90,6 @@ impl SourceState {
 
 /// What the host reports.
 impl Scheduler {
-    /// A scheduler without sources.
     pub fn new(limits: Limits) -> Self {
         Self {
             limits,
@@ -236,7 +235,6 @@ impl Scheduler {
         self.limits.postpones_slow && until.is_some_and(|until| now < until)
     }
 
-    /// Which sources fail or are overdue.
     pub fn health(&self) -> &SourceHealth {
         &self.health
     }

@@ -37,7 +37,6 @@ pub struct Totals {
 /// The state of many sources, in a size that doesn't depend on their number.
 #[derive(Debug, Default)]
 pub struct Health {
-    /// All that are listed.
     pub n_sources: usize,
     /// Those that fail or are overdue.
     pub n_unvisited: usize,
@@ -50,7 +49,6 @@ pub struct Health {
 /// Why a source needs attention.
 #[derive(Debug, PartialEq)]
 pub struct TroubledSource {
-    /// Its name.
     pub source: String,
     /// One of a few words.
     pub cause: &'static str,
@@ -59,7 +57,6 @@ pub struct TroubledSource {
 }
 
 impl Totals {
-    /// Counts a visit.
     pub fn add(&mut self, name: &Name, VisitReport { report, outcome, .. }: &VisitReport) {
         let is_served = matches!(outcome, VisitOutcome::Done { .. } | VisitOutcome::More);
         self.n_visits += u64::from(is_served);

@@ -1,7 +1,6 @@
 //! The relay's visit to an outbox.
 //!
-//! One of many sources gets a cheap query, and then a turn of a second unless it is idle. A single outbox has nobody to make way for, so
-//! it gets a whole run.
+//! One of many sources gets a cheap query, and then a turn of a second unless it is idle. A single outbox gets a whole run.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -66,13 +65,10 @@ struct KeptEngine<P> {
     engine: Relay<P>,
 }
 
-/// What the host says about one visit.
+/// The host's rules for one visit.
 pub struct VisitTerms<'a> {
-    /// What the scheduler asked for.
     pub visit: &'a Visit,
-    /// It grants the turn.
     pub driver: &'a Driver,
-    /// They lead to the outbox.
     pub connections: &'a Connections,
     /// Gives a connection up early, because other wakes wait behind this one. A server that is known to be slow gets longer.
     pub connect_within: Option<Duration>,
@@ -88,12 +84,11 @@ pub struct VisitTerms<'a> {
     pub stop: &'a CancellationToken,
 }
 
-/// How a visit went.
+/// What a visit did, and how it ended.
 #[derive(Debug)]
 pub struct VisitReport {
     /// What it did, and what is still due.
     pub report: FullReport,
-    /// What the scheduler must know.
     pub outcome: VisitOutcome,
     /// Whether its row was written, which shows that the database takes writes.
     pub is_recorded: bool,
@@ -359,7 +354,7 @@ impl VisitReport {
         Self { report, outcome, is_recorded, is_read_only }
     }
 
-    /// Whether it got any message further.
+    /// Whether any message was dispatched, retried or given up.
     pub fn has_sent(&self) -> bool {
         let RunReport { dispatched, retried, dead, .. } = self.report.counts;
         dispatched + retried + dead > 0

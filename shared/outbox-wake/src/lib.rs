@@ -68,7 +68,7 @@ impl Waker {
     /// Sends one wake, and waits up to a second for it.
     ///
     /// # Errors
-    /// Why the queue did not take it. Report that, but don't fail: the commit stands.
+    /// Why the queue refused it. Log that and go on, because the message is committed and the timer will send it.
     pub async fn wake_now(&self) -> Result<(), WakeError> {
         let body = self.body.as_deref().ok_or_else(WakeError::invalid_source)?;
         timeout(CALLER_WAITS, self.queue.send(body, Duration::ZERO)).await?

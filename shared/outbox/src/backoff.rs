@@ -23,7 +23,7 @@ impl Backoff {
     /// of the step, so no retry is immediate.
     #[must_use]
     pub fn delay(&self, attempt: u32, jitter: f64) -> Duration {
-        // Saturating all the way: attempt 1100 must not overflow.
+        // Every step saturates, so that a high attempt can't overflow.
         let factor = 1_u32.checked_shl(attempt.saturating_sub(1)).unwrap_or(u32::MAX);
         let step = self.base.saturating_mul(factor).min(self.max).max(Duration::from_millis(1));
         step.mul_f64(jitter.clamp(0.1, 1.0))

@@ -16,7 +16,7 @@ pub struct BodyName {
     pub message_id: Uuid,
     /// The id of its row.
     pub id: i64,
-    /// Whose it is.
+    /// They identify its outbox, destination, group and correlation id.
     pub tags: Option<BodyTags>,
 }
 

@@ -6,7 +6,7 @@ use crate::claim_check::ClaimCheck;
 use crate::envelope::Envelope;
 use crate::target::Target;
 
-/// A destination: its logical name, where it really is, and its limits.
+/// A destination: its name, its target and its limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
     /// The logical name that rows carry.

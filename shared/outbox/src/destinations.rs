@@ -33,9 +33,6 @@ pub struct Destinations {
 
 impl Destinations {
     /// Reads the JSON object of the setting `OUTBOX_DESTINATIONS`.
-    ///
-    /// # Errors
-    /// [`DestinationError`] names the destination, the value, what is allowed and an example.
     pub fn from_json(text: &str) -> Result<Self, DestinationError> {
         let malformed = |error| DestinationError::no_object(text, &error);
         let Pairs(given) = serde_json::from_str(text).map_err(malformed)?;

@@ -36,9 +36,6 @@ pub struct SourceError {
 
 impl Source {
     /// Parses the option `source`.
-    ///
-    /// # Errors
-    /// [`SourceError`] says what is wrong with it and what is allowed.
     pub fn parse(given: &str) -> Result<Self, SourceError> {
         let problem = if given.is_empty() {
             "is empty"

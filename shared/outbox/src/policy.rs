@@ -24,7 +24,7 @@ pub struct RunPolicy {
     pub max_attempts: u32,
     /// Waits between attempts.
     pub backoff: Backoff,
-    /// How long a drained run goes on polling; zero leaves at once.
+    /// How long a drained run goes on polling; with zero it ends at once.
     pub linger: Duration,
     /// Pause between polls while lingering.
     pub poll: Duration,

@@ -1,4 +1,4 @@
-//! A place in S3, for purged messages or for large bodies: a bucket, and the prefix of all that is written there.
+//! A place in S3, for purged messages or for large bodies: a bucket, and a prefix for the keys.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Where a destination's messages really go: an SQS queue, an SNS topic or an event bus, and in which region.
+//! A destination's target: an SQS queue, an SNS topic or an event bus, with its region.
 
 use thiserror::Error;
 
@@ -44,9 +44,6 @@ impl TargetError {
 
 impl Target {
     /// Reads a queue URL, or the ARN of a queue, topic or event bus.
-    ///
-    /// # Errors
-    /// [`TargetError`] names the value, what is wrong with it and what is allowed.
     pub fn parse(given: &str) -> Result<Self, TargetError> {
         let refuse = |problem| TargetError::new(given, problem, ALLOWED);
         if given.starts_with("arn:") {

@@ -59,21 +59,8 @@ impl Batch {
                 marks.push((it.id, mark));
             },
         );
-        let is_probe = false;
-        (
-            Self {
-                token,
-                cutoff,
-                send_until: cutoff.send,
-                packer,
-                deadlines,
-                n_calls: 0,
-                n_bytes,
-                is_probe,
-                busy_groups,
-            },
-            marks,
-        )
+        let batch = Self { token, cutoff, send_until: cutoff.send, packer, deadlines, n_calls: 0, n_bytes, is_probe: false, busy_groups };
+        (batch, marks)
     }
 
     /// The packer, without the messages that have expired by now.

@@ -25,10 +25,10 @@ pub struct Connectors {
     credentials: credentials::SharedCredentials,
 }
 
-/// A pool of at most two connections. Dropping it cuts them without a goodbye.
+/// A pool of at most two connections. Dropping it cuts them, without telling the server.
 pub struct ClosablePool {
     pool: Pool,
-    /// Its neighbours share what it knows about the connections.
+    /// The stores of all schemas are made from this one, so they share what is known about the connections.
     first: Store,
     cancel: Cancel,
     tasks: Tasks,
@@ -45,9 +45,6 @@ struct Tracked {
 
 impl Connectors {
     /// A pool that has no connection yet.
-    ///
-    /// # Errors
-    /// [`Error::CaFile`] if the certificate authorities cannot be read.
     pub fn pool(&mut self, database: &Database) -> Result<ClosablePool, Error> {
         let tls = self.tls(&database.security)?;
         let connector = Connector::with_tls(database, self.credentials.of(database), tls);

@@ -145,7 +145,7 @@ pub(crate) struct SharedCredentials {
 impl SharedCredentials {
     pub(crate) fn of(&mut self, database: &Database) -> Arc<dyn Credentials> {
         match &database.auth {
-            Auth::Password => Arc::new(Settled),
+            Auth::Password => Arc::new(FromSettings),
             Auth::Iam => Arc::new(iam::Iam::new(&database.connection, Arc::clone(&self.aws))),
             Auth::Secret { arn } => {
                 let region = arn.split(':').nth(3).unwrap_or_default();
@@ -158,9 +158,9 @@ impl SharedCredentials {
 }
 
 /// The settings hold the password, if there is one.
-struct Settled;
+struct FromSettings;
 
-impl Credentials for Settled {
+impl Credentials for FromSettings {
     fn login(&self) -> Asked<'_, Login> {
         Box::pin(async { Ok(Login::default()) })
     }

@@ -38,7 +38,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for a connection while all of them are in use.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a connection may take to say goodbye. One that still waits for an answer is cut then.
+/// How long a connection may take to close properly. After that it is cut, even if it still waits for an answer.
 pub(super) const CLOSE_WITHIN: Duration = Duration::from_millis(200);
 
 /// The wait between attempts to reach a database that is resuming.
@@ -59,7 +59,7 @@ pub fn pool(database: &Database) -> Result<Pool, Error> {
     pool_with(database, credentials::of(database))
 }
 
-/// The same with another source of credentials.
+/// The same with other credentials.
 ///
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
@@ -68,9 +68,6 @@ pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Resu
 }
 
 /// The outbox in that schema, on a new [`pool`]. It cancels the statements that time out.
-///
-/// # Errors
-/// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
     Ok(store_on(database, schema, Connector::new(database, credentials::of(database))?))
 }
@@ -81,8 +78,8 @@ pub(super) fn store_on(database: &Database, schema: Schema, connector: Connector
 }
 
 pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) -> Pool {
-    let unasked = ManagerConfig { recycling_method: RecyclingMethod::Fast };
-    let manager = Manager::from_connect(database.connection.clone(), connector, unasked);
+    let without_probe = ManagerConfig { recycling_method: RecyclingMethod::Fast };
+    let manager = Manager::from_connect(database.connection.clone(), connector, without_probe);
     let idle = Arc::new(Idle::new(database.idle_timeout));
     let lifetime = Arc::new(Lifetime::default());
     let of_new = Arc::clone(&lifetime);
@@ -90,16 +87,16 @@ pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) ->
         of_new.opened(SystemTime::now());
         Ok(())
     });
-    let ask = Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
-        let must_be_asked = idle.must_be_asked(metrics);
+    let check_before_use = Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
+        let needs_probe = idle.needs_probe(metrics);
         let is_old =
             lifetime.has_expired(metrics.created, std::time::Instant::now(), SystemTime::now());
-        let has_expired = is_old || (must_be_asked && idle.has_expired(metrics));
+        let has_expired = is_old || (needs_probe && idle.has_expired(metrics));
         Box::pin(async move {
             if has_expired {
                 return Err(HookError::message("open or idle for too long"));
             }
-            if must_be_asked {
+            if needs_probe {
                 let answer = tokio::time::timeout(PROBE_TIMEOUT, client.simple_query("")).await;
                 answer.map_err(|_| HookError::message("no answer"))?.map_err(HookError::Backend)?;
             }
@@ -114,7 +111,7 @@ pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) ->
         // The one used last is the one most likely alive.
         .queue_mode(QueueMode::Lifo)
         .post_create(note_opening)
-        .pre_recycle(ask)
+        .pre_recycle(check_before_use)
         .wait_timeout(Some(WAIT_TIMEOUT + resuming))
         .runtime(Runtime::Tokio1)
         .build()
@@ -183,13 +180,13 @@ impl Connect for Connector {
         let config = config.clone();
         Box::pin(async move {
             let (client, task) = self.open_for_pool(&config).await?;
-            Ok((client, with_time_for_goodbye(task)))
+            Ok((client, with_time_to_close(task)))
         })
     }
 }
 
 /// The pool aborts the task of a connection that it drops, and the server would log each as lost. So the pool gets a stand-in.
-fn with_time_for_goodbye(task: JoinHandle<()>) -> JoinHandle<()> {
+fn with_time_to_close(task: JoinHandle<()>) -> JoinHandle<()> {
     let (mut stand_in, aborted) = oneshot::channel::<()>();
     tokio::spawn(async move {
         _ = aborted.await;
@@ -253,19 +250,19 @@ impl Connector {
     /// Opens a connection. If the server refuses the login, it tries once more with renewed
     /// credentials.
     pub(super) async fn open(&self, settings: &Config) -> OpenResult {
-        let login = self.ask(self.credentials.login()).await?;
+        let login = self.in_time(self.credentials.login()).await?;
         let error = match self.open_as(&login, settings).await {
             Err(error) if error.as_db_error().is_some_and(refuses_login) => error,
             answer => return answer,
         };
-        let Some(other) = self.ask(self.credentials.renewed(&login)).await? else {
+        let Some(other) = self.in_time(self.credentials.renewed(&login)).await? else {
             return Err(error);
         };
         tracing::info!("the database refused the credentials; retrying with newer ones");
         self.open_as(&other, settings).await
     }
 
-    async fn ask<T>(&self, asked: Asked<'_, T>) -> Result<T, tokio_postgres::Error> {
+    async fn in_time<T>(&self, asked: Asked<'_, T>) -> Result<T, tokio_postgres::Error> {
         let failure = match tokio::time::timeout(self.time, asked).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) => Unopened::Credentials(error),
@@ -311,7 +308,7 @@ async fn open(
                     _ = to.send(it.payload().to_owned());
                 }
                 (Ok(_), _) => {}
-                // Whoever uses the client learns of the loss too, and is the one to log it.
+                // The client's caller gets an error too, and logs that.
                 (Err(error), _) => return tracing::debug!(%error, "database connection lost"),
             }
         }

@@ -11,9 +11,6 @@ use crate::connect::tls;
 use crate::settings::Database;
 
 /// Like [`store`](crate::store), with a doorbell. A relay opens its connection only while it lingers.
-///
-/// # Errors
-/// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn store_with_doorbell(database: &Database, schema: Schema) -> Result<Store, Error> {
     let (credentials, tls) = (credentials::of(database), tls::connector(&database.security)?);
     let of_pool = Connector::with_tls(database, Arc::clone(&credentials), tls.clone());

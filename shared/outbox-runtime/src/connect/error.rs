@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::settings::SettingsError;
 
-/// What a program failed at before, or instead of, its work. Its text shows no secret.
+/// Why a program could not start or connect. Its text shows no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The settings are wrong; nothing was tried.

@@ -33,8 +33,8 @@ impl Idle {
         Self { timeout, ..Self::default() }
     }
 
-    /// Whether the server has closed the connection. Call [`Self::must_be_asked`] first, which notes pauses. A frozen function may
-    /// have missed that, and a probe would then wait for its time limit.
+    /// Whether the server has closed the connection for being idle. A frozen function may have missed that, and a probe would then
+    /// wait for its time limit. Call [`Self::needs_probe`] first, which notes pauses.
     pub(crate) fn has_expired(&self, metrics: &Metrics) -> bool {
         let used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         used.expired_at.is_some_and(|at| metrics.recycled.unwrap_or(metrics.created) < at)
@@ -42,7 +42,7 @@ impl Idle {
     }
 
     /// Whether a connection must show that it is alive before it is used, now.
-    pub(crate) fn must_be_asked(&self, metrics: &Metrics) -> bool {
+    pub(crate) fn needs_probe(&self, metrics: &Metrics) -> bool {
         self.is_stale(
             metrics.recycled.unwrap_or(metrics.created),
             Instant::now(),

@@ -1,4 +1,4 @@
-//! Advice for a refused sign-in. Many causes share two SQLSTATEs, so it goes by the server's words and by how we signed in.
+//! Advice for a refused sign-in. Many causes share two SQLSTATEs, so the advice depends on the server's message and on how we signed in.
 
 use crate::settings::{Auth, Database};
 

@@ -7,7 +7,6 @@ use crate::settings::reader::Reader;
 use crate::settings::setting::Setting;
 use crate::settings::table;
 
-/// How the role signs in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Auth {
     /// With the password of the settings, or with none.
@@ -56,7 +55,7 @@ impl Auth {
         }
     }
 
-    /// Whether host, port, database and user may come from elsewhere than the settings.
+    /// Whether a secret may supply the host, port, database and user.
     pub(super) fn may_name_place(&self) -> bool {
         matches!(self, Self::Secret { .. })
     }

@@ -188,8 +188,7 @@ impl Database {
         let mut connection = given.connection;
         connection
             .ssl_mode(if security == Security::Plain { SslMode::Disable } else { SslMode::Require })
-            // The limit is for each address. Half of the time leaves the other half for a second
-            // one.
+            // The limit is for each address, so this leaves time to try a second one.
             .connect_timeout(connect_timeout / 2)
             // Firewalls drop connections after some idle minutes, but the system's first keepalive
             // comes after two hours.
@@ -205,7 +204,7 @@ impl Database {
     }
 }
 
-/// The URL, or the parts, or else the URL that other tools read.
+/// Reads `OUTBOX_DATABASE_URL`, or its parts, or else `DATABASE_URL`.
 fn read_connection(reader: &mut Reader, auth: &Auth) -> GivenConnection {
     let parts = [
         &table::DATABASE_HOST,

@@ -1,7 +1,5 @@
 //! The settings of the admin function's `migrate`. Like those in `wake.rs`, they are checked with `Settings` and read separately.
 
-use std::env;
-
 use outbox_store::Login;
 
 use crate::settings::auth::{Auth, is_arn};
@@ -30,12 +28,12 @@ pub struct Migration {
 impl Migration {
     /// `None` without `OUTBOX_MIGRATION_SECRET_ARN`. Call [`super::Settings::from_env`] first, which refuses bad values.
     pub fn from_env(own: &Database) -> Option<Self> {
-        Self::read(&mut Reader::new(env::vars_os()), own)
+        Self::read(&mut Reader::from_env(), own)
     }
 
     /// How to migrate one source: with its owner's login, or else with the migration secret. `None` if there is neither.
     pub fn for_source(own: &Database, source: &SourceEntry) -> Result<Option<Self>, String> {
-        Self::read_for_source(&mut Reader::new(env::vars_os()), own, source)
+        Self::read_for_source(&mut Reader::from_env(), own, source)
     }
 
     fn read_for_source(

@@ -50,6 +50,10 @@ pub(super) struct Reader {
 }
 
 impl Reader {
+    pub(super) fn from_env() -> Self {
+        Self::new(std::env::vars_os())
+    }
+
     pub(super) fn new<N, V>(vars: impl IntoIterator<Item = (N, V)>) -> Self
     where
         N: Into<OsString>,

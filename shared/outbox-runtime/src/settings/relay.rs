@@ -93,9 +93,6 @@ fn destinations(reader: &mut Reader, program: Program) -> Destinations {
 }
 
 /// Reads a file of destinations, in any encoding that [`crate::plain_text`] knows.
-///
-/// # Errors
-/// The file can't be read, is too large or is not text.
 pub fn read_text(path: &Path) -> io::Result<String> {
     let text = String::from_utf8(file::read(path)?);
     text.map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8"))

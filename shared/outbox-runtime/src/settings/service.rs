@@ -1,6 +1,5 @@
-//! The settings that only `outbox relay` reads. `Settings` is released and can't take new fields.
+//! The settings that only `outbox relay` reads. Other programs don't check them.
 
-use std::env;
 use std::path::PathBuf;
 
 use crate::settings::database::Database;
@@ -19,11 +18,8 @@ pub struct ServiceSettings {
 
 impl ServiceSettings {
     /// Reads the environment. Call [`super::Settings::from_env`] first, which checks the other settings.
-    ///
-    /// # Errors
-    /// [`SettingsError`] lists every problem, and shows no secret.
     pub fn from_env() -> Result<Self, SettingsError> {
-        Self::read(Reader::new(env::vars_os()))
+        Self::read(Reader::from_env())
     }
 
     fn read(mut reader: Reader) -> Result<Self, SettingsError> {

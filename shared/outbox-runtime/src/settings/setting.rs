@@ -1,4 +1,4 @@
-//! What there is to know about one setting.
+//! The description of one setting.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -42,7 +42,7 @@ pub enum Allowed {
     Text(&'static str),
 }
 
-/// Each entry of the table starts from one of these, and says the rest by name.
+/// The builder for the table's entries.
 impl Setting {
     pub(super) const fn whole(name: &'static str, range: RangeInclusive<u32>) -> Self {
         Self::new(name, Allowed::Whole(range))
@@ -85,10 +85,8 @@ impl Setting {
     pub(super) const fn secret(self) -> Self {
         Self { is_secret: true, ..self }
     }
-}
 
-/// The range with its unit: `1 to 10000 messages`.
-impl Setting {
+    /// The range with its unit: `1 to 10000 messages`.
     pub(super) fn range(&self) -> String {
         let space = if self.unit.is_empty() { "" } else { " " };
         format!("{}{space}{}", self.allowed, self.unit)

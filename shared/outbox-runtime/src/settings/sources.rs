@@ -1,6 +1,5 @@
 //! The settings for serving many outboxes. `source.rs` reads each entry.
 
-use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -39,7 +38,7 @@ pub enum SourceList {
 
 /// `OUTBOX_SOURCE` from the environment.
 pub fn chosen_source() -> Option<String> {
-    Reader::new(env::vars_os()).text(&table::SOURCE).map(str::to_owned)
+    Reader::from_env().text(&table::SOURCE).map(str::to_owned)
 }
 
 impl Sources {
@@ -48,7 +47,7 @@ impl Sources {
 
     /// `None` with a single outbox. Call [`super::Settings::from_env`] first, which refuses bad values.
     pub fn from_env() -> Option<Self> {
-        Self::read(&mut Reader::new(env::vars_os()))
+        Self::read(&mut Reader::from_env())
     }
 
     pub(super) fn are_set(reader: &Reader) -> bool {

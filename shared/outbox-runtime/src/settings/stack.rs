@@ -1,6 +1,5 @@
 //! What the functions know about their stack.
 
-use std::env;
 use std::time::SystemTime;
 
 use crate::settings::reader::Reader;
@@ -10,7 +9,7 @@ use crate::settings::table;
 ///
 /// AWS writes this value, so a user couldn't correct it. One that can't be read counts as unset and doesn't stop the function.
 pub(crate) fn stack_created_at() -> Option<SystemTime> {
-    let reader = Reader::new(env::vars_os());
+    let reader = Reader::from_env();
     let created = humantime::parse_rfc3339_weak(reader.text(&table::STACK_CREATED_AT)?);
     if created.is_err() {
         tracing::warn!(

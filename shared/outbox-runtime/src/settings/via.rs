@@ -1,18 +1,16 @@
 //! The command line's choice between the admin function and a database. It is made before `Settings`, which needs a database.
 
-use std::env;
-
 use crate::settings::reader::Reader;
 use crate::settings::table;
 
 /// `OUTBOX_VIA` from the environment.
 pub fn via() -> Option<String> {
-    Reader::new(env::vars_os()).text(&table::VIA).map(str::to_owned)
+    Reader::from_env().text(&table::VIA).map(str::to_owned)
 }
 
 /// The name of a variable in the environment that chooses a database or a schema, if one is set.
 pub fn database_setting() -> Option<&'static str> {
-    let reader = Reader::new(env::vars_os());
+    let reader = Reader::from_env();
     let settings = [
         table::DATABASE_URL,
         table::PLAIN_DATABASE_URL,

@@ -1,8 +1,5 @@
-//! The settings for wake-ups, probes and a slow timer.
-//!
-//! Programs build `Settings` field by field, so it can't take new fields. These are checked with it and read separately.
+//! The settings for wakes, probes and a slow timer. They are checked with `Settings`, and read separately.
 
-use std::env;
 use std::time::Duration;
 
 use outbox::Target;
@@ -12,17 +9,17 @@ use crate::settings::{Setting, table};
 
 /// `OUTBOX_WAKE_QUEUE_URL` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
 pub fn wake_queue() -> Option<String> {
-    read_queue(&mut Reader::new(env::vars_os()), &table::WAKE_QUEUE)
+    read_queue(&mut Reader::from_env(), &table::WAKE_QUEUE)
 }
 
 /// `OUTBOX_PROBE_QUEUE_URL` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
 pub fn probe_queue() -> Option<String> {
-    read_queue(&mut Reader::new(env::vars_os()), &table::PROBE_QUEUE)
+    read_queue(&mut Reader::from_env(), &table::PROBE_QUEUE)
 }
 
 /// `OUTBOX_RUN_INTERVAL_SECONDS` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
 pub fn run_interval() -> Option<Duration> {
-    Reader::new(env::vars_os()).seconds_if_given(&table::RUN_INTERVAL)
+    Reader::from_env().seconds_if_given(&table::RUN_INTERVAL)
 }
 
 pub(super) fn check(reader: &mut Reader) {

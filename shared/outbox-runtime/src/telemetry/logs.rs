@@ -46,7 +46,7 @@ pub fn init(logs: &Logs, stream: Stream) {
 pub fn init_function(logs: &Logs, traces: &Traces) {
     start(traces.layer().into_iter().chain([lines(logs, io::stdout)]).collect());
     panic::set_hook(Box::new(log_panic));
-    traces.tell_problem();
+    traces.log_problem();
 }
 
 fn start(layers: Vec<DynLayer>) {

@@ -22,6 +22,7 @@ use line::Measured::{Count, Seconds};
 use line::{Measured, render};
 use table::dimension;
 
+use crate::invocation::function_name;
 use crate::settings::{Program, Settings, wake_queue};
 
 /// The most destinations that get a line of their own, because each is a metric to pay for.
@@ -32,7 +33,7 @@ const MAX_DESTINATIONS: usize = 50;
 pub struct FunctionMetrics {
     namespace: Option<String>,
     service: String,
-    /// Set with wake-ups. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
+    /// Set with a wake queue. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
     /// The overall ages are always written, because their alarm reports missing data.
     omits_zeros: bool,
 }
@@ -59,7 +60,7 @@ pub struct RelayMetrics {
     pub dead: u64,
     /// Messages not marked, because the lease was lost to another relay.
     pub lease_lost: u64,
-    /// Messages handed back unsent.
+    /// Messages released unsent.
     pub released: u64,
     /// Messages that a later one of their FIFO group overtook.
     pub overtaken: u64,
@@ -102,9 +103,7 @@ impl FunctionMetrics {
         if namespace.is_some() {
             warn_of_dropped_metrics();
         }
-        let service = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
-        let service = service.unwrap_or_else(|_| program.name().to_owned());
-        Self { namespace, service, omits_zeros: wake_queue().is_some() }
+        Self { namespace, service: function_name(program), omits_zeros: wake_queue().is_some() }
     }
 
     /// Starts the clock of a run.

@@ -48,7 +48,7 @@ impl Traces {
     }
 
     /// Logs why tracing is off although it was configured. Call it after the logs have started.
-    pub(crate) fn tell_problem(&self) {
+    pub(crate) fn log_problem(&self) {
         if let Some(error) = &self.problem {
             tracing::error!(error, "tracing is off because an OTEL variable is invalid");
         }

@@ -19,13 +19,10 @@ const REQUEST_SECONDS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct ServiceMetric {
-    /// Its name in Prometheus.
     pub name: String,
     /// `counter`, `gauge` or `histogram`.
     pub kind: String,
-    /// The names of its labels.
     pub labels: &'static [&'static str],
-    /// What it means.
     pub about: String,
 }
 

@@ -47,7 +47,6 @@ pub struct Limits {
 pub struct WakeRetries {
     /// The first pause. Each further one is twice as long.
     pub first: Duration,
-    /// The longest pause.
     pub longest: Duration,
     /// Retries in a row.
     pub most: usize,

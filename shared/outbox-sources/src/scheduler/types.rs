@@ -25,11 +25,9 @@ pub struct Address {
 /// Why a source is visited. If there are several causes, the last of these counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum VisitCause {
-    /// Every source is visited.
     Sweep,
     /// Its last visit ended with [`VisitOutcome::More`].
     Backlog,
-    /// It was woken.
     Wake,
 }
 
@@ -44,9 +42,7 @@ pub enum HostAction {
     Wake(LaterWake),
     /// Report that a source failed, with or without a visit.
     Failed {
-        /// Its name.
         source: Name,
-        /// Why it failed.
         failure: Failure,
         /// False if it failed the same way last time.
         is_new: bool,
@@ -58,9 +54,7 @@ pub enum HostAction {
 /// A visit that has its slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Visit {
-    /// Its name.
     pub source: Name,
-    /// Why it is visited.
     pub cause: VisitCause,
 }
 
@@ -81,11 +75,9 @@ impl Shares {
 /// A wake that the scheduler wants to get back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaterWake {
-    /// Whom it wakes.
     pub source: Name,
-    /// When it is due.
     pub after: Duration,
-    /// To be passed back.
+    /// The host passes this back to `Scheduler::wake`.
     pub n_failures: u8,
 }
 
@@ -105,14 +97,13 @@ pub enum Woken {
 pub enum VisitOutcome {
     /// Nothing more is to be done now.
     Done {
-        /// When to wake the source, unless the host sees to that itself.
+        /// When to wake the source, unless the host arranges that itself.
         due_in: Option<Duration>,
     },
     /// The source needs another visit at once.
     More,
     /// The host did nothing: it is stopping or out of time, or another relay is waiting for this source.
     Skipped,
-    /// The work failed.
     Failed(Failure),
     /// No connection could be opened.
     NotConnected(Failure),

@@ -19,9 +19,6 @@ pub(super) struct Shared {
 #[doc(hidden)]
 impl Destinations {
     /// Reads destinations for many sources. Send only to those that [`Destinations::for_source`] makes of them.
-    ///
-    /// # Errors
-    /// As [`Destinations::from_json`].
     pub fn shared_from_json(json: &str) -> Result<Self, DestinationError> {
         if json.contains("${source}") || json.contains("%{source}") {
             let problem = format!("write {PLACEHOLDER} without a $ or % before it");
@@ -66,9 +63,6 @@ impl Destinations {
     }
 
     /// Reads other JSON for the same purpose: for a single outbox, for all sources, or for this source.
-    ///
-    /// # Errors
-    /// As [`Destinations::from_json`].
     pub fn reread(&self, json: &str) -> Result<Self, DestinationError> {
         match (&self.shared, self.source()) {
             (None, _) => Self::from_json(json),

@@ -37,8 +37,6 @@ pub(super) struct Exporter {
 }
 
 impl Exporter {
-    /// # Errors
-    /// What is wrong with the variables.
     pub(super) fn from_env(program: Program) -> Result<Option<Self>, String> {
         let is_disabled = std::env::var("OTEL_SDK_DISABLED");
         if is_disabled.is_ok_and(|disabled| disabled.eq_ignore_ascii_case("true")) {
@@ -96,9 +94,7 @@ fn resource(program: Program) -> Resource {
     if name.is_some_and(|name| !name.as_str().starts_with("unknown_service")) {
         return given;
     }
-    let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
-    let name = function.unwrap_or_else(|_| program.name().to_owned());
-    Resource::builder().with_service_name(name).build()
+    Resource::builder().with_service_name(invocation::function_name(program)).build()
 }
 
 /// The spans that have ended and are not exported yet.
