@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use aws_sdk_eventbridge::types::{RuleState, Target};
 use outbox::{Destination, Message};
-use outbox_receivers::{Reach, Receivers, Reception, SdkConfig};
+use outbox_receivers::{Audience, Receivers, Reception, SdkConfig};
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Bus, Queue, Topic, destinations};
 use serde_json::{Value, json};
@@ -122,7 +122,7 @@ async fn a_topic_names_what_each_subscription_misses() {
         "sqs c: attribute digits has another value",
     ];
     assert_eq!(lines, expected);
-    assert_eq!(reception.reach(), Reach::Nobody);
+    assert_eq!(reception.reach(), Audience::Nobody);
 }
 
 #[tokio::test]
@@ -134,7 +134,7 @@ async fn subscriptions_on_the_second_page_are_read() {
             .await;
     }
     let reception = check_order(&Queue::sdk_config(), topic.arn()).await;
-    assert_eq!(reception.reach(), Reach::Somebody);
+    assert_eq!(reception.reach(), Audience::Somebody);
     assert_eq!((reception.answers.len(), reception.gap), (101, None));
 }
 
@@ -151,7 +151,7 @@ async fn a_rule_must_match_and_be_enabled_and_have_a_target() {
         lines(&reception),
         ["rule a: is disabled", "rule b: has no targets", "rule c: field detail.total is missing"]
     );
-    assert_eq!(reception.reach(), Reach::Nobody);
+    assert_eq!(reception.reach(), Audience::Nobody);
 }
 
 #[tokio::test]
@@ -176,7 +176,7 @@ async fn a_denied_list_names_the_permission_and_leaves_the_answer_open() {
         (endpoint.custom_bus_arn("b"), "events:ListSubscribers"),
     ] {
         let reception = check_order(&endpoint.sdk_config(), &arn).await;
-        assert_eq!(reception.reach(), Reach::CantTell);
+        assert_eq!(reception.reach(), Audience::CantTell);
         assert!(reception.gap.unwrap().starts_with(&format!("{action} failed")));
     }
 }

@@ -12,11 +12,11 @@ pub(crate) fn entry_id(index: usize) -> String {
 }
 
 /// The outcomes read so far.
-pub(crate) struct BatchResponse {
+pub(crate) struct EntryOutcomes {
     outcomes: Vec<Option<Outcome>>,
 }
 
-impl BatchResponse {
+impl EntryOutcomes {
     pub(crate) fn to(entries: usize) -> Self {
         Self { outcomes: vec![None; entries] }
     }

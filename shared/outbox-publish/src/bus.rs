@@ -14,7 +14,7 @@ use aws_sdk_eventbridge::operation::RequestId;
 use aws_sdk_eventbridge::types::{PutEventsRequestEntry, PutEventsResultEntry, RuleState};
 use outbox::{Bus, Destination, Entry, Outcome};
 
-use crate::answer::{BatchResponse, entry_id};
+use crate::answer::{EntryOutcomes, entry_id};
 use crate::inspect::Inspection;
 use crate::request_error::RequestError;
 use crate::span::record_request_id;
@@ -137,7 +137,7 @@ fn in_region(bus: Bus<'_>) -> Builder {
 
 /// Results match entries by position alone, so a list of another length says nothing about any entry.
 fn outcomes(results: &[PutEventsResultEntry], n_entries: usize) -> Vec<Outcome> {
-    let mut answer = BatchResponse::to(n_entries);
+    let mut answer = EntryOutcomes::to(n_entries);
     if results.len() == n_entries {
         for (index, result) in results.iter().enumerate() {
             if let Some(code) = result.error_code().filter(|code| !code.is_empty()) {

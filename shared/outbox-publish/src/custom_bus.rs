@@ -12,7 +12,7 @@ use aws_sdk_eventbridgev2::types::{
 use aws_smithy_types::error::operation::BuildError;
 use outbox::{Bus, Destination, Entry, Outcome};
 
-use crate::answer::{BatchResponse, entry_id};
+use crate::answer::{EntryOutcomes, entry_id};
 use crate::classify::plain;
 use crate::inspect::{CustomBus, Inspection};
 use crate::request_error::RequestError;
@@ -97,7 +97,7 @@ fn in_region(bus: Bus<'_>) -> Builder {
 /// Results match entries by position alone, so a list of another length says nothing about any entry. `DEDUPLICATED` is a
 /// success: the bus has the event already, and need not repeat its id.
 fn outcomes(results: &[PutEventsResultEntry], n_entries: usize) -> Vec<Outcome> {
-    let mut answer = BatchResponse::to(n_entries);
+    let mut answer = EntryOutcomes::to(n_entries);
     if results.len() == n_entries {
         for (index, result) in results.iter().enumerate() {
             if let Some(code) = result.error_code().filter(|code| !code.is_empty()) {

@@ -136,7 +136,8 @@ pub(crate) async fn topic(
     let confirmed: Option<Vec<_>> =
         listed.map(|listed| listed.into_iter().filter(is_confirmed).collect());
 
-    let reported_count = attributes.get("SubscriptionsConfirmed").and_then(|count| count.parse().ok());
+    let reported_count =
+        attributes.get("SubscriptionsConfirmed").and_then(|count| count.parse().ok());
     let subscriptions = confirmed.as_ref().map(Vec::len).or(reported_count);
     let forms = match confirmed {
         Some(confirmed) => read_subscriptions(client, config, confirmed).await,

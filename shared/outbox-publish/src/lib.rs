@@ -11,7 +11,7 @@
 //!        to                      address.rs        the queue's own region or VPC endpoint
 //!   -> Buses::send               bus.rs            the same for a Classic bus
 //!   -> custom_bus::send          custom_bus.rs     the same for a Custom Event Bus
-//!   -> BatchResponse             answer.rs         the answer's two lists to one outcome per entry
+//!   -> EntryOutcomes             answer.rs         the answer's two lists to one outcome per entry
 //!   -> RequestError              request_error.rs  no answer, or a refusal of the whole request
 //!        both use                classify.rs       error code to failure class, text to bounded text
 //!                                codes.rs          the table of codes

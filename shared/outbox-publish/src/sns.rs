@@ -8,7 +8,7 @@ use aws_sdk_sns::primitives::Blob;
 use aws_sdk_sns::types::{MessageAttributeValue, PublishBatchRequestEntry};
 use outbox::{Attribute, Entry, Outcome, Target};
 
-use crate::answer::{BatchResponse, entry_id};
+use crate::answer::{EntryOutcomes, entry_id};
 use crate::request_error::RequestError;
 use crate::span::record_request_id;
 
@@ -35,7 +35,7 @@ pub(crate) async fn send(
     record_request_id(output.request_id());
     let output = output?;
 
-    let mut answer = BatchResponse::to(request.len());
+    let mut answer = EntryOutcomes::to(request.len());
     for entry in output.successful.unwrap_or_default() {
         answer.accepted(&entry.id.unwrap_or_default(), &entry.message_id.unwrap_or_default());
     }

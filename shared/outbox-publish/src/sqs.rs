@@ -13,7 +13,7 @@ use aws_sdk_sqs::types::{
 use outbox::{Attribute, AttributeType, Entry, Outcome};
 
 use crate::address;
-use crate::answer::{BatchResponse, entry_id};
+use crate::answer::{EntryOutcomes, entry_id};
 use crate::request_error::RequestError;
 use crate::span::record_request_id;
 
@@ -36,7 +36,7 @@ pub(crate) async fn send(
     record_request_id(output.request_id());
     let output = output?;
 
-    let mut answer = BatchResponse::to(request.len());
+    let mut answer = EntryOutcomes::to(request.len());
     for entry in output.successful {
         answer.accepted(&entry.id, &entry.message_id);
     }

@@ -26,7 +26,7 @@ use outbox::{Destination, Target, Wire};
 
 pub use aws_config::SdkConfig;
 pub use receiver::{Delivery, Receiver};
-pub use verdict::{Answer, Field, Inactive, Miss, Place, Reach, Reception, Verdict};
+pub use verdict::{Answer, Audience, Field, Inactive, Miss, Place, Reception, Verdict};
 
 use crate::parts::Parts;
 use crate::read::bus::Rules;

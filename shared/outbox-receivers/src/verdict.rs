@@ -13,21 +13,21 @@ pub struct Reception {
 
 impl Reception {
     /// Whether anybody gets the message.
-    pub fn reach(&self) -> Reach {
+    pub fn reach(&self) -> Audience {
         let verdicts = || self.answers.iter().map(|answer| &answer.verdict);
         if verdicts().any(|it| *it == Verdict::Matches) {
-            Reach::Somebody
+            Audience::Somebody
         } else if self.gap.is_some() || verdicts().any(|it| matches!(it, Verdict::CantTell(_))) {
-            Reach::CantTell
+            Audience::CantTell
         } else {
-            Reach::Nobody
+            Audience::Nobody
         }
     }
 }
 
 /// Whether anybody gets a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum Audience {
     /// At least one receiver matches.
     Somebody,
     /// All receivers are known, and none gets it.

@@ -114,7 +114,7 @@ impl Driver {
                 }
             }
             HostAction::Wake(wake) => {
-                of_source(&wake.source, Box::pin(host.wake_later(&wake))).await
+                of_source(&wake.source, Box::pin(host.wake_later(&wake))).await;
             }
             HostAction::Failed { source, failure, is_new } => {
                 about_source(&source, || host.failed(&source, failure, is_new));

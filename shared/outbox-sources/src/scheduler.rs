@@ -127,7 +127,7 @@ impl Scheduler {
         }
     }
 
-    /// A wake has arrived. A visit that starts after this call will follow, here or after an [`HostAction::Wake`].
+    /// A wake has arrived. A visit that starts after this call will follow, here or after a [`HostAction::Wake`].
     pub fn wake(&mut self, name: &Name, n_failures: u8, now: Time) -> Woken {
         let Some(source) = self.sources.get_mut(name) else {
             if n_failures > 0 {
@@ -151,7 +151,7 @@ impl Scheduler {
         Woken::Now
     }
 
-    /// An [`HostAction::Wake`] could not be carried out. A source that was only postponed or skipped is visited after all.
+    /// A [`HostAction::Wake`] could not be carried out. A source that was only postponed or skipped is visited after all.
     pub fn wake_failed(&mut self, name: &Name) {
         let Some(source) = self.sources.get_mut(name) else { return };
         source.wake_at = Time::ZERO;
@@ -168,7 +168,7 @@ impl Scheduler {
         }
     }
 
-    /// A visit has found work. An [`HostAction::Turn`] will follow.
+    /// A visit has found work. A [`HostAction::Turn`] will follow.
     pub fn ask_for_turn(&mut self, name: &Name, now: Time) {
         if let Some(visit) = self.visits.get(name) {
             self.turns.ask(name.clone(), visit.queued.lane, now);
@@ -330,7 +330,7 @@ impl Scheduler {
         }
         match outcome {
             VisitOutcome::Done { due_in: Some(after) } => {
-                self.ask_for_wake(name, after, after, 0, now)
+                self.ask_for_wake(name, after, after, 0, now);
             }
             VisitOutcome::More => self.request(name, VisitCause::Backlog),
             VisitOutcome::Skipped if visit.cause == VisitCause::Wake => _ = self.retry(name, now),

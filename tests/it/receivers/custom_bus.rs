@@ -44,10 +44,10 @@ async fn an_event_must_match_every_filter_of_a_subscriber() {
 async fn only_a_complete_read_says_nobody() {
     let (endpoint, arn) = start();
     let reach = async || check_order(&endpoint.sdk_config(), &arn).await.reach();
-    assert_eq!(reach().await, Reach::CantTell, "DescribeSubscriber is denied");
+    assert_eq!(reach().await, Audience::CantTell, "DescribeSubscriber is denied");
 
     endpoint.answer_lookup("DescribeSubscriber", json!({"Name": "s"}));
-    assert_eq!(reach().await, Reach::Somebody);
+    assert_eq!(reach().await, Audience::Somebody);
 
     let with = |account, key: &str, value| {
         let mut subscriber = subscriber(account);
@@ -56,10 +56,13 @@ async fn only_a_complete_read_says_nobody() {
     };
     let stopped = |account| with(account, "State", json!("STOPPED"));
     for (list, expected) in [
-        (json!({"Subscribers": stopped("000000000000")}), Reach::Nobody),
-        (json!({"Subscribers": with("000000000000", "Revoked", json!(true))}), Reach::Nobody),
-        (json!({"Subscribers": stopped("111111111111")}), Reach::CantTell),
-        (json!({"Subscribers": stopped("000000000000"), "NextToken": "endless"}), Reach::CantTell),
+        (json!({"Subscribers": stopped("000000000000")}), Audience::Nobody),
+        (json!({"Subscribers": with("000000000000", "Revoked", json!(true))}), Audience::Nobody),
+        (json!({"Subscribers": stopped("111111111111")}), Audience::CantTell),
+        (
+            json!({"Subscribers": stopped("000000000000"), "NextToken": "endless"}),
+            Audience::CantTell,
+        ),
     ] {
         endpoint.answer_lookup("ListSubscribers", list.clone());
         assert_eq!(reach().await, expected, "{list}");

@@ -59,7 +59,17 @@ impl Batch {
                 marks.push((it.id, mark));
             },
         );
-        let batch = Self { token, cutoff, send_until: cutoff.send, packer, deadlines, n_calls: 0, n_bytes, is_probe: false, busy_groups };
+        let batch = Self {
+            token,
+            cutoff,
+            send_until: cutoff.send,
+            packer,
+            deadlines,
+            n_calls: 0,
+            n_bytes,
+            is_probe: false,
+            busy_groups,
+        };
         (batch, marks)
     }
 

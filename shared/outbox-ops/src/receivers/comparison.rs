@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use outbox::{Defect, Detail, Shape};
 use outbox_advice::Command;
-use outbox_receivers::{Answer, Miss, Place, Reach, Receiver, Reception, Verdict};
+use outbox_receivers::{Answer, Audience, Miss, Place, Receiver, Reception, Verdict};
 
 use super::sample::Sample;
 use super::unreadable;
@@ -61,9 +61,11 @@ impl Compared {
         let (trouble, answers) = match reception {
             Err(defect) => (Some(SampleTrouble::Defect(defect.code().to_owned())), Vec::new()),
             Ok(reception) => match reception.reach() {
-                Reach::Somebody => (None, reception.answers),
-                Reach::Nobody => (Some(SampleTrouble::Nobody(Reasons::of(&reception))), Vec::new()),
-                Reach::CantTell => {
+                Audience::Somebody => (None, reception.answers),
+                Audience::Nobody => {
+                    (Some(SampleTrouble::Nobody(Reasons::of(&reception))), Vec::new())
+                }
+                Audience::CantTell => {
                     (Some(SampleTrouble::CantTell(Reasons::of(&reception))), Vec::new())
                 }
             },

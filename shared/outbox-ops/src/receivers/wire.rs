@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use outbox::{Destinations, Message, Shape, SubjectFrom, Wire};
-use outbox_receivers::{Reach, Reception};
+use outbox_receivers::{Audience, Reception};
 use outbox_store::{Store, WantedContent};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -79,9 +79,9 @@ impl WireMessage {
 
     fn with_reception(self, reception: Reception, shape: &Shape) -> Self {
         let received_by = match reception.reach() {
-            Reach::Somebody => "somebody",
-            Reach::Nobody => "nobody",
-            Reach::CantTell => "can't tell",
+            Audience::Somebody => "somebody",
+            Audience::Nobody => "nobody",
+            Audience::CantTell => "can't tell",
         };
         let names = reception.answers.iter().find_map(|it| unreadable::names(&it.verdict));
         let advice = names.map(|names| unreadable::cure(names, shape));

@@ -1,6 +1,6 @@
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
-use outbox_sources::Trouble;
+use outbox_sources::TroubledSource;
 use outbox_store::Breaker;
 
 use super::*;
@@ -64,7 +64,8 @@ fn a_reload_keeps_the_counts_of_a_shared_destination() {
 fn a_source_has_a_series_only_while_it_is_among_the_worst() {
     let metrics = PrometheusMetrics::new();
     for source in ["acme", "globex"] {
-        let worst = vec![Trouble { source: source.to_owned(), cause: "invalid", value: 1.0 }];
+        let worst =
+            vec![TroubledSource { source: source.to_owned(), cause: "invalid", value: 1.0 }];
         metrics.sources(&Health { n_sources: 3, n_unvisited: 0, n_invalid: 1, worst });
     }
     let series = [

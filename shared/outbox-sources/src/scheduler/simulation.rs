@@ -149,7 +149,7 @@ impl World {
             Happening::Sweep | Happening::Commit => {}
             Happening::Wake(wake) => _ = self.scheduler.wake(&wake.source, wake.n_failures, now),
             Happening::FoundWork(index) => {
-                self.scheduler.ask_for_turn(&self.sources[index].name, now)
+                self.scheduler.ask_for_turn(&self.sources[index].name, now);
             }
             Happening::Ended(index, outcome) => {
                 let source = &mut self.sources[index];
