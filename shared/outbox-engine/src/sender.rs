@@ -1,6 +1,6 @@
 //! The sender empties the destinations' queues: it uploads large bodies, sends requests and writes marks.
 //!
-//! [`Sender::start_calls`] starts every call that may start. Each call ends in an [`CallEnd`], and [`Sender::advance`]
+//! [`Sender::start_calls`] starts every call that may start. Each call ends in a [`CallEnd`], and [`Sender::advance`]
 //! handles one event at a time. No call waits for another, so a destination that hangs delays only its own messages.
 
 mod open_claim;

@@ -1,6 +1,7 @@
 //! A list of the store's statements, for tests and benchmarks: each file, the types of its parameters and its columns.
 //!
 //! The store's methods don't use it. `make schema` writes it from the files, and `tests/it/queries.rs` checks that it is current.
+//! Its entries change with the store's SQL, in any release.
 
 use tokio_postgres::types::Type;
 
@@ -13,7 +14,7 @@ use crate::schema::name::Schema;
 pub struct Query {
     /// Name of the file and of the function that binds it.
     pub name: &'static str,
-    /// The file's text.
+    /// The file's text. It may include lines of another file, so run what [`Query::render`] returns.
     pub sql: &'static str,
     /// Types of the parameters, in order.
     pub params: &'static [Type],
