@@ -328,7 +328,7 @@ Parameters:
     AllowedValues: ["off", "on"]
   PollMs:
     Type: Number
-    Description: Pause between polls while lingering.
+    Description: Pause between polls of outbox relay, or of a function that lingers.
     Default: 200
     MinValue: 10
     MaxValue: 60000

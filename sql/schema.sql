@@ -225,7 +225,7 @@ CREATE TABLE outbox.message (
     PRIMARY KEY (id) WITH (fillfactor = 48)
 ) WITH (fillfactor = 40, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
         autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05, autovacuum_vacuum_cost_limit = 1000);
-COMMENT ON TABLE outbox.message IS 'One row a message to publish. Insert it in the transaction of the business change.';
+COMMENT ON TABLE outbox.message IS 'The messages to send, one in each row. Insert a message in the same transaction as the business change.';
 COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. Not a cursor: a lower id can commit later.';
 COMMENT ON COLUMN outbox.message.message_id IS 'Identity that every copy carries; unique per destination. The nil UUID or NULL is replaced by a time-ordered UUID.';
 COMMENT ON COLUMN outbox.message.created_at IS 'When the row was inserted (start of its transaction).';
@@ -350,7 +350,7 @@ CREATE TABLE outbox.audit (
     PRIMARY KEY (id),
     CONSTRAINT audit_reason_given CHECK (reason <> '')
 );
-COMMENT ON TABLE outbox.audit IS 'What operators did; written in the transaction of the deed.';
+COMMENT ON TABLE outbox.audit IS 'What operators did. Each row is written in the same transaction as its change.';
 COMMENT ON COLUMN outbox.audit.id IS 'Order of the deeds.';
 COMMENT ON COLUMN outbox.audit.acted_at IS 'When.';
 COMMENT ON COLUMN outbox.audit.actor IS 'Who, as the program was told.';

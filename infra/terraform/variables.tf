@@ -1008,7 +1008,7 @@ variable "linger" {
 }
 
 variable "poll_ms" {
-  description = "Pause between polls while lingering."
+  description = "Pause between polls of outbox relay, or of a function that lingers."
   type        = number
   default     = 200
   nullable    = false

@@ -214,7 +214,7 @@ export interface OutboxRelayProps {
    */
   readonly linger?: boolean;
   /**
-   * Pause between polls while lingering. Allowed: 10 to 60000.
+   * Pause between polls of outbox relay, or of a function that lingers. Allowed: 10 to 60000.
    * @default 200
    */
   readonly pollMs?: number;
