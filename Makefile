@@ -224,7 +224,7 @@ target/baseline/%/target/release/outbox:
 bench: $(if $(QUICK)$(ONLY),,bench-peers) $(if $(BASELINE),target/baseline/$(BASELINE)/target/release/outbox) ## Measure the relay and its peers, on a Postgres of its own (QUICK=1: ten minutes; ONLY=live,pinned; BASELINE=COMMIT)
 	@cargo build $(BENCH_BUILD)
 	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) || status=$$?; \
-		benches/overview.py && exit $${status:-0} # If a part fails, the others have still changed the page.
+		benches/overview.py && infra/cost/cost.py && exit $${status:-0} # If a part fails, the others have still changed the page.
 
 .PHONY: bench-hour
 bench-hour: ## Live traffic with a snapshot held open for an hour: 75 minutes (PEERS=1: as long again for each peer)

@@ -16,6 +16,7 @@ import sys
 HERE = pathlib.Path(__file__).parent
 PAGE = HERE.parent.parent / "docs/concepts/cost.md"
 METRICS = HERE.parent.parent / "docs/reference/metrics.md"
+PERFORMANCE = HERE.parent.parent / "docs/concepts/performance.md"
 README = HERE.parent.parent / "README.md"
 TEMPLATE = HERE.parent / "template.yaml"
 DEPLOY_PRICES = HERE.parent / "outbox_deploy" / "prices.json"
@@ -25,8 +26,16 @@ PRICE = json.loads((HERE / "prices.json").read_text())
 MONTH = 730 * 3600
 MILLION = 1e6
 
-# Of the relay, by `make bench`, rounded up: what a message costs in CPU, and what a run costs that finds nothing.
-CPU_SECONDS_OF_A_MESSAGE = 25e-6
+
+def measured_microseconds_of_a_message() -> int:
+    """The relay's CPU time, from the table that `make bench` writes."""
+    _, section = PERFORMANCE.read_text().split("## Throughput when the CPU is the limit")
+    row = next(line for line in section.splitlines() if line.startswith("|Relay|"))
+    return int(row.split("|")[3])
+
+
+CPU_SECONDS_OF_A_MESSAGE = measured_microseconds_of_a_message() / MILLION
+# Assumed for a run that finds nothing.
 SECONDS_OF_AN_IDLE_RUN = 0.2
 # AWS: a function has one whole CPU at 1,769 MB.
 GB_OF_A_CPU = 1769 / 1024
