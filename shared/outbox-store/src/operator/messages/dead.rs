@@ -151,9 +151,11 @@ impl Store {
     pub(crate) async fn now_us(&self) -> Result<i64, Error> {
         self.query(sql!("now.sql")).await
     }
+}
 
+#[doc(hidden)]
+impl Store {
     /// The database's time, in milliseconds since 1970.
-    #[doc(hidden)]
     pub async fn now_ms(&self) -> Result<i64, Error> {
         Ok(self.now_us().await? / 1_000)
     }
