@@ -180,7 +180,8 @@ mod tests {
             strings(line).take(n_aspects).filter(|it| it.contains(char::is_lowercase))
         });
         let aspects: Vec<_> = aspects.flatten().collect();
-        let settings = checkup.sql.lines().find(|line| line.contains("s.name IN (")).unwrap();
+        let (_, settings) = checkup.sql.split_once("s.name IN (").unwrap();
+        let (settings, _) = settings.split_once(')').unwrap();
         assert!(aspects.len() > checkup.sql.matches("UNION ALL").count(), "{aspects:?}");
         for aspect in aspects {
             assert!(variant::<Aspect>(aspect).is_some(), "Aspect lacks {aspect}");
