@@ -41,7 +41,8 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
 
     let shift = ClockShift::build().await;
     let mut command = set_up("relay", &db.url(), &endpoint);
-    command.env("OUTBOX_BACKOFF_BASE_MS", "60000"); // The retry is due in 6 to 60 seconds, after the run.
+    // The retry is due in 30 seconds to 5 minutes, which a shift of ten minutes would miss either way.
+    command.env("OUTBOX_BACKOFF_BASE_MS", "300000").env("OUTBOX_BACKOFF_MAX_MS", "300000");
     shift.shift(&mut command, seconds.into());
     let relay = Function::start(command).await;
     // Lambda tells the deadline by the function's own clock.
@@ -60,7 +61,7 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
         "an expired lease is reclaimed; its first try failed"
     );
     let waits = format!(
-        "SELECT available_at BETWEEN now() - interval '1 minute' AND now() + interval '1 minute'
+        "SELECT available_at BETWEEN now() - interval '1 minute' AND now() + interval '5 minutes'
                          FROM outbox.message WHERE id = {}",
         held[1]
     );
