@@ -4,6 +4,7 @@ use outbox_tests::Database;
 use serde_json::{Value, json};
 
 use super::{answer, outbox, sentence};
+use crate::claim::{claim_of, quota};
 
 /// Makes messages of these destinations dead, with that code.
 async fn dead(db: &Database, destination: &str, code: &str) -> i64 {
@@ -254,6 +255,19 @@ async fn what_is_skipped_is_told_and_ends_with_1() {
     assert_eq!(ended.code, Some(1));
     for fact in ["redrove 1 ", "skipped 1 "] {
         assert!(ended.stdout.contains(fact), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
+async fn the_advice_for_a_claimed_message_names_tried_only_if_it_was_not_given() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    claim_of(&db.store(), &[quota("orders", 1)]).await;
+    let discard = ["discard", "--pending", "--destination", "orders", "--reason", "void", "--yes"];
+    for (flags, advice) in [(&[][..], "then pass --tried"), (&["--tried"], "then try again")] {
+        let ended = outbox(&db.url(), &[&discard[..], flags].concat()).await;
+        assert_eq!(ended.code, Some(1));
+        assert!(ended.stdout.contains(advice), "{}", ended.output);
     }
 }
 

@@ -126,6 +126,11 @@ impl<'a> OperationSummary<'a> {
     fn skipped(&self) -> Option<String> {
         Some(match self.n_skipped {
             Some(0) => return None,
+            Some(n_skipped) if self.operation.tried => format!(
+                "skipped {} (claimed, or behind a claimed message in a group): wait for the claims \
+                 to end, then try again",
+                messages(n_skipped)
+            ),
             Some(n_skipped) if self.operation.pending => format!(
                 "skipped {} (claimed, already attempted, or behind such a message in a group): \
                  wait for the claims to end, then pass --tried",
