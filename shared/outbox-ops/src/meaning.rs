@@ -302,8 +302,8 @@ pub const CLASSES: &[Class] = &[
     },
     Class {
         name: "Unknown destination",
-        handling: "The message waits, and `outbox status` names the destination. A message has this code only if \
-                   it died before an upgrade.",
+        handling: "The message waits without a code, and `outbox status` names the destination. The relay gives no \
+                   message the code below.",
         rows: &[Row {
             codes: "no_route",
             meaning: "the destination is not in the relay's OUTBOX_DESTINATIONS",

@@ -290,7 +290,7 @@ pub(super) const MIGRATION_CONSUMERS: Setting =
 
 /// No code reads it. Older releases don't guard the alias, and refuse to start with a setting that they don't know.
 const READ_ONLY_ACCESS: Setting = Setting::one_of("OUTBOX_READ_ONLY_ACCESS", &["true"])
-    .about("Set this if the function has the alias read-only. Older releases would allow changes through it, and this setting stops them from starting.")
+    .about("Set this if the function has the alias read-only. It keeps that alias from allowing changes after a rollback.")
     .example("true");
 
 pub(super) const VIA: Setting =
