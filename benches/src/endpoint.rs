@@ -28,7 +28,7 @@ pub(crate) const LIKE_SQS: Duration = Duration::from_millis(20);
 
 /// The queue of this source answers late.
 pub(crate) const SLOW_SOURCE: &str = "slow";
-pub(crate) const SLOW_ANSWER: Duration = Duration::from_secs(4);
+const SLOW_ANSWER: Duration = Duration::from_secs(4);
 
 /// Serves on a thread of its own until it is dropped.
 pub(crate) struct Endpoint {

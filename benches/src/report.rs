@@ -70,7 +70,7 @@ fn origin(part: Part, results: &Results) -> String {
     let short = if *quick { ", with `QUICK=1`" } else { "" };
     let origin = format!("commit {commit}, on {machine}{short}");
     if part == Part::Hour {
-        format!("This is not part of `make bench`. `make bench-hour` measured it at {origin}.\n")
+        format!("`make bench-hour` measured it at {origin}.\n")
     } else {
         format!("<!-- Run {run_id}: {origin} -->\n")
     }

@@ -33,10 +33,9 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     results.about = format!(
         "Each system is running and connected, and {} messages wait. The time runs from the moment it may send to the last message. \
          The endpoint answers in {} ms, so the number of parallel requests matters. The relay rises to 64 by default, and its peers may \
-         send as many. Figures are medians of {n_rounds} alternating rounds. A system that needs over {} s is measured once, for that long.",
+         send as many.",
         count(n as f64),
         LIKE_SQS.as_millis(),
-        LIMIT.as_secs(),
     );
     let peers = peers::installed(&Peer::ALL, &mut results);
     let systems =

@@ -22,7 +22,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("What commit order costs producers", &head);
     results.about = format!(
         "{PRODUCERS} producers commit as fast as they can, with [commit order](../guides/order.md#commit-order) off and on. Each transaction inserts a \
-         business row and then enqueues one message. Figures are medians of {n_rounds} alternating rounds of {seconds} s."
+         business row and then enqueues one message."
     );
     for (label, figure, group) in CASES {
         let client = bench.cluster.fresh("commit_order").await?;

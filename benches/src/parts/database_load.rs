@@ -51,15 +51,10 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Load on the database", &["system", "groups", "idle"]);
     results.head.extend(RATES[1..].iter().map(|rate| format!("{rate} a second")));
     results.about = format!(
-        "Milliseconds of CPU that Postgres spends on the sender's sessions in each second, so 1,000 is one core. The median latency is \
+        "Milliseconds of CPU that Postgres spends on the sender's sessions in each second. The median latency is \
          in brackets. Producers, vacuum and PgBouncer itself don't count. Messages come at random moments, and the endpoint answers in \
-         {} ms. The poller claims and marks with one unprepared statement each, and keeps no order. A figure covers {} s. \
-         The relay's first two cover {} s and {} s, in which it replaces its connections. The other products have the settings listed \
-         above, which favour latency over load.",
+         {} ms. The poller keeps no order. The other products have the settings listed above, which favour latency over load.",
         LIKE_SQS.as_millis(),
-        seconds(bench, POLLER, 0),
-        seconds(bench, System::Relay, 0),
-        seconds(bench, System::Relay, LIGHT),
     );
     let earlier =
         bench.baseline.as_deref().map(|it| [System::Baseline(it), System::PooledBaseline(it)]);

@@ -39,7 +39,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("What the doorbell costs producers", &head);
     results.about = format!(
         "{PRODUCERS} producers commit as fast as they can, in bursts of {} ms that follow {} s of silence. Each write to disk is slowed \
-         by 10 ms. The relay runs with the doorbell off and on. Figures are medians of {n_rounds} alternating rounds of {BURSTS} bursts.",
+         by 10 ms. The relay runs with the doorbell off and on.",
         BURST.as_millis(),
         SILENCE.as_secs(),
     );

@@ -63,11 +63,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     results.about = format!(
         "One client inserts a business row in each transaction, which takes {} microseconds. The table shows the microseconds that a \
          message adds. The usual message and the webhook have a group, a header and a trace context, which the hand-written outbox \
-         doesn't store. The client shares a CPU with Postgres, and `fsync` is off, so this is CPU time. Figures are medians of {} \
-         rounds of {} transactions.",
+         doesn't store. The client shares a CPU with Postgres, and `fsync` is off, so this is CPU time.",
         count(median(rounds.iter().map(|round| round.bare))),
-        rounds.len(),
-        count(TRANSACTIONS as f64),
     );
     for (index, Message { label, figure, payload, .. }) in messages.iter().enumerate() {
         let row = [

@@ -169,10 +169,7 @@ fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run<'_>
     let late_by = run.deliveries.producers_late_by;
     results.figure(&format!("{name}_producers_late_seconds"), late_by.as_secs_f64());
     if late_by > ON_TIME {
-        results.note(format!(
-            "{subject}: its producers could not commit {PER_SECOND} times a second, and fell {} s behind. Its latency includes that wait.",
-            late_by.as_secs()
-        ));
+        results.note(format!("{subject}: its producers fell {} s behind.", late_by.as_secs()));
     }
     if run.system == System::Relay {
         results.figure(&format!("{name}_failed_purges"), run.n_failed_purges.into());

@@ -82,8 +82,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     results.figure("late_commit_seconds", worst(|it| it.late_commit.as_secs_f64()));
     results.note(format!(
         "A second transaction enqueues a message at the start and commits only at the end. \"Late commit\" is the time from that \
-         commit to the endpoint. \"Latency after\" is measured before and after that commit, and the table has the worse figures. A \
-         single run is a new relay function that finds {SINGLE_RUN_MESSAGES} messages, as after a timer or a wake."
+         commit to the endpoint. A single run is a new relay function that finds {SINGLE_RUN_MESSAGES} messages, as after a timer or a wake."
     ));
     Ok(results)
 }

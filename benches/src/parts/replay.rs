@@ -79,8 +79,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         results.figure(&format!("{key}_live_p99_ratio"), live.p99_ms / usual.p99_ms);
     }
     results.note(
-        "The replay selects by type and time. It is killed half-way and run again, and each message is then checked to have one sent \
-         copy. An erasure searches the whole table, and so does a replay without `--since`.",
+        "The replay selects by type and time. It is killed half-way and run again. An erasure searches the whole table, and so does a replay without `--since`.",
     );
     Ok(results)
 }

@@ -52,9 +52,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
     let mut results =
         Results::new("What else slows the relay", &["situation", "change in throughput"]);
-    results.about = format!(
-        "Each row is compared with one undisturbed relay, in {n_rounds} alternating rounds. The endpoint answers at once."
-    );
+    "Each row is compared with one undisturbed relay. The endpoint answers at once."
+        .clone_into(&mut results.about);
     let in_table = format!("{} sent messages are in the table", count(n_history as f64));
     let behind =
         format!("{} messages wait in a group whose first always fails", count(n_blocked as f64));

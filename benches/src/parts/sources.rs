@@ -12,7 +12,7 @@ mod wake;
 
 use super::Bench;
 use crate::cluster::Cluster;
-use crate::figures::{Results, count};
+use crate::figures::Results;
 use tenants::Tenants;
 
 /// The servers log each connection, and keep little WAL on disk.
@@ -29,16 +29,10 @@ pub(super) const SERVER: &[&str] = &[
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Many outboxes", &["", "measured", "limit"]);
-    results.about = format!(
-        "The relay function serves [sources](../many-outboxes/sources.md) that it lists with a query. Each source has a queue of its own, \
-         and every message is checked to arrive there. Logins use no password and no TLS.\n\n\
-         Each healthy source has had a backlog of {} messages. The relay sent the last {}, and SQL deleted the others. \
-         The tables were then vacuumed.\n\n\
-         The column \"limit\" is the most that the design allows. For example, four times the sources may take four times as long, \
-         and the relay must fit the smallest Lambda function.",
-        count(history::BACKLOG as f64),
-        history::SENT_BY_RELAY,
-    );
+    "The relay function serves [sources](../many-outboxes/sources.md) that it lists with a query. Each source has a queue of its own. \
+     Logins use no password and no TLS.\n\n\
+     The column \"limit\" is the most that the design allows."
+        .clone_into(&mut results.about);
 
     // These servers are gone before the schemas are made, which halves the disk that the part needs.
     {
@@ -49,11 +43,6 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     let schemas = Tenants::schemas(&bench.cluster, bench.size(1_000, 60), &bench.endpoint).await?;
     sweep::measure(bench, &schemas, &mut results).await?;
-    results.note(format!(
-        "A sweep's time is the median of {}, each in a new process. Connections and memory are the most of any sweep. Connections \
-         are counted from the server's log, so a session counts until its process on the server ends.",
-        count(sweep::ROUNDS as f64),
-    ));
     wake::measure(bench, &schemas, &mut results).await?;
     trouble::measure(bench, &schemas, &mut results).await?;
     Ok(results)

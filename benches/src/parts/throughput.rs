@@ -38,8 +38,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Throughput when the CPU is the limit", &head);
     results.about = format!(
         "Each system sends a backlog of {} messages to an endpoint that answers at once. CPU and memory are the sender's, without \
-         Postgres. The peers are timed from their start, and the relay after a warm-up of 5,000 messages, which favours it. Figures \
-         are medians of {n_rounds} alternating rounds.",
+         Postgres. The peers are timed from their start, and the relay after a warm-up of 5,000 messages, which favours it.",
         count(n as f64),
     );
     let peers = peers::installed(&PEERS, &mut results);

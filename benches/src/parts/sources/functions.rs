@@ -15,8 +15,8 @@ use crate::process::peak_rss_mib;
 use crate::programs::Programs;
 
 /// Wakes in one invocation, and woken invocations at once.
-pub(super) const BATCH: usize = 10;
-pub(super) const AT_ONCE: usize = 10;
+const BATCH: usize = 10;
+const AT_ONCE: usize = 10;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 

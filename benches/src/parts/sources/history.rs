@@ -9,8 +9,8 @@ use crate::endpoint::Endpoint;
 use crate::programs::Programs;
 
 /// More than the 4,000 entries from which `outbox.scans_are_slow` can start a bookmark.
-pub(super) const BACKLOG: u64 = 5_000;
-pub(super) const SENT_BY_RELAY: u64 = 100;
+const BACKLOG: u64 = 5_000;
+const SENT_BY_RELAY: u64 = 100;
 
 /// The outbox must be new.
 pub(super) async fn add_backlog(client: &Client, schema: &str) -> anyhow::Result<()> {

@@ -19,9 +19,9 @@ pub(super) const PER_SECOND: u64 = 20;
 const PRODUCERS: usize = 4;
 
 /// Commits a second in the slow source. If each wake kept an instance until the answer, no instance would be left.
-pub(super) const SLOW_PER_SECOND: u64 = 4;
+const SLOW_PER_SECOND: u64 = 4;
 
-pub(super) const SWEEP_EVERY: u64 = 30;
+const SWEEP_EVERY: u64 = 30;
 
 /// How long live messages may still arrive after the last one was due.
 const GRACE: Duration = Duration::from_secs(30);

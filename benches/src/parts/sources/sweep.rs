@@ -10,7 +10,7 @@ use super::tenants::Tenants;
 use crate::figures::{Results, count, median};
 use crate::parts::Bench;
 
-pub(super) const ROUNDS: usize = 5;
+const ROUNDS: usize = 5;
 
 #[derive(Default)]
 struct Sweep {

@@ -6,11 +6,10 @@ use std::time::Instant;
 
 use anyhow::Context;
 
-use super::functions::{AT_ONCE, BATCH};
-use super::live::{Delivered, PER_SECOND, SLOW_PER_SECOND, SWEEP_EVERY, Traffic};
+use super::live::{Delivered, PER_SECOND, Traffic};
 use super::tell;
 use super::tenants::Tenants;
-use crate::endpoint::{LIKE_SQS, SLOW_ANSWER, SLOW_SOURCE};
+use crate::endpoint::{LIKE_SQS, SLOW_SOURCE};
 use crate::figures::{Results, count};
 use crate::parts::Bench;
 use crate::{cluster, load};
@@ -127,12 +126,7 @@ fn report_trouble(
     }
     results.note(format!(
         "In the last two cases, producers commit {PER_SECOND} messages a second to random schemas for {seconds:.0} s, each with a \
-         wake. The backlog is in the same database. The silent server has {} sources, which are woken as often as the others. The \
-         slow source commits and wakes {SLOW_PER_SECOND} times a second, and its queue answers after {} s. The \
-         timer sweeps every {SWEEP_EVERY} s. Up to {AT_ONCE} instances take up to {BATCH} wakes each, their cold starts count, \
-         and the endpoint answers in {} ms.",
-        traffic.silent.len(),
-        SLOW_ANSWER.as_secs(),
+         wake. The backlog is in the same database. Cold starts count, and the endpoint answers in {} ms.",
         LIKE_SQS.as_millis(),
     ));
     Ok(())

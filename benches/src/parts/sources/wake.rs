@@ -72,10 +72,6 @@ pub(super) async fn measure(
             "2 times",
         ],
     );
-    results.note(format!(
-        "The two relays are woken in turn, {n_rounds} times each. Both must connect and send one message, because the server ends \
-         their connections after each wake. The single outbox is in the same database, and has had the same backlog. \
-         The time that SQS and Lambda take to deliver a wake is not included."
-    ));
+    results.note("The time that SQS and Lambda take to deliver a wake is not included.");
     Ok(())
 }
