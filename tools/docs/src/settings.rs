@@ -3,6 +3,10 @@
 use outbox_runtime::settings::{SECTIONS, Setting, WhenUnset};
 
 use crate::markdown::{self, code, table};
+use crate::parameters::{Parameters, reference};
+
+/// A text of up to so many bytes is quicker to read than a link to the parameter that repeats it.
+const SHORT_TEXT: usize = 50;
 
 const INTRO: &str = "# Settings
 
@@ -30,10 +34,10 @@ const ENV_INTRO: &str = r#"# Every setting of the functions and the command line
 OUTBOX_DESTINATIONS='{"orders": "arn:aws:sqs:us-east-1:000000000000:orders", "events": "arn:aws:sns:us-east-1:000000000000:events"}'
 OUTBOX_LOG_FORMAT=text"#;
 
-pub(crate) fn page() -> String {
+pub(crate) fn page(parameters: &Parameters) -> String {
     let mut blocks = vec![INTRO.to_owned()];
     for (section, settings) in SECTIONS {
-        let rows = settings.iter().copied().map(row);
+        let rows = settings.iter().map(|setting| row(setting, parameters));
         blocks.push(format!("## {section}"));
         blocks.push(table(["Setting", "Meaning", "Default", "Allowed"], rows));
     }
@@ -49,12 +53,14 @@ pub(crate) fn env_example() -> String {
     blocks.join("\n\n") + "\n"
 }
 
-fn row(setting: &Setting) -> [String; 4] {
+fn row(setting: &Setting, parameters: &Parameters) -> [String; 4] {
     let default = match setting.default {
         WhenUnset::Value(value) => code(value),
         WhenUnset::Described(words) => words.to_owned(),
     };
-    [code(setting.name), setting.about.to_owned(), default, setting.allowed.to_string()]
+    let link = reference::link(parameters, setting).filter(|_| setting.about.len() > SHORT_TEXT);
+    let meaning = link.unwrap_or_else(|| setting.about.to_owned());
+    [code(setting.name), meaning, default, setting.allowed.to_string()]
 }
 
 fn env_entry(setting: &Setting) -> String {
