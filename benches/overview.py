@@ -155,6 +155,9 @@ def origins(parts: dict[str, Section]) -> str:
     if len(runs) == 1:
         [(_, origin)] = runs
         return f"The figures come from one run of `make bench` at {origin}. {separate}"
+    largest = max(runs, key=lambda run: len(runs[run]))
+    del runs[largest]
+    runs[largest] = ["all other tables"]
     lines = "\n".join(f"- At {origin}: {'; '.join(links)}." for (_, origin), links in runs.items())
     return f"**The tables come from different runs of `make bench`.** Compare figures only within a run.\n\n{lines}\n\n{separate}"
 

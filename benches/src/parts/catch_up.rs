@@ -31,7 +31,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let head = ["messages a second", "no groups", "1,000 groups"];
     let mut results = Results::new("Catching up", &head);
     results.about = format!(
-        "Each system is running and connected, and {} messages wait. The time runs from the moment it may send to the last message. \
+        "Each system sends a backlog of {} messages. \
          The endpoint answers in {} ms, so the number of parallel requests matters. The relay rises to 64 by default, and its peers may \
          send as many.",
         count(n as f64),

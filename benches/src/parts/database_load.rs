@@ -53,7 +53,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     results.about = format!(
         "Milliseconds of CPU that Postgres spends on the sender's sessions in each second. The median latency is \
          in brackets. Producers, vacuum and PgBouncer itself don't count. Messages come at random moments, and the endpoint answers in \
-         {} ms. The poller keeps no order. The other products have the settings listed above, which favour latency over load.",
+         {} ms. The poller keeps no order. \
+         The [peers' settings](../../benches/peers/README.md#settings) favour latency over load.",
         LIKE_SQS.as_millis(),
     );
     let earlier =

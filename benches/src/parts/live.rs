@@ -59,7 +59,6 @@ pub(super) async fn short(bench: &Bench) -> anyhow::Result<Results> {
         results.figure("day_rate_over_fastest_peer", rate_over_fastest_peer(schedule, &runs));
     }
     results.plot = Some(plot(schedule, &runs));
-    results.note(settings(&runs));
     Ok(results)
 }
 
@@ -118,17 +117,13 @@ fn table(title: &str, schedule: &Schedule) -> Results {
         "largest size, MB",
     ];
     let mut results = Results::new(title, &head);
-    let Schedule { before, snapshot, after, purge_seconds, .. } = schedule;
+    let Schedule { before, snapshot, .. } = schedule;
     results.about = format!(
-        "Producers commit {PER_SECOND} messages a second, and the endpoint answers in {} ms. Sent messages are purged and autovacuum \
-         looks for work every {}. After {} of clean traffic, a transaction keeps a snapshot open for {}. \"After\" is the last {} of \
-         the {} that follow. The rate counts the messages that arrive within {}.",
+        "Producers commit {PER_SECOND} messages a second, and the endpoint answers in {} ms. Sent messages are purged. \
+         After {} of clean traffic, a transaction keeps a snapshot open for {}. The rate counts the messages that arrive within {}.",
         LIKE_SQS.as_millis(),
-        in_words(*purge_seconds),
         in_words(before.end - before.start),
         in_words(snapshot.end - snapshot.start),
-        in_words(after.end - after.start),
-        in_words(after.end - snapshot.end),
         in_words(ON_TIME.as_secs()),
     );
     results
@@ -196,20 +191,6 @@ fn rate_over_fastest_peer(schedule: &Schedule, runs: &[Run<'_>]) -> f64 {
         clean_rate(schedule, relay) / alike.map(|it| clean_rate(schedule, it)).fold(1.0, f64::max)
     });
     ratios.fold(f64::INFINITY, f64::min)
-}
-
-/// A list of each system's settings.
-fn settings(runs: &[Run<'_>]) -> String {
-    let mut lines = vec!["Settings:\n".to_owned()];
-    for run in runs {
-        // A system's second run has the same settings, and may add some for groups.
-        let last = runs.iter().rfind(|other| other.system == run.system).unwrap_or(run);
-        let line = format!("- {}: {}.", last.about.name, last.about.settings);
-        if !lines.contains(&line) {
-            lines.push(line);
-        }
-    }
-    lines.join("\n")
 }
 
 /// A column of panels for each kind of groups.

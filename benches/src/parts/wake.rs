@@ -40,12 +40,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     let alone = figures["producer_alone_p99_ms"];
     results.figure("wake_producer_added_p99_ms", figures["producer_p99_ms"] - alone);
-    results.about = format!(
-        "The template on the MiniStack emulator, with {} messages for a woken relay and {} for one that polls. AWS adds its own \
-         polling and start-up time.",
-        whole("samples"),
-        whole("linger_samples"),
-    );
+    "The template on the MiniStack emulator. AWS adds its own polling and start-up time."
+        .clone_into(&mut results.about);
     results.note(format!(
         "The burst is {} commits a second for {} s. With no relay on the same CPUs, the 99th percentile of a producer's commit is \
          {alone:.1} ms, or {:.1} ms with wakes.",

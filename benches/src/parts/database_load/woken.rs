@@ -29,9 +29,7 @@ pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Res
         relays.push(Relay::new(bench, &endpoint, "woken_baseline", Some(checkout)).await?);
     }
     let n_runs = bench.size(30, 5);
-    let mut note = format!(
-        "The database's CPU for a woken run that sends one message, as the mean of {n_runs} runs:\n"
-    );
+    let mut note = "The database's CPU for a woken run that sends one message:\n".to_owned();
     for (connection, is_new) in [("warm", false), ("new", true)] {
         let mut means = [0.0; 2];
         for _ in 0..n_runs {
