@@ -18,7 +18,8 @@ the error text, with `...` in place of any payload or header value.";
 
 const EXCEPTIONS: &str = "## Exceptions
 
-- A code that is not listed is Transient. For HTTP 400, see [when an attempt counts](../../contributing/decisions.md#an-outage-costs-no-attempts).
+- A code that is not listed is Transient. If it fails a whole request with HTTP 400, the messages are resent one by one.
+  An attempt then counts only if another of those messages is accepted. The same goes for `http_400`.
 - A Transient code is a DestinationFault if the whole request failed with HTTP 500 or above.
 - A Permanent code is a DestinationFault if its text blames the target: `TopicArn`, `QueueUrl`, or the queue or topic type.";
 
@@ -26,9 +27,6 @@ const RUNS: &str = "## Failed runs
 
 The code is `error.type` in the log and `errorType` in Lambda's response. Five-character codes are Postgres SQLSTATEs.
 A relay can also fail with a [RelayFault](#relayfault) code, and a purge with an S3 code from its [archive](../operating/archive.md).";
-
-/// The page says this once, at its top.
-const REDRIVE: &str = ". Redrive the message if it is dead";
 
 pub(crate) fn page() -> anyhow::Result<String> {
     check_classes()?;
@@ -55,10 +53,8 @@ fn check_classes() -> anyhow::Result<()> {
 }
 
 fn codes(rows: &[Row]) -> String {
-    let cells = |row: &Row| {
-        let advice = row.advice.trim_end_matches(REDRIVE);
-        [code_list(row.codes.split(' ')), sentence(row.meaning), sentence(advice)]
-    };
+    let cells =
+        |row: &Row| [code_list(row.codes.split(' ')), sentence(row.meaning), sentence(row.advice)];
     table(["Code", "Meaning", "Action"], rows.iter().map(cells))
 }
 

@@ -47,7 +47,7 @@ fn main() -> anyhow::Result<()> {
         sql::pages(&read(sql::SOURCE)?, &read(sql::CATALOG)?).context(sql::SOURCE)?;
     let files = [
         (".env.example", settings::env_example()),
-        ("docs/reference/settings.md", settings::page(&parameters)),
+        ("docs/reference/settings.md", settings::page()),
         ("docs/reference/codes.md", codes::page()?),
         ("docs/reference/metrics.md", metrics::page()),
         ("docs/reference/parameters.md", reference::page(&parameters)),

@@ -3,10 +3,6 @@
 use outbox_runtime::settings::{SECTIONS, Setting, WhenUnset};
 
 use crate::markdown::{self, code, table};
-use crate::parameters::{Parameters, reference};
-
-/// A text of up to so many bytes is quicker to read than a link to the parameter that repeats it.
-const SHORT_TEXT: usize = 50;
 
 const INTRO: &str = "# Settings
 
@@ -34,10 +30,10 @@ const ENV_INTRO: &str = r#"# Every setting of the functions and the command line
 OUTBOX_DESTINATIONS='{"orders": "arn:aws:sqs:us-east-1:000000000000:orders", "events": "arn:aws:sns:us-east-1:000000000000:events"}'
 OUTBOX_LOG_FORMAT=text"#;
 
-pub(crate) fn page(parameters: &Parameters) -> String {
+pub(crate) fn page() -> String {
     let mut blocks = vec![INTRO.to_owned()];
     for (section, settings) in SECTIONS {
-        let rows = settings.iter().map(|setting| row(setting, parameters));
+        let rows = settings.iter().copied().map(row);
         blocks.push(format!("## {section}"));
         blocks.push(table(["Setting", "Meaning", "Default", "Allowed"], rows));
     }
@@ -53,14 +49,12 @@ pub(crate) fn env_example() -> String {
     blocks.join("\n\n") + "\n"
 }
 
-fn row(setting: &Setting, parameters: &Parameters) -> [String; 4] {
+fn row(setting: &Setting) -> [String; 4] {
     let default = match setting.default {
         WhenUnset::Value(value) => code(value),
         WhenUnset::Described(words) => words.to_owned(),
     };
-    let link = reference::link(parameters, setting).filter(|_| setting.about.len() > SHORT_TEXT);
-    let meaning = link.unwrap_or_else(|| setting.about.to_owned());
-    [code(setting.name), meaning, default, setting.allowed.to_string()]
+    [code(setting.name), setting.about.to_owned(), default, setting.allowed.to_string()]
 }
 
 fn env_entry(setting: &Setting) -> String {

@@ -29,11 +29,7 @@ Later releases keep these and the public functions working, and may add columns.
 
 const PUBLIC_FUNCTIONS: &str = "## Public functions
 
-Arguments in brackets are optional. `enqueue` has [overloads](../../contributing/sql-internals.md#overloads-of-enqueue) for [the other types](../guides/producers.md) of its arguments, and `enqueue_strict` has one for bytes.";
-
-const OVERLOADS: &str = "## Overloads of enqueue
-
-Unlike the rest of this page, these are public.";
+Arguments in brackets are optional. In `enqueue`, the group and the correlation id may also be a number or a UUID.";
 
 const KEPT: &str =
     "## Kept for earlier releases\n\nThese still work, but new code doesn't need them.";
@@ -85,21 +81,18 @@ pub(crate) fn pages(yaml: &str, catalog: &str) -> anyhow::Result<[String; 2]> {
         take(&mut internal, &lists.public)?.into_iter().partition(|it| it.kind == "function");
     let function = |it: &&Object| [code(&it.signature()), it.comment.clone()];
     let trigger = |it: &Object| [code(&it.name), it.event(), lists.triggers[&it.name].clone()];
-    let (overloads, functions): (Vec<&Object>, Vec<&Object>) = functions
-        .into_iter()
-        .filter(|it| !it.is_fallback())
-        .partition(|it| it.is_overload() && it.short_name().starts_with("enqueue"));
     let public = [
         INTRO.to_owned(),
         PUBLIC_TABLES.to_owned(),
         described(&tables),
         PUBLIC_FUNCTIONS.to_owned(),
-        table(["Function", "What it does"], functions.iter().map(function)),
+        table(
+            ["Function", "What it does"],
+            functions.iter().filter(|it| !it.is_fallback()).map(function),
+        ),
     ];
     let internals = [
         INTERNALS_INTRO.to_owned(),
-        OVERLOADS.to_owned(),
-        table(["Function", "What it does"], overloads.iter().map(function)),
         KEPT.to_owned(),
         described(&kept),
         DEFINERS.to_owned(),

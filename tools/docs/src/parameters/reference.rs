@@ -1,7 +1,5 @@
 //! `docs/reference/parameters.md`, in the groups that the `CloudFormation` console shows.
 
-use outbox_runtime::settings::Setting;
-
 use super::text::camel_case;
 use super::{Limit, Parameter, Parameters, SOURCE};
 use crate::markdown::{self, code, code_list, table};
@@ -19,16 +17,6 @@ pub(crate) fn page(parameters: &Parameters) -> String {
         blocks.push(table(["Parameter", "CDK prop", "Meaning", "Default", "Allowed"], rows));
     }
     markdown::page(SOURCE, &blocks)
-}
-
-/// A link to the setting's parameter, if that has the setting's whole text.
-pub(crate) fn link(parameters: &Parameters, setting: &Setting) -> Option<String> {
-    parameters.groups.iter().find_map(|group| {
-        let parameter = group.parameters.iter().find(|it| it.setting == Some(setting.name))?;
-        let anchor = group.label.to_lowercase().replace(' ', "-");
-        let has_text = parameter.description.starts_with(setting.about);
-        has_text.then(|| format!("See [`{}`](parameters.md#{anchor}).", parameter.name))
-    })
 }
 
 fn row(parameter: &Parameter) -> [String; 5] {
