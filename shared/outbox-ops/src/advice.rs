@@ -9,6 +9,7 @@ use crate::meaning::{can_be_redriven, class_of};
 pub const EXPIRED: &str = "expired";
 
 /// The first step towards sending messages again that a target has lost. It only counts, and shows how to choose the time.
+#[cfg(any(feature = "destinations", feature = "receivers"))]
 pub(crate) fn count_replay() -> Command {
     Command::new("replay").option("since", "1d").flag("dry-run")
 }
