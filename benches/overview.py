@@ -175,7 +175,7 @@ def opening(page: str) -> str:
 
 def readme_with_latencies(page: str) -> str:
     text = README.read_text()
-    for setup, column in (("Your application", "woken"), ("The relay", "polling")):
+    for setup, column in (("Your application", "woken"), ("The relay", "kept running")):
         row = find(rf"(?m)^(\|{setup} .*)", text)
         cells = row.split("|")
         cells[2] = wake_latency(sections(page)["wake"], column)

@@ -117,9 +117,22 @@ pub(crate) fn count(value: f64) -> String {
     text
 }
 
+/// A ratio as a change in whole percent.
+pub(crate) fn change(ratio: f64) -> String {
+    match ((ratio - 1.0) * 100.0).round() as i64 {
+        0 => "0%".to_owned(),
+        percent => format!("{percent:+}%"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_change_has_a_sign_unless_it_rounds_to_zero() {
+        assert_eq!([0.87, 0.998, 1.02].map(change), ["-13%", "0%", "+2%"]);
+    }
 
     #[test]
     fn a_median_is_the_middle_one() {

@@ -4,7 +4,7 @@ use tokio_postgres::Client;
 
 use super::Bench;
 use super::enqueue::{INSERT_ORDER, TABLES};
-use crate::figures::{Results, count, median, median_ratio};
+use crate::figures::{Results, change, count, median, median_ratio};
 use crate::load::{self, DESTINATION};
 use crate::pgbench::{self, Script};
 
@@ -42,8 +42,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         }
         let ratio = median_ratio(&on, &off, |rate| *rate);
         results.figure(figure, ratio);
-        let change = format!("{:+.0}%", (ratio - 1.0) * 100.0);
-        results.row(&[label.to_owned(), count(median(off)), count(median(on)), change]);
+        results.row(&[label.to_owned(), count(median(off)), count(median(on)), change(ratio)]);
     }
     results.note(
         "Transactions of one group take turns from `enqueue` until they commit. So a shared group gets slower with a slower disk, and \

@@ -3,7 +3,7 @@
 use futures_util::future::try_join_all;
 
 use super::Bench;
-use crate::figures::{Results, count, median, median_ratio};
+use crate::figures::{Results, change, count, median, median_ratio};
 use crate::load;
 use crate::worker::Figures;
 
@@ -66,7 +66,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     ] {
         let ratio = median_ratio(rounds, &plain, Figures::per_second);
         results.figure(figure, ratio);
-        results.row(&[label, format!("{:+.0}%", (ratio - 1.0) * 100.0)]);
+        results.row(&[label, change(ratio)]);
     }
     let claim = |figures: &Figures| figures.claim_p50_ms;
     results.figure("history_10m_claim_p50_ratio", median_ratio(&history, &plain, claim));

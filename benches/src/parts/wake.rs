@@ -11,7 +11,7 @@ use crate::figures::{Results, count};
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let figures = measure(bench.quick).await?;
-    let mut results = Results::new("A relay that is woken", &["", "woken", "polling"]);
+    let mut results = Results::new("A relay that is woken", &["", "woken", "kept running"]);
     for (name, &value) in &figures {
         results.figure(&format!("wake_{name}"), value);
     }
