@@ -115,6 +115,7 @@ fn table(title: &str, schedule: &Schedule) -> Results {
         "latency after",
         "most waiting",
         "largest size, MB",
+        "fell behind",
     ];
     let mut results = Results::new(title, &head);
     let Schedule { before, snapshot, .. } = schedule;
@@ -149,29 +150,32 @@ fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run<'_>
         results.figure(&format!("{name}_{figure}"), value);
         row.push(count(value));
     }
+
+    let (n_missing, late_by) = (run.deliveries.n_missing(), run.deliveries.producers_late_by);
+    results.figure(&format!("{name}_undelivered"), n_missing as f64);
+    results.figure(&format!("{name}_producers_late_seconds"), late_by.as_secs_f64());
+    row.push(shortfall(late_by, n_missing as f64));
     results.row(&row);
 
-    let subject = format!("{} (groups: {})", run.about.name, run.groups.label());
-    let n_missing = run.deliveries.n_missing() as f64;
-    results.figure(&format!("{name}_undelivered"), n_missing);
-    if n_missing > 0.0 {
-        results.note(format!(
-            "{subject} had not sent {} messages {} s after the end, so its real latency is higher.",
-            count(n_missing),
-            GRACE.as_secs(),
-        ));
-    }
-    let late_by = run.deliveries.producers_late_by;
-    results.figure(&format!("{name}_producers_late_seconds"), late_by.as_secs_f64());
-    if late_by > ON_TIME {
-        results.note(format!("{subject}: its producers fell {} s behind.", late_by.as_secs()));
-    }
     if run.system == System::Relay {
         results.figure(&format!("{name}_failed_purges"), run.n_failed_purges.into());
     }
     if run.n_failed_purges > 0 {
+        let subject = format!("{} (groups: {})", run.about.name, run.groups.label());
         results.note(format!("{subject}: {} purges failed.", run.n_failed_purges));
     }
+}
+
+/// The cell that says how a system failed to keep up.
+fn shortfall(producers_late_by: Duration, n_missing: f64) -> String {
+    let mut shortfalls = Vec::new();
+    if producers_late_by > ON_TIME {
+        shortfalls.push(format!("producers {} s late", producers_late_by.as_secs()));
+    }
+    if n_missing > 0.0 {
+        shortfalls.push(format!("{} unsent after {} s", count(n_missing), GRACE.as_secs()));
+    }
+    if shortfalls.is_empty() { "no".to_owned() } else { shortfalls.join(", ") }
 }
 
 fn clean_rate(schedule: &Schedule, run: &Run<'_>) -> f64 {
