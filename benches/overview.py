@@ -33,7 +33,8 @@ class Section:
         title = find(r"^## (.+)", text)
         anchor = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
         self.link = f"[{title}](#{anchor})"
-        self.run_id, self.origin = find(r"^<!-- Run (.+) -->", text).split(": ", 1)
+        self.run_id, origin = find(r"^<!-- Run (.+) -->", text).split(": commit ", 1)
+        self.commit, self.machine = origin.split(", on ", 1)
         self.head, _, *self.rows = [line.split("|")[1:-1] for line in text.splitlines() if line.startswith("|")]
 
     def cell(self, name: str, column: str, groups: str | None = None) -> str:
@@ -79,23 +80,20 @@ def beats(peer: str, relay: str, more_is_better: bool) -> bool:
 
 def comparison(unit: str, measures: list[Measure], more_is_better: bool = False) -> str:
     rows = [[unit, "Relay", *PEERS], ["---", *["---:"] * (len(PEERS) + 1)]]
-    winners: set[str] = set()
+    is_beaten = False
     for measure in measures:
         relay = measure.of("Relay")
         better = [peer for peer in PEERS if beats(measure.of(peer), relay, more_is_better)]
-        winners.update(better)
+        is_beaten |= bool(better)
         rows.append([measure.label, relay, *(f"**{measure.of(peer)}**" if peer in better else measure.of(peer) for peer in PEERS)])
     table = "\n".join(f"|{'|'.join(row)}|" for row in rows)
-    if winners:
-        verdict = f"The relay loses to {listed([peer for peer in PEERS if peer in winners])} where a figure is bold."
-    else:
-        verdict = "No peer's figure here beats the relay's."
+    verdict = "Bold figures beat the relay." if is_beaten else "No peer's figure here beats the relay's."
     links = list(dict.fromkeys(measure.section.link for measure in measures))
     return f"{table}\n\n{verdict} For details, see {listed(links)}."
 
 
-def listed(names: list[str]) -> str:
-    return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
+def listed(names: list[str], joint: str = "and") -> str:
+    return f"{', '.join(names[:-1])} {joint} {names[-1]}" if len(names) > 1 else names[0]
 
 
 def wake_latency(wake: Section, column: str) -> str:
@@ -146,20 +144,17 @@ def database_cost(load: Section, enqueue: Section) -> list[str]:
 
 
 def origins(parts: dict[str, Section]) -> str:
-    runs: dict[tuple[str, str], list[str]] = {}
+    """Names the machines and commits. Each table's own are in the comment below it."""
+    commits_by_machine: dict[str, set[str]] = {}
     for section in parts.values():
-        runs.setdefault((section.run_id, section.origin), []).append(section.link)
-    separate = (
-        "[The hour](#an-hour-with-a-long-transaction) and [the packages](#the-packages-for-python-and-typescript) were measured separately."
-    )
-    if len(runs) == 1:
-        [(_, origin)] = runs
-        return f"The figures come from one run of `make bench` at {origin}. {separate}"
-    largest = max(runs, key=lambda run: len(runs[run]))
-    del runs[largest]
-    runs[largest] = ["all other tables"]
-    lines = "\n".join(f"- At {origin}: {'; '.join(links)}." for (_, origin), links in runs.items())
-    return f"**The tables come from different runs of `make bench`.** Compare figures only within a run.\n\n{lines}\n\n{separate}"
+        commits_by_machine.setdefault(section.machine, set()).add(section.commit)
+    where = listed([f"on {machine} at commit {listed(sorted(commits), 'or')}" for machine, commits in commits_by_machine.items()])
+    if len({section.run_id for section in parts.values()}) == 1:
+        runs = f"The figures come from one run of `make bench`, {where}."
+    else:
+        runs = f"The tables come from different runs of `make bench`, {where}. Compare figures only within a table."
+    separate = "[The hour](#an-hour-with-a-long-transaction) and [the packages](#the-packages-for-python-and-typescript)"
+    return f"{runs} {separate} were measured separately."
 
 
 def opening(page: str) -> str:

@@ -29,9 +29,10 @@ class Overview(unittest.TestCase):
 
     def test_only_a_better_figure_wins(self) -> None:
         self.assertIn("|Row|900|1,200|fell behind|not measured|**80**|", compared("fast"))
-        self.assertIn("loses to PgQ where", compared("fast"))
-        self.assertIn("loses to pg-boss where", compared("fast", more_is_better=True))
-        self.assertNotIn("loses", compared("slow"))
+        self.assertIn("|Row|900|**1,200**|fell behind|not measured|80|", compared("fast", more_is_better=True))
+        self.assertIn("Bold figures beat the relay", compared("fast"))
+        self.assertNotIn("**", compared("slow"))
+        self.assertIn("No peer's figure", compared("slow"))
 
     def test_a_peer_that_is_missing_without_a_note_is_an_error(self) -> None:
         with self.assertRaisesRegex(ValueError, "no row for outbox-core"):
@@ -42,6 +43,12 @@ class Overview(unittest.TestCase):
         self.assertEqual(opening(page).count("commit abc"), 1)
         self.assertNotIn("different runs", opening(page))
         self.assertIn("different runs", opening(page.replace("Run 1:", "Run 2:", 1)))
+
+    def test_every_commit_and_machine_is_named(self) -> None:
+        page = re.sub(r"<!-- Run .+", "<!-- Run 1: commit abc, on a laptop -->", PAGE.read_text())
+        page = page.replace("Run 1: commit abc, on a laptop", "Run 2: commit def, on a laptop", 1)
+        page = page.replace("Run 1: commit abc, on a laptop", "Run 3: commit abc, on a server", 1)
+        self.assertIn("on a laptop at commit abc or def and on a server at commit abc.", opening(page))
 
 
 if __name__ == "__main__":
