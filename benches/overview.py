@@ -152,7 +152,7 @@ def origins(parts: dict[str, Section]) -> str:
     if len({section.run_id for section in parts.values()}) == 1:
         runs = f"The figures come from one run of `make bench`, {where}."
     else:
-        runs = f"The tables come from different runs of `make bench`, {where}. Compare figures only within a table."
+        runs = f"The tables come from different runs of `make bench`, {where}. Compare only figures from the same section."
     separate = "[The hour](#an-hour-with-a-long-transaction) and [the packages](#the-packages-for-python-and-typescript)"
     return f"{runs} {separate} were measured separately."
 

@@ -32,8 +32,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Catching up", &head);
     results.about = format!(
         "Each system sends a backlog of {} messages. \
-         The endpoint answers in {} ms, so the number of parallel requests matters. The relay rises to 64 by default, and its peers may \
-         send as many.",
+         The endpoint answers in {} ms, so the number of parallel requests matters. By default the relay sends up to 64 at once, and \
+         its peers may send as many.",
         count(n as f64),
         LIKE_SQS.as_millis(),
     );

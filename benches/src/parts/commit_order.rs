@@ -18,7 +18,8 @@ const CASES: [(&str, &str, &str); 2] = [
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let (n_rounds, seconds) = (bench.size(16, 4), bench.size(2, 1));
-    let head = ["groups", "commits a second, off", "commits a second, on", "change"];
+    let head =
+        ["groups", "commits a second, off", "commits a second, on", "median change in a round"];
     let mut results = Results::new("What commit order costs producers", &head);
     results.about = format!(
         "{PRODUCERS} producers commit as fast as they can, with [commit order](../guides/order.md#commit-order) off and on. Each transaction inserts a \

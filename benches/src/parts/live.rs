@@ -115,7 +115,7 @@ fn table(title: &str, schedule: &Schedule) -> Results {
         "latency after",
         "most waiting",
         "largest size, MB",
-        "fell behind",
+        "late producers, unsent messages",
     ];
     let mut results = Results::new(title, &head);
     let Schedule { before, snapshot, .. } = schedule;
@@ -166,7 +166,7 @@ fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run<'_>
     }
 }
 
-/// The cell that says how a system failed to keep up.
+/// The cell for a system whose producers ran late, or that left messages unsent.
 fn shortfall(producers_late_by: Duration, n_missing: f64) -> String {
     let mut shortfalls = Vec::new();
     if producers_late_by > ON_TIME {
@@ -175,7 +175,7 @@ fn shortfall(producers_late_by: Duration, n_missing: f64) -> String {
     if n_missing > 0.0 {
         shortfalls.push(format!("{} unsent after {} s", count(n_missing), GRACE.as_secs()));
     }
-    if shortfalls.is_empty() { "no".to_owned() } else { shortfalls.join(", ") }
+    if shortfalls.is_empty() { "none".to_owned() } else { shortfalls.join(", ") }
 }
 
 fn clean_rate(schedule: &Schedule, run: &Run<'_>) -> f64 {

@@ -51,7 +51,10 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
             format!("{large:.0} MiB"),
         ),
         ("Largest zip of the three functions", format!("{largest:.1} MiB")),
-        ("Database time of a relay that polls an empty outbox", format!("{idle:.1} ms a second")),
+        (
+            "Time in SQL statements while a relay polls an empty outbox",
+            format!("{idle:.1} ms a second"),
+        ),
     ] {
         results.row(&[label.to_owned(), value]);
     }

@@ -40,14 +40,13 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     let alone = figures["producer_alone_p99_ms"];
     results.figure("wake_producer_added_p99_ms", figures["producer_p99_ms"] - alone);
+    results.figure("wake_producer_wakes_only_p99_ms", figures["producer_wakes_only_p99_ms"]);
     "The template on the MiniStack emulator. AWS adds its own polling and start-up time."
         .clone_into(&mut results.about);
     results.note(format!(
-        "The burst is {} commits a second for {} s. With no relay on the same CPUs, the 99th percentile of a producer's commit is \
-         {alone:.1} ms, or {:.1} ms with wakes.",
+        "The burst is {} commits a second for {} s.",
         whole("burst_commits_per_second"),
         whole("burst_seconds"),
-        figures["producer_wakes_only_p99_ms"],
     ));
     Ok(results)
 }

@@ -125,8 +125,8 @@ fn report_trouble(
         tell(results, &format!("trouble_{key}"), value, [label, &measured, limit]);
     }
     results.note(format!(
-        "In the last two cases, producers commit {PER_SECOND} messages a second to random schemas for {seconds:.0} s, each with a \
-         wake. The backlog is in the same database. Cold starts count, and the endpoint answers in {} ms.",
+        "For the rows with {PER_SECOND} wakes a second, producers commit to random schemas for {seconds:.0} s, and send a wake each \
+         time. The backlog is in the same database. Cold starts count, and the endpoint answers in {} ms.",
         LIKE_SQS.as_millis(),
     ));
     Ok(())
