@@ -73,16 +73,16 @@ END IF;
 IF NOT is_new THEN
     BEGIN
         found_version := outbox.schema_version();
-        IF found_version >= 21 THEN
+        IF found_version >= 22 THEN
             RETURN;
         END IF;
     EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
         found_version := outbox.installed_version();
-        IF found_version > 21 THEN
+        IF found_version > 22 THEN
             RAISE;
         END IF;
     END;
-    IF found_version < 21 THEN
+    IF found_version < 22 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', found_version),
             HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', found_version);
@@ -592,7 +592,7 @@ END IF;
 --
 -- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
 
-CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 21;
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 22;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 
 CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text

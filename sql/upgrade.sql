@@ -29,8 +29,9 @@ SELECT to_regprocedure('outbox.installed_version()') IS NULL AS is_before_20 \gs
 SELECT to_regprocedure('outbox.installed_version()') IS NOT NULL AS is_next \gset
 \if :is_next
     \ir migrations/V21__release_0_5.sql
+    \ir migrations/V22__release_0_6.sql
 \endif
 
-SELECT CASE WHEN outbox.schema_version() >= 21 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+SELECT CASE WHEN outbox.schema_version() >= 22 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
 \echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

@@ -11,7 +11,7 @@ use crate::pages::page;
 use crate::upgrade::{at_version, client_program};
 
 /// The last migration of a release, and a checksum of all up to it.
-const RELEASED: (usize, &str) = (20, "838d0dc2d30e32250ec99215396eb23b");
+const RELEASED: (usize, &str) = (21, "de3464bba51d1f3153b3e96ac6548954");
 
 #[test]
 fn the_copies_of_the_source_files_are_current() {

@@ -258,7 +258,7 @@ async fn an_upgrade_that_waited_for_its_second_step_needs_none() {
     assert_eq!(
         applied,
         "applied V16__one_table\napplied V17__groups\napplied V18__producers\napplied V19__replay_and_erase\n\
-         applied V20__release_0_4\napplied V21__release_0_5\n"
+         applied V20__release_0_4\napplied V21__release_0_5\napplied V22__release_0_6\n"
     );
     assert_eq!(outbox(&db.url(), &["migrate", "--check"]).await.code, Some(0));
 }

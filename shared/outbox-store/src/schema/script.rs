@@ -39,6 +39,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V19__replay_and_erase"),
     migration!("V20__release_0_4"),
     migration!("V21__release_0_5"),
+    migration!("V22__release_0_6"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.
