@@ -138,6 +138,8 @@ Groups:
       Terraform:
         Add: Defaults to {default}, or 40 with `DatabasePauses`.
         Default: "null"
+    SessionPooler:
+      Setting: OUTBOX_SESSION_POOLER
     DatabasePauses:
       Type: String
       Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs `WakeUp` and a slow `Schedule`.

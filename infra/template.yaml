@@ -36,6 +36,7 @@ Metadata:
           - DatabaseTrust
           - DatabaseCaFile
           - DatabaseConnectTimeoutSeconds
+          - SessionPooler
           - DatabasePauses
       - Label: { default: Migration }
         Parameters:
@@ -204,6 +205,11 @@ Parameters:
     Default: 5
     MinValue: 1
     MaxValue: 50
+  SessionPooler:
+    Type: String
+    Description: Each connection through the pooler or gateway has its own session. Never use it with transaction mode.
+    Default: "false"
+    AllowedValues: ["true", "false"]
   DatabasePauses:
     Type: String
     Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs WakeUp and a slow Schedule.
@@ -660,6 +666,7 @@ Conditions:
   WaitsForResume: !And [!Condition LetsDatabasePause, !Equals [!Ref DatabaseConnectTimeoutSeconds, 5]]
   PurgesDaily: !And [!Condition LetsDatabasePause, !Equals [!Ref PurgeSchedule, rate(1 hour)]]
   ExpectsDailyPurge: !And [!Condition PurgesDaily, !Equals [!Ref PurgeAlarmHours, 6]]
+  HasSessionPooler: !Equals [!Ref SessionPooler, "true"]
   TrustsRds: !Equals [!Ref DatabaseTrust, rds]
   HasSubnets: !Not [!Equals [!Join ["", !Ref SubnetIds], ""]]
   HasSecurityGroups: !Not [!Equals [!Join ["", !Ref SecurityGroupIds], ""]]
@@ -711,6 +718,7 @@ Globals:
         OUTBOX_DATABASE_IDLE_SECONDS: !If [LetsDatabasePause, "60", !Ref AWS::NoValue]
         OUTBOX_SCHEMA: !Ref Schema
         # Older code refuses to start with a setting that it doesn't know, even an empty one.
+        OUTBOX_SESSION_POOLER: !If [HasSessionPooler, "true", !Ref AWS::NoValue]
         OUTBOX_SOURCES: !If [HasSources, !Ref Sources, !Ref AWS::NoValue]
         OUTBOX_SOURCE_CONNECTIONS: !If [HasSources, !Ref SourceConnections, !Ref AWS::NoValue]
         OUTBOX_LOG_LEVEL: !Ref LogLevel

@@ -15,6 +15,7 @@ locals {
     OUTBOX_DATABASE_CA_FILE                 = var.database_ca_file
     OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS = coalesce(var.database_connect_timeout_seconds, var.database_pauses ? 40 : 5)
     OUTBOX_DATABASE_IDLE_SECONDS            = var.database_pauses ? 60 : null
+    OUTBOX_SESSION_POOLER                   = var.session_pooler ? "true" : null
     OUTBOX_SCHEMA                           = var.schema
   }
 

@@ -259,6 +259,13 @@ variable "database_connect_timeout_seconds" {
   }
 }
 
+variable "session_pooler" {
+  description = "Each connection through the pooler or gateway has its own session. Never use it with transaction mode."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
 variable "database_pauses" {
   description = "Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs wake_up and a slow schedule."
   type        = bool

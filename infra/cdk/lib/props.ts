@@ -86,6 +86,11 @@ export interface OutboxRelayProps {
    */
   readonly databaseConnectTimeoutSeconds?: number;
   /**
+   * Each connection through the pooler or gateway has its own session. Never use it with transaction mode.
+   * @default false
+   */
+  readonly sessionPooler?: boolean;
+  /**
    * Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs `wakeUp` and a slow
    * `schedule`.
    * @default false

@@ -8,7 +8,7 @@ use crate::connect::error::Error;
 use crate::connect::explain::explain_failure;
 use crate::settings::Database;
 
-/// One connection to the server itself, or through a pooler in session mode if `OUTBOX_MIGRATION_SESSION_POOLER` allows it.
+/// One connection to the server itself, or through a pooler in session mode if a setting allows it.
 ///
 /// # Errors
 /// [`Error::Pooled`] if any other pooler answers; else as [`connect`].
@@ -16,7 +16,7 @@ use crate::settings::Database;
 /// # Cancellation
 /// Leaves nothing behind: a half-open connection is closed.
 pub async fn connect_directly(database: &Database) -> Result<Client, Error> {
-    if database.is_session_pooler {
+    if database.migrates_through_pooler {
         return Box::pin(through_session_pooler(database)).await;
     }
     // A server remembers this startup option. A pooler refuses or drops it, in any mode.

@@ -33,6 +33,8 @@ pub struct Database {
     pub(crate) idle_timeout: Option<Duration>,
     /// Whether the user says that the host is a pooler in session mode.
     pub(crate) is_session_pooler: bool,
+    /// The same, for migrations and benches. They also have a setting of their own.
+    pub(crate) migrates_through_pooler: bool,
 }
 
 /// The address and the login.
@@ -53,6 +55,12 @@ impl Database {
     #[doc(hidden)]
     pub fn connect_timeout(&self) -> Duration {
         self.connect_timeout
+    }
+
+    /// Whether `OUTBOX_SESSION_POOLER` is set.
+    #[doc(hidden)]
+    pub fn is_session_pooler(&self) -> bool {
+        self.is_session_pooler
     }
 
     /// `host:port/database`, without the login.
@@ -199,8 +207,18 @@ impl Database {
         if connection.get_application_name().is_none() {
             connection.application_name(format!("outbox-{}", program.name()));
         }
-        let is_session_pooler = reader.word(&table::MIGRATION_SESSION_POOLER) == "true";
-        Self { connection, security, auth, connect_timeout, idle_timeout, is_session_pooler }
+        let is_session_pooler = reader.word(&table::SESSION_POOLER) == "true";
+        let migrates_through_pooler =
+            reader.word(&table::MIGRATION_SESSION_POOLER) == "true" || is_session_pooler;
+        Self {
+            connection,
+            security,
+            auth,
+            connect_timeout,
+            idle_timeout,
+            is_session_pooler,
+            migrates_through_pooler,
+        }
     }
 }
 

@@ -87,6 +87,10 @@ pub(super) const DATABASE_IDLE: Setting = Setting::whole("OUTBOX_DATABASE_IDLE_S
     .unit("seconds")
     .example("60");
 
+pub(super) const SESSION_POOLER: Setting = Setting::one_of("OUTBOX_SESSION_POOLER", &["true", "false"])
+    .about("Each connection through the pooler or gateway has its own session. Never use it with transaction mode.")
+    .default("false");
+
 pub(super) const SCHEMA: Setting = Setting::text("OUTBOX_SCHEMA", "1 to 63 bytes")
     .about("Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA.")
     .default("outbox");
@@ -332,6 +336,7 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
             &DATABASE_CA_FILE,
             &CONNECT_TIMEOUT,
             &DATABASE_IDLE,
+            &SESSION_POOLER,
             &SCHEMA,
         ],
     ),
