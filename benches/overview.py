@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes the opening of docs/concepts/performance.md and the README's latency, from that page's measured tables.
+"""Writes the comparison with peers in docs/concepts/performance.md, from that page's measured tables.
 
-`make bench` runs it, and test_overview.py fails if either is stale.
+`make bench` runs it, and test_overview.py fails if it is stale.
 """
 
 import re
@@ -10,7 +10,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs/concepts/performance.md"
-README = ROOT / "README.md"
 BEGIN, END = "<!-- Written by benches/overview.py. -->\n", "<!-- End of the overview. -->\n"
 
 PEERS = ["pg-boss", "graphile-worker", "outbox-core", "PgQ"]
@@ -168,22 +167,12 @@ def opening(page: str) -> str:
     return "\n\n".join(blocks)
 
 
-def readme_with_latencies(page: str) -> str:
-    text = README.read_text()
-    for setup, column in (("Your application", "woken"), ("The relay", "kept running")):
-        row = find(rf"(?m)^(\|{setup} .*)", text)
-        cells = row.split("|")
-        cells[2] = wake_latency(sections(page)["wake"], column)
-        text = text.replace(row, "|".join(cells))
-    return text
-
-
 def current_files() -> dict[Path, str]:
     """The text that each file should have."""
     page = PAGE.read_text()
     before, rest = page.split(BEGIN)
     _, after = rest.split(END)
-    return {PAGE: f"{before}{BEGIN}\n{opening(page)}\n\n{END}{after}", README: readme_with_latencies(page)}
+    return {PAGE: f"{before}{BEGIN}\n{opening(page)}\n\n{END}{after}"}
 
 
 if __name__ == "__main__":
