@@ -10,11 +10,11 @@ use crate::settings::Program;
 const DAY: Duration = Duration::from_hours(24);
 
 /// The current invocation. A container runs one at a time, so every log line belongs to it.
-static CURRENT: Mutex<Container> = Mutex::new(Container { current: None, is_cold: true });
+static CURRENT: Mutex<Container> = Mutex::new(Container { current: None, n_invocations: 0 });
 
 struct Container {
     current: Option<Arc<Current>>,
-    is_cold: bool,
+    n_invocations: u64,
 }
 
 /// The fields that each log line of an invocation has.
@@ -34,7 +34,8 @@ impl Invocation {
     /// Begins an invocation with Lambda's request id.
     pub fn begin(request_id: &str) -> Self {
         let mut state = state();
-        let is_cold_start = std::mem::replace(&mut state.is_cold, false);
+        state.n_invocations += 1;
+        let is_cold_start = state.n_invocations == 1;
         state.current =
             Some(Arc::new(Current { request_id: request_id.to_owned(), is_cold_start }));
         Self(())
@@ -50,6 +51,11 @@ impl Drop for Invocation {
 /// The current invocation. `None` between invocations, and outside Lambda.
 pub(crate) fn current() -> Option<Arc<Current>> {
     state().current.clone()
+}
+
+/// How many invocations have begun. The function is frozen between any two.
+pub(crate) fn count() -> u64 {
+    state().n_invocations
 }
 
 fn state() -> MutexGuard<'static, Container> {

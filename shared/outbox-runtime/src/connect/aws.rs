@@ -1,5 +1,6 @@
 //! Region, endpoints and credentials, from the standard AWS variables and profiles.
 
+mod http;
 mod profile;
 
 use aws_config::environment::EnvironmentVariableRegionProvider;
@@ -33,6 +34,7 @@ pub async fn aws_config_in(region: &str) -> SdkConfig {
 async fn load(region: Option<Region>) -> SdkConfig {
     aws_config::defaults(BehaviorVersion::latest())
         .region(region)
+        .http_client(http::FreezeSafeClient::default())
         .app_name(AppName::new("outbox-relay").expect("letters and a hyphen are allowed"))
         .load()
         .await
