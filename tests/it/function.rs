@@ -13,6 +13,7 @@ mod admin;
 mod connections;
 mod doctor;
 mod door;
+mod freeze;
 mod helpers;
 mod logs;
 mod memory;
@@ -22,6 +23,7 @@ mod new_stack;
 mod panic;
 mod pausing;
 mod purge;
+mod shipped;
 pub(crate) mod sources;
 mod wake;
 

@@ -24,6 +24,7 @@ mod s3;
 mod secret;
 pub mod server;
 mod teardown;
+pub mod tls;
 
 pub use bucket::Bucket;
 pub use clock::ClockShift;
@@ -32,7 +33,7 @@ pub use database::Database;
 pub use eventually::{Limit, eventually, patiently, with_enough_time};
 pub use lambda::{Invoked, LambdaAnswer, ScriptedLambda};
 pub use local::{pgbouncer, postgres_bin, tracking_pgbouncer};
-pub use program::{Ended, Process, program};
+pub use program::{Ended, Process, program, program_at};
 pub use queue::{Bus, Polled, Queue, Received, Topic};
 pub use recorder::{Call, Recorder};
 pub use relay::{destinations, late_retries, queue_at, relay};

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
@@ -30,6 +30,11 @@ pub fn program(name: &str) -> Command {
     }
     path.push(name);
     assert!(path.exists(), "{} is not built: run make test", path.display());
+    program_at(&path)
+}
+
+/// The same for a program of another build.
+pub fn program_at(path: &Path) -> Command {
     let mut command = Command::new(path);
     command.env_clear().kill_on_drop(true);
     command.envs([

@@ -13,6 +13,7 @@
 mod steps;
 
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -43,6 +44,15 @@ pub enum Way {
     Closed,
 }
 
+/// What a program gets when it uses a connection that has died unnoticed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// A TCP reset.
+    Reset,
+    /// Nothing, ever.
+    Silence,
+}
+
 /// Which half of a step is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -58,7 +68,8 @@ struct Shared {
     swap: Mutex<Option<(String, String)>>,
     way: watch::Sender<Way>,
     cuts: watch::Sender<u64>,
-    silences: watch::Sender<u64>,
+    losses: watch::Sender<Loss>,
+    n_lost_requests: AtomicUsize,
     armed: Mutex<Option<Arc<Snare>>>,
     seen: Mutex<Option<Vec<String>>>,
 }
@@ -94,7 +105,8 @@ impl Proxy {
             swap: Mutex::default(),
             way: watch::Sender::new(Way::Open),
             cuts: watch::Sender::default(),
-            silences: watch::Sender::default(),
+            losses: watch::Sender::new(Loss::Silence),
+            n_lost_requests: AtomicUsize::new(0),
             armed: Mutex::default(),
             seen: Mutex::default(),
         });
@@ -125,7 +137,17 @@ impl Proxy {
 
     /// From now on the connections there are stay open, and no byte passes, ever. New ones are not affected.
     pub fn silence(&self) {
-        self.shared.silences.send_modify(|n| *n += 1);
+        self.lose(Loss::Silence);
+    }
+
+    /// The open connections die, and the program is not told. New ones are not affected.
+    pub fn lose(&self, loss: Loss) {
+        self.shared.losses.send_replace(loss);
+    }
+
+    /// How many of those connections the program has tried to use.
+    pub fn n_lost_requests(&self) -> usize {
+        self.shared.n_lost_requests.load(Ordering::Relaxed)
     }
 
     /// Holds the connection that comes to the `nth` step of that name from now on, counted from 1. One trap is set at a
@@ -249,7 +271,7 @@ async fn listen(listener: TcpListener, shared: Arc<Shared>) {
 }
 
 async fn pass(here: TcpStream, there: TcpStream, shared: &Shared) {
-    let (mut cuts, mut silences) = (shared.cuts.subscribe(), shared.silences.subscribe());
+    let (mut cuts, mut losses) = (shared.cuts.subscribe(), shared.losses.subscribe());
     _ = here.set_nodelay(true);
     _ = there.set_nodelay(true);
     // Borrowed by what passes bytes on, so that a silent connection stays open.
@@ -264,9 +286,18 @@ async fn pass(here: TcpStream, there: TcpStream, shared: &Shared) {
         )
     };
     tokio::select! {
-        _ = both => {}
-        _ = cuts.changed() => {}
-        _ = silences.changed() => std::future::pending().await,
+        _ = both => return,
+        _ = cuts.changed() => return,
+        _ = losses.changed() => {}
+    }
+    let loss = *losses.borrow();
+    if let Ok(1) = from_program.peek(&mut [0]).await {
+        shared.n_lost_requests.fetch_add(1, Ordering::Relaxed);
+    }
+    match loss {
+        // A socket that is closed with unread bytes, and without a shutdown, sends a reset.
+        Loss::Reset => to_program.forget(),
+        Loss::Silence => std::future::pending().await,
     }
 }
 

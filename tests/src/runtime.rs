@@ -9,6 +9,7 @@
 //! As with Lambda, one event is in hand at a time, and an answer after the deadline is none: the test fails.
 
 mod api;
+mod throttle;
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -23,6 +24,7 @@ use crate::http::{self, Server};
 use crate::program::{Ended, Process};
 pub(crate) use api::Api;
 use api::read;
+use throttle::Throttle;
 
 /// How long a function may take to ask for its first event, as long as Lambda gives it.
 const INIT: Duration = Duration::from_secs(10);
@@ -35,6 +37,7 @@ pub struct Function {
     /// Its process, to be frozen, thawed or ended.
     pub process: Process,
     pub(crate) api: Arc<Api>,
+    memory_mb: u32,
     _server: Server,
 }
 
@@ -73,17 +76,17 @@ impl Function {
         let server = api::start(socket, &api);
         let name = Path::new(program.as_std().get_program()).file_name().unwrap().to_owned();
         let container = Uuid::new_v4().simple();
-        if !program.as_std().get_envs().any(|(name, _)| name == MEMORY) {
-            program.env(MEMORY, "256");
-        }
+        let memory = program.as_std().get_envs().find(|(name, _)| *name == MEMORY);
+        let memory_mb = memory.and_then(|(_, it)| it?.to_str()?.parse().ok()).unwrap_or(256);
         program.env("AWS_LAMBDA_FUNCTION_NAME", name).envs([
+            (MEMORY, u32::to_string(&memory_mb)),
             ("AWS_LAMBDA_RUNTIME_API", address),
             ("AWS_LAMBDA_FUNCTION_VERSION", "$LATEST".to_owned()),
             ("AWS_LAMBDA_LOG_GROUP_NAME", "/aws/lambda/test".to_owned()),
             ("AWS_LAMBDA_LOG_STREAM_NAME", format!("2026/11/30/[$LATEST]{container}")),
             ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand".to_owned()),
         ]);
-        Self { process: Process::start(program), api, _server: server }
+        Self { process: Process::start(program), api, memory_mb, _server: server }
     }
 
     /// Sends it an event, with a deadline that far away, and waits for what it answers: an `Err` is the error that it
@@ -117,5 +120,18 @@ impl Function {
             _ = self.process.ended_at_last() => None,
             () = tokio::time::sleep(time) => None,
         }
+    }
+
+    /// The same with Lambda's share of a core for its memory size. The function is thawed for the
+    /// event, and frozen when it asks for the next.
+    pub async fn invoke_throttled(
+        &self,
+        event: &Value,
+        time: Duration,
+    ) -> Option<Result<Value, Value>> {
+        let _throttle = Throttle::start(self.process.id(), self.memory_mb);
+        let answer = self.try_invoke(event, time).await?;
+        tokio::time::timeout(time, self.api.polled()).await.ok()?;
+        Some(answer)
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -25,7 +25,7 @@ impl Impostor {
     pub(super) async fn before(server: &Server, certificate: &Certificate) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let (acceptor, connector) = (acceptor(certificate), connector(&server.ca_file()));
+        let (acceptor, connector) = (certificate.acceptor(), connector(&server.ca_file()));
         let there = server.port;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -54,18 +54,6 @@ async fn pass(mut here: TcpStream, there: u16, acceptor: TlsAcceptor, connector:
     let name = ServerName::try_from("localhost").unwrap();
     let Ok(mut there) = connector.connect(name, there).await else { return };
     let _ = copy_bidirectional(&mut here, &mut there).await;
-}
-
-fn acceptor(certificate: &Certificate) -> TlsAcceptor {
-    let chain = vec![CertificateDer::from_pem_slice(certificate.certificate.as_bytes()).unwrap()];
-    let key = PrivateKeyDer::from_pem_slice(certificate.key.as_bytes()).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(chain, key)
-        .unwrap();
-    TlsAcceptor::from(Arc::new(config))
 }
 
 fn connector(ca_file: &str) -> TlsConnector {

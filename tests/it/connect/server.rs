@@ -1,69 +1,18 @@
-//! A Postgres server of a test's own that speaks TLS, and an authority that signs its certificate.
+//! A Postgres server of a test's own that speaks TLS.
 
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use outbox_tests::server::{as_server, free_port, fresh_directory, output, write};
+pub(crate) use outbox_tests::tls::{Authority, Certificate};
 use outbox_tests::{eventually, postgres_bin};
-use rcgen::{
-    BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SignatureAlgorithm, date_time_ymd,
-};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Child;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Config, NoTls};
 
 use super::PASSWORD;
-
-/// An authority that no one trusts who has not been given its file.
-pub(crate) struct Authority {
-    issuer: Issuer<'static, KeyPair>,
-    pem: String,
-}
-
-/// A server's certificate and key, as PEM.
-pub(crate) struct Certificate {
-    pub(super) certificate: String,
-    pub(super) key: String,
-}
-
-impl Authority {
-    pub(crate) fn new() -> Self {
-        Self::signing_with(&rcgen::PKCS_ECDSA_P256_SHA256)
-    }
-
-    /// One that signs whatever it signs with this algorithm.
-    pub(super) fn signing_with(algorithm: &'static SignatureAlgorithm) -> Self {
-        let mut params = CertificateParams::new([]).unwrap();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate_for(algorithm).unwrap();
-        let pem = params.self_signed(&key).unwrap().pem();
-        Self { issuer: Issuer::new(params, key), pem }
-    }
-
-    pub(crate) fn certify(
-        &self,
-        host: &str,
-        algorithm: &'static SignatureAlgorithm,
-    ) -> Certificate {
-        self.certify_until(host, algorithm, 4096)
-    }
-
-    /// A certificate that has expired when that year began.
-    pub(super) fn certify_until(
-        &self,
-        host: &str,
-        algorithm: &'static SignatureAlgorithm,
-        year: i32,
-    ) -> Certificate {
-        let key = KeyPair::generate_for(algorithm).unwrap();
-        let mut params = CertificateParams::new([host.to_owned()]).unwrap();
-        params.not_after = date_time_ymd(year, 1, 1);
-        let certificate = params.signed_by(&key, &self.issuer).unwrap().pem();
-        Certificate { certificate, key: key.serialize_pem() }
-    }
-}
 
 /// A running server; it is stopped and its data removed when dropped.
 pub(crate) struct Server {

@@ -42,7 +42,7 @@ impl Default for Api {
 }
 
 impl Api {
-    /// Waits until the function has asked for an event.
+    /// Waits until the function is waiting for an event.
     pub(super) async fn polled(&self) {
         let mut polled = self.polled.subscribe();
         polled.wait_for(|polled| *polled).await.expect("we hold the sender");
@@ -68,6 +68,7 @@ impl Api {
     async fn next(&self) -> Response {
         self.polled.send_replace(true);
         let event = self.next_event.lock().await.recv().await.expect("we hold the sender");
+        self.polled.send_replace(false);
         let deadline = event.deadline.duration_since(SystemTime::UNIX_EPOCH);
         let deadline_ms = deadline.expect("it is later than 1970").as_millis();
         let mut response = respond(200, event.body);
