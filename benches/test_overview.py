@@ -1,4 +1,4 @@
-"""The opening of the performance page and the README say what the measured tables say."""
+"""The comparison on the performance page says what the measured tables say."""
 
 import re
 import unittest

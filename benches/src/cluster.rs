@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use outbox_tests::postgres_bin;
-use outbox_tests::server::{as_server, free_port, fresh_directory, output};
+use outbox_tests::server::{as_server, free_port, fresh_directory, output, write};
+use outbox_tests::tls::Certificate;
 use tokio::process::Child;
 use tokio_postgres::{Client, NoTls};
 
@@ -64,6 +65,20 @@ impl Cluster {
         let pid = lock_file.lines().next().context("the server's process id")?;
         output("taskset", &["--cpu-list", "--pid", "0", pid]).await;
         Ok(())
+    }
+
+    /// Lets later sessions use TLS.
+    pub(crate) async fn offer_tls(&self, certificate: &Certificate) -> anyhow::Result<()> {
+        write(&self.file("data/server.crt").to_string_lossy(), &certificate.certificate).await;
+        write(&self.file("data/server.key").to_string_lossy(), &certificate.key).await;
+        let server = self.client_of("postgres").await?;
+        server.batch_execute("ALTER SYSTEM SET ssl = on").await?;
+        Ok(server.batch_execute("SELECT pg_reload_conf()").await?)
+    }
+
+    /// The path of a file that is removed with the server.
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
     }
 
     /// All that the server has logged.

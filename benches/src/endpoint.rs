@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -61,7 +62,8 @@ impl Endpoint {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let url = format!("http://{}", listener.local_addr()?);
-        let server = Arc::new(Server { delay, wakes, arrivals: Mutex::default() });
+        let server =
+            Arc::new(Server { delay, wakes, arrivals: Mutex::default(), n_unnumbered: 0.into() });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let stop = CancellationToken::new();
         let serve = stop.clone().run_until_cancelled_owned(Arc::clone(&server).serve(listener));
@@ -84,6 +86,11 @@ impl Endpoint {
     /// Whether the messages numbered below `n` have all arrived.
     pub(crate) fn has_first(&self, n: usize) -> bool {
         self.server.arrivals().by_number.get(..n).is_some_and(|it| it.iter().all(Option::is_some))
+    }
+
+    /// How many messages without a number it has accepted since its start.
+    pub(crate) fn n_unnumbered(&self) -> usize {
+        self.server.n_unnumbered.load(Ordering::Relaxed)
     }
 
     /// Waits for `n_messages`, but not beyond the deadline. Returns what has arrived, and starts a new count.
@@ -120,6 +127,7 @@ struct Server {
     delay: Duration,
     wakes: Option<UnboundedSender<String>>,
     arrivals: Mutex<Arrivals>,
+    n_unnumbered: AtomicUsize,
 }
 
 impl Server {
@@ -192,6 +200,7 @@ impl Server {
         let (refused, accepted): (Vec<_>, Vec<_>) =
             batch.entries.iter().partition(|entry| entry.message_body == REFUSED);
         let numbers = accepted.iter().filter_map(|entry| load::number_of(&entry.message_body));
+        self.n_unnumbered.fetch_add(accepted.len() - numbers.clone().count(), Ordering::Relaxed);
         self.arrivals().note_request(numbers, Instant::now());
         let n_astray = accepted.iter().filter(|entry| entry.is_astray(&batch.queue_url)).count();
         self.arrivals().n_astray += n_astray;

@@ -101,6 +101,13 @@ pub(crate) async fn backlog(client: &Client, n: u64, groups: Groups) -> anyhow::
     Ok(client.batch_execute("VACUUM ANALYZE").await?)
 }
 
+/// Commits `n` messages of one group at once, with `bench_enqueue`. They have no numbers.
+pub(crate) async fn import(client: &Client, group: &str, n: u64) -> anyhow::Result<()> {
+    let sql = format!("SELECT bench_enqueue({PAYLOAD}, $1) FROM generate_series(1, {n}) AS i");
+    client.execute(&sql, &[&group]).await?;
+    Ok(())
+}
+
 /// Inserts so many pending messages, without a group.
 pub(crate) async fn fill(client: &Client, n: u64) -> anyhow::Result<()> {
     let of = format!("'{DESTINATION}', 'bench.made.v1', {PAYLOAD}");

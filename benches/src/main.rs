@@ -1,5 +1,5 @@
 //! Measures the relay, and other systems that do its job, in one run on one machine. It writes the tables of
-//! docs/concepts/performance.md, from which benches/overview.py writes that page's opening.
+//! docs/concepts/performance.md, from which benches/overview.py writes the comparison with peers.
 //!
 //! ```text
 //! make bench         every part but the hour      QUICK=1   the same with less data
@@ -20,6 +20,7 @@ mod child;
 mod cluster;
 mod endpoint;
 mod figures;
+mod link;
 mod load;
 mod part;
 mod parts;

@@ -5,11 +5,15 @@ use clap::ValueEnum;
 /// The parts run in this order, which is also that of the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Part {
+    /// The relay function under Lambda's conditions, at three memory sizes.
+    Lambda,
     /// Live traffic before, during and after an open snapshot, for the relay and its peers.
     #[value(alias = "day")]
     Live,
     /// How fast each of them clears a backlog.
     CatchUp,
+    /// The latency of quiet groups beside busy ones.
+    Uneven,
     /// The database's CPU under live traffic, and for a woken run.
     Load,
     /// Millions of messages under one open snapshot.

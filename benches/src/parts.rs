@@ -9,6 +9,7 @@ mod database_load;
 mod doorbell;
 mod earlier;
 mod enqueue;
+mod lambda;
 mod live;
 mod pinned;
 mod replay;
@@ -18,6 +19,7 @@ mod start;
 mod storage;
 mod system;
 mod throughput;
+mod uneven;
 mod wake;
 
 use std::path::PathBuf;
@@ -137,6 +139,7 @@ impl Options {
 async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     let settings = match part {
         Part::Pinned | Part::Slowdowns | Part::Replay | Part::Console => LITTLE_WAL,
+        Part::Lambda => lambda::SERVER,
         Part::Doorbell => doorbell::SERVER,
         Part::Sources => sources::SERVER,
         _ => NO_CHECKPOINTS,
@@ -149,8 +152,10 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
         endpoint: Endpoint::start(Duration::ZERO)?,
     };
     match part {
+        Part::Lambda => lambda::run(bench).await,
         Part::Live => live::short(bench).await,
         Part::CatchUp => catch_up::run(bench).await,
+        Part::Uneven => uneven::run(bench).await,
         Part::Load => database_load::run(bench).await,
         Part::Pinned => pinned::run(bench).await,
         Part::BusyGroup => busy_group::run(bench).await,

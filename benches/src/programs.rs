@@ -55,6 +55,11 @@ impl Programs {
         Ok(command)
     }
 
+    /// The relay function, built with the profile of its zip.
+    pub(crate) fn shipped_relay(&self) -> anyhow::Result<Command> {
+        self.command("../lambda/relay")
+    }
+
     /// Runs a command of `outbox` to its end.
     pub(crate) async fn outbox(&self, args: &[&str]) -> anyhow::Result<Output> {
         Ok(self.command("outbox")?.args(args).output().await?)

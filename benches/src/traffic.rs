@@ -10,8 +10,8 @@ use futures_util::future::try_join_all;
 use tokio_postgres::Client;
 
 use crate::cluster;
-use crate::endpoint::Endpoint;
-use crate::figures::Latency;
+use crate::endpoint::{Arrivals, Endpoint};
+use crate::figures::{Latency, percentile_ms};
 use crate::load::{self, Groups};
 
 /// It divides the number of groups, so each group has one producer.
@@ -43,6 +43,14 @@ impl Producers {
         Self { due: irregularly, ..self }
     }
 
+    /// A session's first enqueue is slow, which would set the 99th percentile of a few messages.
+    pub(crate) async fn warm_up(&self) -> anyhow::Result<()> {
+        for client in &self.clients {
+            client.batch_execute("BEGIN; SELECT bench_enqueue('1', 'warm-up'); ROLLBACK").await?;
+        }
+        Ok(())
+    }
+
     /// Commits each message in a transaction of its own, and waits for all of them at the endpoint.
     pub(crate) async fn run(
         &self,
@@ -60,7 +68,8 @@ impl Producers {
             done?;
         }
         let producers_late_by = began.elapsed().saturating_sub(Duration::from_secs(seconds));
-        let mut arrivals = endpoint.collect(n_messages, deadline).await.by_number;
+        let Arrivals { by_number: mut arrivals, n_requests, .. } =
+            endpoint.collect(n_messages, deadline).await;
         arrivals.resize(n_messages as usize, None);
         let arrivals = arrivals.into_iter().map(|at| Some(at? - began)).collect();
         Ok(Deliveries {
@@ -69,6 +78,7 @@ impl Producers {
             arrivals,
             gave_up_at: deadline - began,
             producers_late_by,
+            n_requests,
         })
     }
 
@@ -110,12 +120,17 @@ pub(crate) struct Deliveries {
     gave_up_at: Duration,
     /// How far the producers were behind their schedule at the end.
     pub(crate) producers_late_by: Duration,
+    pub(crate) n_requests: u64,
 }
 
 impl Deliveries {
     /// Of the messages that were due in these seconds.
     pub(crate) fn latency(&self, seconds: Range<u64>) -> Latency {
         Latency::of(&self.times(seconds).collect::<Vec<_>>())
+    }
+
+    pub(crate) fn slowest_ms(&self, seconds: Range<u64>) -> f64 {
+        percentile_ms(&self.times(seconds).collect::<Vec<_>>(), 100.0)
     }
 
     /// How many messages a second, of those due in these seconds, arrived within `limit`.
@@ -167,6 +182,7 @@ mod tests {
             arrivals,
             gave_up_at: Duration::from_secs(10),
             producers_late_by: Duration::ZERO,
+            n_requests: 5,
         }
     }
 

@@ -32,7 +32,6 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     for (label, name, unit) in [
         ("Burst: most relays at once", "burst_relays_max", ""),
         ("Burst: from the last commit until all are sent", "burst_drain_ms", " ms"),
-        ("From commit to queue with a cold start, median of five", "cold_ms", " ms"),
         (scheduled.as_str(), "scheduled_late_ms", " ms"),
         ("A retry is late by", "retry_late_ms", " ms"),
     ] {
@@ -41,7 +40,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let alone = figures["producer_alone_p99_ms"];
     results.figure("wake_producer_added_p99_ms", figures["producer_p99_ms"] - alone);
     results.figure("wake_producer_wakes_only_p99_ms", figures["producer_wakes_only_p99_ms"]);
-    "The template on the MiniStack emulator. AWS adds its own polling and start-up time."
+    "The template on the MiniStack emulator, with whole cores and no TLS. AWS adds its own polling."
         .clone_into(&mut results.about);
     results.note(format!(
         "The burst is {} commits a second for {} s.",

@@ -1,9 +1,11 @@
 //! The peer `PgQ`. It is only SQL, so this program is its consumer, and also does the ticks and rotations of its daemon `pgqd`.
 
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::TryStreamExt;
+use futures_util::stream::FuturesUnordered;
 use tokio_postgres::Client;
 use uuid::Uuid;
 
@@ -73,27 +75,87 @@ async fn consume(client: &Client, queue: &str) -> anyhow::Result<()> {
             body: event.get(1),
             group: event.get(2),
         });
-        for wave in waves(messages) {
-            let requests =
-                wave.chunks(10).map(|ten| wire::send_batch(&sqs, queue, ten.iter().copied()));
-            stream::iter(requests).buffer_unordered(REQUESTS).try_collect::<Vec<_>>().await?;
-        }
+        send(&sqs, queue, Unsent::new(messages)).await?;
         client.execute(&finish, &[&batch]).await?;
     }
 }
 
-/// Splits a batch so that a group's next message is sent only after its previous one was accepted, as the relay does it.
-fn waves<'a>(messages: impl Iterator<Item = Outgoing<'a>>) -> Vec<Vec<Outgoing<'a>>> {
-    let mut waves: Vec<Vec<Outgoing<'a>>> = Vec::new();
-    let mut last_waves: HashMap<&str, usize> = HashMap::new();
-    for message in messages {
-        let wave = message
-            .group
-            .map_or(0, |group| *last_waves.entry(group).and_modify(|wave| *wave += 1).or_default());
-        if wave == waves.len() {
-            waves.push(Vec::new());
+/// Starts a request as soon as there is room for it, and a message that may go.
+async fn send(
+    sqs: &aws_sdk_sqs::Client,
+    queue: &str,
+    mut unsent: Unsent<'_>,
+) -> anyhow::Result<()> {
+    let mut in_flight = FuturesUnordered::new();
+    loop {
+        while in_flight.len() < REQUESTS
+            && let Some(request) = unsent.next_request()
+        {
+            in_flight.push(async move {
+                wire::send_batch(sqs, queue, request.iter().copied()).await?;
+                anyhow::Ok(request)
+            });
         }
-        waves[wave].push(message);
+        let Some(request) = in_flight.try_next().await? else { return Ok(()) };
+        unsent.accepted(&request);
     }
-    waves
+}
+
+/// The rest of a batch. As with the relay, a message waits until the one before it in its group
+/// has been accepted.
+#[derive(Default)]
+struct Unsent<'a> {
+    ready: VecDeque<Outgoing<'a>>,
+    waiting: HashMap<&'a str, VecDeque<Outgoing<'a>>>,
+}
+
+impl<'a> Unsent<'a> {
+    fn new(messages: impl Iterator<Item = Outgoing<'a>>) -> Self {
+        let mut unsent = Self::default();
+        for message in messages {
+            match message.group.map(|group| unsent.waiting.entry(group)) {
+                Some(Entry::Occupied(group)) => group.into_mut().push_back(message),
+                Some(Entry::Vacant(group)) => {
+                    group.insert(VecDeque::new());
+                    unsent.ready.push_back(message);
+                }
+                None => unsent.ready.push_back(message),
+            }
+        }
+        unsent
+    }
+
+    fn next_request(&mut self) -> Option<Vec<Outgoing<'a>>> {
+        let n = self.ready.len().min(10);
+        (n > 0).then(|| self.ready.drain(..n).collect())
+    }
+
+    fn accepted(&mut self, request: &[Outgoing<'a>]) {
+        let successor = |sent: &Outgoing<'a>| self.waiting.get_mut(sent.group?)?.pop_front();
+        self.ready.extend(request.iter().filter_map(successor));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_waits_only_for_its_own_group() {
+        let message = |body: &'static str| Outgoing {
+            message_id: Uuid::nil(),
+            body,
+            group: Some(&body[..1]),
+        };
+        let mut unsent = Unsent::new(["a1", "a2", "b1", "a3", "b2"].into_iter().map(message));
+        let mut after = |accepted: Option<&'static str>| -> Vec<&str> {
+            unsent.accepted(accepted.map(message).as_slice());
+            unsent.next_request().into_iter().flatten().map(|it| it.body).collect()
+        };
+        assert_eq!(after(None), ["a1", "b1"]);
+        assert!(after(None).is_empty());
+        assert_eq!(after(Some("a1")), ["a2"]);
+        assert_eq!(after(Some("a2")), ["a3"]);
+        assert_eq!(after(Some("b1")), ["b2"]);
+    }
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::time::MissedTickBehavior;
-use tokio_postgres::types::Type;
 
 use super::{About, Args};
 use crate::cluster::connect;
@@ -17,16 +16,18 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     client.batch_execute(include_str!("poller/schema.sql")).await?;
     let about = About {
         name: format!("Textbook poller, every {} ms", INTERVAL.as_millis()),
-        settings: "no prepared statements".to_owned(),
+        settings: "prepared statements".to_owned(),
     };
     println!("{}", serde_json::to_string(&about)?);
     std::io::stdin().read_line(&mut String::new())?;
 
+    let claim = client.prepare(include_str!("poller/claim.sql")).await?;
+    let mark = client.prepare(include_str!("poller/mark.sql")).await?;
     let mut polls = tokio::time::interval(INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         polls.tick().await;
-        let rows = client.query_typed(include_str!("poller/claim.sql"), &[]).await?;
+        let rows = client.query(&claim, &[]).await?;
         if rows.is_empty() {
             continue;
         }
@@ -40,6 +41,6 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         });
         try_join_all(requests).await?;
         let ids: Vec<i64> = rows.iter().map(|row| row.get("id")).collect();
-        client.query_typed(include_str!("poller/mark.sql"), &[(&ids, Type::INT8_ARRAY)]).await?;
+        client.execute(&mark, &[&ids]).await?;
     }
 }

@@ -20,6 +20,13 @@ const AT_ONCE: usize = 10;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 
+/// The event with which the wake queue invokes the function.
+pub(crate) fn wake_event(bodies: &[String]) -> anyhow::Result<Value> {
+    let attributes = json!({ "SentTimestamp": UNIX_EPOCH.elapsed()?.as_millis().to_string() });
+    let record = |body| json!({ "eventSource": "aws:sqs", "body": body, "attributes": attributes });
+    Ok(json!({ "Records": bodies.iter().map(record).collect::<Vec<_>>() }))
+}
+
 pub(crate) struct Functions {
     programs: Programs,
     idle: RefCell<Vec<Function>>,
@@ -42,10 +49,7 @@ impl Functions {
 
     /// An invocation by the wake queue. Returns its report.
     pub(crate) async fn wake(&self, bodies: &[String]) -> anyhow::Result<Value> {
-        let attributes = json!({ "SentTimestamp": UNIX_EPOCH.elapsed()?.as_millis().to_string() });
-        let record =
-            |body| json!({ "eventSource": "aws:sqs", "body": body, "attributes": attributes });
-        self.invoke(&json!({ "Records": bodies.iter().map(record).collect::<Vec<_>>() })).await
+        self.invoke(&wake_event(bodies)?).await
     }
 
     /// Hands out the queue's wakes until `stop`, and lets the last invocations finish.

@@ -16,3 +16,5 @@ AS $$ INSERT INTO polled (payload) VALUES (body) $$;
 -- The table has no statistics yet, and a bad plan for the poller would flatter the relay.
 SET enable_seqscan = off;
 SET enable_bitmapscan = off;
+-- Its plans are kept, like the relay's.
+SET plan_cache_mode = force_generic_plan;

@@ -1,0 +1,166 @@
+//! What one stack is taken through. Each scenario returns its figures by name.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::stack::{Instance, Mode, Run, Stack, Woken};
+use crate::figures::median;
+
+pub(super) type Figures = Vec<(String, f64)>;
+
+const MINUTE: Duration = Duration::from_mins(1);
+
+/// A lingering run gets this long for its cold start before the traffic begins.
+const TO_START: Duration = Duration::from_secs(4);
+
+/// Postgres plans a prepared statement anew for its first five calls.
+const WARM_UP: usize = 6;
+
+/// The messages of a minute at five a second.
+const OF_A_MINUTE: u64 = 300;
+
+fn named(scenario: &str, figures: &[(&str, f64)]) -> Figures {
+    figures.iter().map(|(name, value)| (format!("{scenario}_{name}"), *value)).collect()
+}
+
+fn of_runs(scenario: &str, runs: &[Run]) -> Figures {
+    let figures = [
+        ("billed_ms", median(runs.iter().map(|it| it.billed_ms))),
+        ("round_trips", median(runs.iter().map(|it| it.round_trips))),
+        ("sign_ins", median(runs.iter().map(|it| it.sign_ins))),
+    ];
+    named(scenario, &figures)
+}
+
+fn of_wakes(scenario: &str, wakes: Vec<Woken>) -> Figures {
+    let (runs, latencies): (Vec<_>, Vec<_>) =
+        wakes.into_iter().map(|it| (it.run, it.latency_ms)).unzip();
+    [of_runs(scenario, &runs), named(scenario, &[("latency_ms", median(latencies))])].concat()
+}
+
+pub(super) async fn woken(stack: &Stack<'_>, n: u64) -> anyhow::Result<Figures> {
+    let (mut instance, mut wakes) = (stack.instance(Mode::WakeUp).await?, Vec::new());
+    for _ in 0..WARM_UP {
+        instance.wake().await?;
+    }
+    for _ in 0..n {
+        sleep(Duration::from_millis(200)).await;
+        wakes.push(instance.wake().await?);
+    }
+    Ok(of_wakes("woken", wakes))
+}
+
+/// Instances that have run once, and stay frozen while the stack lingers.
+#[derive(Default)]
+pub(super) struct Frozen<'a> {
+    cold_starts: Vec<Woken>,
+    /// One instance for each of the scenarios of [`Self::thaw`].
+    rounds: Vec<[Instance<'a>; 4]>,
+}
+
+impl<'a> Frozen<'a> {
+    pub(super) async fn new(stack: &'a Stack<'a>, n_rounds: u64) -> anyhow::Result<Self> {
+        let mut frozen = Self::default();
+        for _ in 0..n_rounds {
+            let mut woken = stack.instance(Mode::WakeUp).await?;
+            let mut idle_with_wakes = stack.instance(Mode::WakeUp).await?;
+            frozen.cold_starts.extend([woken.wake().await?, idle_with_wakes.wake().await?]);
+            let mut idle = stack.instance(Mode::Timer).await?;
+            let mut busy = stack.instance(Mode::Timer).await?;
+            idle.timer().await?;
+            busy.backlog(OF_A_MINUTE).await?;
+            frozen.rounds.push([woken, idle_with_wakes, idle, busy]);
+        }
+        Ok(frozen)
+    }
+
+    pub(super) async fn thaw(self) -> anyhow::Result<Figures> {
+        let (mut wakes, [mut probes, mut idle_runs, mut busy_runs]) =
+            (Vec::new(), <[Vec<Run>; 3]>::default());
+        for [mut woken, mut idle_with_wakes, mut idle, mut busy] in self.rounds {
+            wakes.push(woken.wake().await?);
+            probes.push(idle_with_wakes.timer().await?);
+            idle_runs.push(idle.timer().await?);
+            busy_runs.push(busy.backlog(OF_A_MINUTE).await?);
+        }
+        let figures = [
+            of_wakes("cold", self.cold_starts),
+            of_wakes("thawed", wakes),
+            of_runs("idle_with_wakes", &probes),
+            of_runs("idle", &idle_runs),
+            of_runs("timer", &busy_runs),
+        ];
+        Ok(figures.concat())
+    }
+}
+
+/// A whole run at five messages a second, and its hand-over to a new instance.
+pub(super) async fn linger(stack: &Stack<'_>, delay: Duration) -> anyhow::Result<Figures> {
+    sleep(delay).await;
+    // In seconds of the traffic. It lasts until the first run has been over for four.
+    let hand_over = MINUTE.as_secs() - TO_START.as_secs();
+    let end = hand_over + 6;
+    let mut first = stack.instance(Mode::Linger).await?;
+    let traffic = async {
+        sleep(TO_START).await;
+        stack.traffic(5, end).await
+    };
+    let both = async { tokio::try_join!(first.timer(), traffic) };
+    let (run, deliveries) = beside_a_run(stack, MINUTE, both).await?;
+    let latency = deliveries.latency(0..end);
+    let figures = [
+        ("p50_ms", latency.p50_ms),
+        ("p99_ms", latency.p99_ms),
+        ("steady_max_ms", deliveries.slowest_ms(0..hand_over)),
+        ("hand_over_max_ms", deliveries.slowest_ms(hand_over..end)),
+        ("sign_ins", run.sign_ins),
+        ("requests_5", deliveries.n_requests as f64 / end as f64),
+    ];
+    Ok(named("linger", &figures))
+}
+
+/// The requests a second of a lingering run, which SQS bills.
+pub(super) async fn requests(stack: &Stack<'_>, seconds: u64) -> anyhow::Result<Figures> {
+    beside_a_run(stack, Duration::ZERO, async {
+        stack.traffic(20, 1).await?; // A warm-up.
+        let mut figures = Figures::new();
+        for rate in [20, 100, 500] {
+            let n_requests = stack.traffic(rate, seconds).await?.n_requests;
+            figures.push((format!("linger_requests_{rate}"), n_requests as f64 / seconds as f64));
+        }
+        Ok(figures)
+    })
+    .await
+}
+
+/// Starts a lingering run after `delay`, and kills it when `work` is done.
+async fn beside_a_run<T>(
+    stack: &Stack<'_>,
+    delay: Duration,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let mut instance = stack.instance(Mode::Linger).await?;
+    let lingering = async {
+        sleep(delay).await;
+        instance.timer().await?;
+        anyhow::bail!("a lingering run ended before its traffic")
+    };
+    let work = async {
+        let done = work.await?;
+        stack.settled().await?;
+        Ok(done)
+    };
+    tokio::select! {
+        done = work => done,
+        ended = lingering => ended,
+    }
+}
+
+/// One run of a warm instance. The rate includes its new connections to AWS.
+pub(super) async fn backlog(stack: &Stack<'_>, n: u64) -> anyhow::Result<Figures> {
+    let mut instance = stack.instance(Mode::Timer).await?;
+    instance.backlog(1).await?;
+    let per_second = n as f64 / instance.backlog(n).await?.billed_ms * 1e3;
+    Ok(named("backlog", &[("per_second", per_second), ("peak_mib", instance.peak_mib()?)]))
+}
