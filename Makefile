@@ -215,14 +215,23 @@ defects: ## Plant known defects, one at a time, and see each caught by the campa
 BENCH_BUILD := --release --package outbox-benches --package outbox-admin --package relay --package purge --package admin --bins
 BENCH := POSTGRES_BIN=$$(infra/local/postgres-bin) "$${CARGO_TARGET_DIR:-target}/release/bench" --page docs/concepts/performance.md $(if $(QUICK),--quick)
 
-target/baseline/%/target/release/outbox:
-	@mkdir -p target/baseline/$*
-	@git archive $* | tar --extract --directory target/baseline/$*
-	@cd target/baseline/$* && cargo build $(BENCH_BUILD) --target-dir target
+# The part `lambda` measures the relay with the profile of its zip.
+BUILD_SHIPPED := $(if $(findstring lambda,$(or $(ONLY),lambda)),cargo build --profile lambda --package relay,true)
+
+target/baseline/%/Cargo.toml:
+	@mkdir -p $(@D)
+	@git archive $* | tar --extract --directory $(@D)
+
+# A commit without a .cargo/config.toml would inherit ours.
+.PHONY: bench-baseline
+bench-baseline: target/baseline/$(BASELINE)/Cargo.toml
+	@cd $(<D); export CARGO_TARGET_DIR=target; [[ -e .cargo/config.toml ]] || export AWS_LC_SYS_NO_JITTER_ENTROPY=0; \
+		cargo build $(BENCH_BUILD); $(BUILD_SHIPPED)
 
 .PHONY: bench
-bench: $(if $(QUICK)$(ONLY),,bench-peers) $(if $(BASELINE),target/baseline/$(BASELINE)/target/release/outbox) ## Measure the relay and its peers, on a Postgres of its own (QUICK=1: ten minutes; ONLY=live,pinned; BASELINE=COMMIT)
+bench: $(if $(QUICK)$(ONLY),,bench-peers) $(if $(BASELINE),bench-baseline) ## Measure the relay and its peers, on a Postgres of its own (QUICK=1: less data; ONLY=lambda,live; BASELINE=COMMIT)
 	@cargo build $(BENCH_BUILD)
+	@$(BUILD_SHIPPED)
 	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) || status=$$?; \
 		benches/overview.py && infra/cost/cost.py && exit $${status:-0} # If a part fails, the others have still changed the page.
 
@@ -243,6 +252,12 @@ bench-peers: ## Install the systems that make bench compares the relay with (nee
 .PHONY: package
 package: ## Zips of the functions with checksums and SBOMs, in target/package (ARCH=arm64 or x86_64)
 	@infra/package/package
+
+.PHONY: check-zips
+check-zips: ## Build the arm64 zips, and have each do its job under qemu, over TLS (ZIPS=FOLDER: those built already; not part of CI)
+	@infra/local/up
+	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
+		POSTGRES_BIN=$$(infra/local/postgres-bin); infra/package/check-zips $(ZIPS)
 
 .PHONY: release
 release: ## Every file of a release, in target/release-files (needs buildah and npm)

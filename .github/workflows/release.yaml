@@ -87,6 +87,11 @@ jobs:
           docker compose exec -T postgres psql -U developer outbox -c "SELECT outbox.enqueue('orders', 'test', '\"compose\"')"
           curl -fsS 'http://127.0.0.1:4566/000000000000/orders?Action=ReceiveMessage&WaitTimeSeconds=20' | grep compose
           curl -fsS http://127.0.0.1:7117/
+      - name: Run the arm64 zips
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes qemu-user libc6-arm64-cross libgcc-s1-arm64-cross
+          make check-zips ZIPS=target/release-files
       - name: Try the packages
         run: make check-release ONLY="wheel archive cdk"
       # A release page keeps neither folders nor file modes, so `deploy` and compose.yaml come only in the archive of the whole folder.
