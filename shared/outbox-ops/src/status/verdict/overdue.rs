@@ -162,7 +162,11 @@ fn due_too_long(
         _ if is_behind => (
             "Relay is behind",
             "the relay's last run ended with messages left",
-            format!("raise OUTBOX_CONCURRENCY, add a relay, or {}", send_now()),
+            format!(
+                "raise a function's MemorySize, which buys CPU. Otherwise raise OUTBOX_CONCURRENCY, \
+                 add a relay, or {}",
+                send_now()
+            ),
         ),
         _ => (
             "Messages are overdue",

@@ -149,6 +149,15 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
             "",
         ),
         (but(|f| f.destinations.push(late("orders"))), &["due_too_long"], "--until-drained"),
+        (
+            but(|f| {
+                f.destinations.push(late("orders"));
+                let last_run = f.last_runs.relay.as_mut().expect("a relay has run");
+                last_run.report = json!({ "drained": false, "dispatched": 60_000 });
+            }),
+            &["due_too_long"],
+            "MemorySize",
+        ),
         (but(|f| f.pauses.push(paused("orders"))), &[], ""),
         (
             but(|f| {
