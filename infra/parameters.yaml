@@ -437,7 +437,7 @@ Groups:
         Default: "null"
     MemorySize:
       Type: Number
-      Description: Relay memory in MB. Messages over 1 MiB need at least 256.
+      Description: Relay memory in MB, which also buys CPU. Messages over 1 MiB need at least 256.
       Default: 256
       MinValue: 128
       MaxValue: 10240
@@ -489,6 +489,9 @@ Groups:
       Terraform: { ArnOf: kms }
 
   Metrics and alarms:
+    Metrics:
+      Setting: OUTBOX_METRICS
+      Add: With lean, there is no dashboard.
     MetricsNamespace:
       Setting: OUTBOX_METRICS_NAMESPACE
       Replace: { ", or off to disable them": "" } # The alarms need them.
@@ -500,7 +503,7 @@ Groups:
             Message: metrics_namespace must be a CloudWatch namespace other than off and AWS/..., such as Shop/Outbox.
     Dashboard:
       Type: String
-      Description: Create a CloudWatch dashboard. An account's first three are free.
+      Description: Create a CloudWatch dashboard, unless `Metrics` is lean. An account's first three are free.
       Default: "on"
       AllowedValues: ["on", "off"]
     AlarmTopicArn:

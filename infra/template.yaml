@@ -99,6 +99,7 @@ Metadata:
           - LogKmsKeyArn
       - Label: { default: Metrics and alarms }
         Parameters:
+          - Metrics
           - MetricsNamespace
           - Dashboard
           - AlarmTopicArn
@@ -422,7 +423,7 @@ Parameters:
     AllowedValues: [arm64, x86_64]
   MemorySize:
     Type: Number
-    Description: Relay memory in MB. Messages over 1 MiB need at least 256.
+    Description: Relay memory in MB, which also buys CPU. Messages over 1 MiB need at least 256.
     Default: 256
     MinValue: 128
     MaxValue: 10240
@@ -461,6 +462,11 @@ Parameters:
     Description: Customer managed key for the logs, if any. Its policy must allow logs.REGION.amazonaws.com.
     Default: ""
 
+  Metrics:
+    Type: String
+    Description: Write all CloudWatch metrics, or only those that the alarms need (lean). With lean, there is no dashboard.
+    Default: all
+    AllowedValues: [all, lean]
   MetricsNamespace:
     Type: String
     Description: CloudWatch namespace of the metrics.
@@ -468,7 +474,7 @@ Parameters:
     AllowedPattern: "^(?!off$)(?!AWS/)[A-Za-z0-9._/#-][A-Za-z0-9._/#:-]{0,254}$"
   Dashboard:
     Type: String
-    Description: Create a CloudWatch dashboard. An account's first three are free.
+    Description: Create a CloudWatch dashboard, unless Metrics is lean. An account's first three are free.
     Default: "on"
     AllowedValues: ["on", "off"]
   AlarmTopicArn:
@@ -675,7 +681,8 @@ Conditions:
   HasLayers: !Not [!Equals [!Join ["", !Ref Layers], ""]]
   IsTraced: !Equals [!Ref TracingMode, Active]
   HasLogKey: !Not [!Equals [!Ref LogKmsKeyArn, ""]]
-  HasDashboard: !Equals [!Ref Dashboard, "on"]
+  HasLeanMetrics: !Equals [!Ref Metrics, lean]
+  HasDashboard: !And [!Equals [!Ref Dashboard, "on"], !Equals [!Ref Metrics, all]]
   HasNamePrefix: !Not [!Equals [!Ref NamePrefix, ""]]
   HasRolePath: !Not [!Equals [!Ref RolePath, /]]
   HasCodeSigning: !Not [!Equals [!Ref CodeSigningConfigArn, ""]]
@@ -722,6 +729,7 @@ Globals:
         OUTBOX_SOURCES: !If [HasSources, !Ref Sources, !Ref AWS::NoValue]
         OUTBOX_SOURCE_CONNECTIONS: !If [HasSources, !Ref SourceConnections, !Ref AWS::NoValue]
         OUTBOX_LOG_LEVEL: !Ref LogLevel
+        OUTBOX_METRICS: !If [HasLeanMetrics, lean, !Ref AWS::NoValue]
         OUTBOX_METRICS_NAMESPACE: !Ref MetricsNamespace
         # A setting of AWS's SDK: the names of the usual endpoints have no IPv6 address.
         AWS_USE_DUALSTACK_ENDPOINT: !If [UsesIpv6, "true", "false"]

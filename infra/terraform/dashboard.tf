@@ -1,5 +1,5 @@
 resource "aws_cloudwatch_dashboard" "this" {
-  count = var.dashboard ? 1 : 0
+  count = var.dashboard && var.metrics == "all" ? 1 : 0
 
   # Dashboards belong to the account, not to a region.
   dashboard_name = "${var.name_prefix}-outbox-${local.region}"

@@ -49,6 +49,7 @@ locals {
 
   environment = merge(local.database_environment, local.sources_environment, {
     OUTBOX_LOG_LEVEL           = var.log_level
+    OUTBOX_METRICS             = var.metrics == "lean" ? "lean" : null
     OUTBOX_METRICS_NAMESPACE   = var.metrics_namespace
     AWS_USE_DUALSTACK_ENDPOINT = var.ipv6_dual_stack
   })

@@ -1199,7 +1199,7 @@ variable "architecture" {
 }
 
 variable "memory_size" {
-  description = "Relay memory in MB. Messages over 1 MiB need at least 256."
+  description = "Relay memory in MB, which also buys CPU. Messages over 1 MiB need at least 256."
   type        = number
   default     = 256
   nullable    = false
@@ -1299,6 +1299,18 @@ variable "log_kms_key_arn" {
 
 # --- Metrics and alarms ---------------------------------------------------------------------------
 
+variable "metrics" {
+  description = "Write all CloudWatch metrics, or only those that the alarms need (lean). With lean, there is no dashboard."
+  type        = string
+  default     = "all"
+  nullable    = false
+
+  validation {
+    condition     = contains(["all", "lean"], var.metrics)
+    error_message = "metrics must be all or lean."
+  }
+}
+
 variable "metrics_namespace" {
   description = "CloudWatch namespace of the metrics."
   type        = string
@@ -1312,7 +1324,7 @@ variable "metrics_namespace" {
 }
 
 variable "dashboard" {
-  description = "Create a CloudWatch dashboard. An account's first three are free."
+  description = "Create a CloudWatch dashboard, unless metrics is lean. An account's first three are free."
   type        = bool
   default     = true
   nullable    = false

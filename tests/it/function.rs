@@ -15,6 +15,7 @@ mod doctor;
 mod door;
 mod freeze;
 mod helpers;
+mod lean_metrics;
 mod logs;
 mod memory;
 mod metrics;
@@ -187,6 +188,7 @@ async fn bad_settings_end_the_program_before_it_asks_for_an_event() {
         ("OUTBOX_LEASE_SECONDS", "59", "OUTBOX_FUNCTION_TIMEOUT_SECONDS=60"),
         ("OUTBOX_BATCH_SIZE", "10001", "\"10001\""),
         ("OUTBOX_CONCURRENCY", "many", "\"many\""),
+        ("OUTBOX_METRICS", "few", "\"few\""),
         ("OUTBOX_ENABLED", "yes", "\"yes\""),
         ("OUTBOX_DATABASE_URL", "mysql://app:s3cret@db/shop", "(not shown)"),
     ] {

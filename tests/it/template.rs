@@ -18,13 +18,13 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-fn template() -> Value {
+pub(crate) fn template() -> Value {
     let path = root().join("infra/template.yaml");
     cloudformation::read(&std::fs::read_to_string(path).unwrap())
 }
 
 /// Logical id -> properties, of the resources of a type.
-fn resources(template: &Value, kind: &str) -> BTreeMap<String, Value> {
+pub(crate) fn resources(template: &Value, kind: &str) -> BTreeMap<String, Value> {
     let resources = template["Resources"].as_object().unwrap().iter();
     let of_kind = resources.filter(|(_, resource)| resource["Type"] == kind);
     of_kind.map(|(id, resource)| (id.clone(), resource["Properties"].clone())).collect()

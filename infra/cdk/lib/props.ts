@@ -300,7 +300,7 @@ export interface OutboxRelayProps {
    */
   readonly architecture?: 'arm64' | 'x86_64';
   /**
-   * Relay memory in MB. Messages over 1 MiB need at least 256. Allowed: 128 to 10240.
+   * Relay memory in MB, which also buys CPU. Messages over 1 MiB need at least 256. Allowed: 128 to 10240.
    * @default 256
    */
   readonly memorySize?: number;
@@ -337,12 +337,17 @@ export interface OutboxRelayProps {
   // --- Metrics and alarms ------------------------------------------------------------------------
 
   /**
+   * Write all CloudWatch metrics, or only those that the alarms need (lean). With lean, there is no dashboard.
+   * @default all
+   */
+  readonly metrics?: 'all' | 'lean';
+  /**
    * CloudWatch namespace of the metrics.
    * @default Outbox
    */
   readonly metricsNamespace?: string;
   /**
-   * Create a CloudWatch dashboard. An account's first three are free.
+   * Create a CloudWatch dashboard, unless `metrics` is lean. An account's first three are free.
    * @default true
    */
   readonly dashboard?: boolean;

@@ -36,7 +36,7 @@ pub use service::ServiceSettings;
 pub use setting::{Allowed, Setting, WhenUnset};
 pub use source::{SourceEntry, SourceRole};
 pub use sources::{SourceList, Sources, chosen_source};
-pub(crate) use stack::stack_created_at;
+pub(crate) use stack::{function_timeout, has_lean_metrics, stack_created_at};
 pub use table::SECTIONS;
 pub use via::{database_setting, via};
 pub use wake::{probe_queue, run_interval, wake_queue};
@@ -156,6 +156,7 @@ impl Settings {
             logs: logs(&mut reader),
             metrics_namespace: metrics_namespace(&mut reader),
         };
+        stack::check(&mut reader);
         wake::check(&mut reader);
         migration::check(&mut reader);
         Sources::read(&mut reader);

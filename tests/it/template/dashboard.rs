@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use outbox_runtime::METRICS;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{resources, template};
 
@@ -58,6 +58,15 @@ fn graphs_are_of_metrics_that_exist_and_every_metric_has_one() {
     }
     let all = METRICS.iter().map(|metric| metric.name.to_owned()).collect();
     assert_eq!(drawn, all);
+}
+
+/// Most of its panels would be empty.
+#[test]
+fn a_stack_with_lean_metrics_has_no_dashboard() {
+    let template = template();
+    assert_eq!(template["Resources"]["OperationsDashboard"]["Condition"], "HasDashboard");
+    let needs = template["Conditions"]["HasDashboard"]["Fn::And"].as_array().unwrap();
+    assert!(needs.contains(&json!({ "Fn::Equals": [{ "Ref": "Metrics" }, "all"] })), "{needs:?}");
 }
 
 #[test]

@@ -31,6 +31,15 @@ const NOTES: &str = "\
 - With a wake queue, counts and destination ages of 0 are left out.
 - A run that Lambda kills writes nothing, so base failure alarms on Lambda's `Errors`.";
 
+const LEAN: &str = "### Lean metrics
+
+With `Metrics=lean`, a healthy stack pays for three metrics: `outbox.unpaused.age`, and `outbox.run.count` of the relay and the purge.
+The other alarms' metrics are written only above 0, and the relay's duration from 80% of its timeout. The stack has no dashboard.
+`outbox status` and the console show the same as ever, and the log line `run finished` has each run's counts.
+
+The alarms are the same too. Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `held-groups` and
+`relay-duration` can clear that much later, and `relay-duration` can count slow runs that are a few more minutes apart.";
+
 pub(crate) fn page() -> String {
     let metrics = METRICS.iter().map(|metric| {
         let dimensions =
@@ -59,9 +68,9 @@ pub(crate) fn page() -> String {
         table(["Metric", "Type", "Labels", "Meaning"], of_service),
         SERVICE_NOTES.to_owned(),
         FUNCTIONS.to_owned(),
-        // `infra/cost/cost.py` counts the billed metrics from these columns.
         table(["Metric", "Unit", "Dimensions", "Function", "Meaning"], metrics),
         NOTES.to_owned(),
+        LEAN.to_owned(),
         "## Spans".to_owned(),
         format!(
             "Names follow OpenTelemetry's conventions {CONVENTIONS}. To enable spans, see [logs and traces](../operating/telemetry.md)."

@@ -109,7 +109,7 @@ const FEATURES: Record<string, OutboxRelayProps> = {
     migrationSessionPooler: true,
   },
   'linger': { ...LEAST, linger: true, memorySize: 512, reservedConcurrency: 2 },
-  'linger, one relay at a time': { ...LEAST, linger: true, reservedConcurrency: 1 },
+  'linger, one relay at a time, with lean metrics': { ...LEAST, linger: true, reservedConcurrency: 1, metrics: 'lean' },
   'wakes and a bus': { ...LEAST, wakeUp: true, reservedConcurrency: 3, destinations: { shop: BUS }, eventBusArns: [BUS] },
   'a custom event bus': { ...LEAST, destinations: { shop: CUSTOM_BUS }, eventBusArns: [CUSTOM_BUS], checkReceivers: true },
   'operators who only read': { ...LEAST, readOnlyAccess: true },

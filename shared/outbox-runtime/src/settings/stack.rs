@@ -1,9 +1,23 @@
 //! What the functions know about their stack.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::settings::reader::Reader;
 use crate::settings::table;
+
+/// Whether `OUTBOX_METRICS` in the environment is `lean`.
+pub(crate) fn has_lean_metrics() -> bool {
+    Reader::from_env().word(&table::METRICS) == "lean"
+}
+
+/// `OUTBOX_FUNCTION_TIMEOUT_SECONDS` from the environment.
+pub(crate) fn function_timeout() -> Option<Duration> {
+    Reader::from_env().seconds_if_given(&table::FUNCTION_TIMEOUT)
+}
+
+pub(super) fn check(reader: &mut Reader) {
+    reader.word(&table::METRICS);
+}
 
 /// `OUTBOX_STACK_CREATED_AT` from the environment.
 ///

@@ -311,6 +311,10 @@ pub(super) const LOG_FORMAT: Setting = Setting::one_of("OUTBOX_LOG_FORMAT", &["j
     .about("Log format. On a terminal, the program outbox defaults to text.")
     .default("json");
 
+pub(super) const METRICS: Setting = Setting::one_of("OUTBOX_METRICS", &["all", "lean"])
+    .about("Write all CloudWatch metrics, or only those that the alarms need (lean).")
+    .default("all");
+
 pub(super) const METRICS_NAMESPACE: Setting = Setting::text(
     "OUTBOX_METRICS_NAMESPACE",
     "off, or 1 to 255 letters, digits and . - _ / # : that begin with neither : nor AWS/",
@@ -382,7 +386,7 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
     ),
     ("Command line", &[&VIA, &SOURCE]),
     ("Logs", &[&LOG_LEVEL, &LOG_FORMAT]),
-    ("Metrics", &[&METRICS_NAMESPACE]),
+    ("Metrics", &[&METRICS, &METRICS_NAMESPACE]),
 ];
 
 pub(super) static ALL: LazyLock<Vec<&Setting>> =

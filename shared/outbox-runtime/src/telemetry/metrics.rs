@@ -8,9 +8,11 @@
 //! ```
 //!
 //! A run that is dropped instead, by an error, a panic or a cancellation, writes a line that
-//! reports a failure. `table.rs` has the names and units, and `line.rs` the rules for a line.
+//! reports a failure. `table.rs` has the names and units, `selection.rs` decides which are written,
+//! and `line.rs` has the rules for a line.
 
 mod line;
+mod selection;
 mod table;
 
 use std::io::{self, Write};
@@ -20,10 +22,11 @@ pub use table::{ALL, Metric, Unit};
 
 use line::Measured::{Count, Seconds};
 use line::{Measured, render};
+use selection::Selection;
 use table::dimension;
 
 use crate::invocation::function_name;
-use crate::settings::{Program, Settings, wake_queue};
+use crate::settings::{Program, Settings};
 
 /// The most destinations that get a line of their own, because each is a metric to pay for.
 const MAX_DESTINATIONS: usize = 50;
@@ -33,9 +36,7 @@ const MAX_DESTINATIONS: usize = 50;
 pub struct FunctionMetrics {
     namespace: Option<String>,
     service: String,
-    /// Set with a wake queue. `CloudWatch` bills a metric only for hours with data, and the alarms on counts treat no data as fine.
-    /// The overall ages are always written, because their alarm reports missing data.
-    omits_zeros: bool,
+    selection: Selection,
 }
 
 /// A run under way, and its clock.
@@ -103,7 +104,7 @@ impl FunctionMetrics {
         if namespace.is_some() {
             warn_of_dropped_metrics();
         }
-        Self { namespace, service: function_name(program), omits_zeros: wake_queue().is_some() }
+        Self { namespace, service: function_name(program), selection: Selection::from_env(program) }
     }
 
     /// Starts the clock of a run.
@@ -134,7 +135,9 @@ impl FunctionMetrics {
         let namespace = self.namespace.as_deref()?;
         let mut dimensions = vec![(dimension::SERVICE, self.service.as_str())];
         dimensions.extend(destination.map(|name| (dimension::DESTINATION, name)));
-        render(namespace, SystemTime::now(), &dimensions, values)
+        let mut values = values.to_vec();
+        values.retain(|(metric, value)| self.selection.includes(metric, *value));
+        render(namespace, SystemTime::now(), &dimensions, &values)
     }
 
     /// The destinations' lines, and how many are left out. Those with the youngest messages are
@@ -144,7 +147,7 @@ impl FunctionMetrics {
         // A destination without a name would count towards the overall age.
         let is_named = |of: &&DestinationMetrics| !of.name.trim().is_empty();
         let mut oldest_first: Vec<_> = destinations.iter().filter(is_named).collect();
-        oldest_first.retain(|of| !self.omits_zeros || age(of) > 0.0);
+        oldest_first.retain(|of| self.selection == Selection::All || age(of) > 0.0);
         oldest_first.sort_by(|a, b| age(b).total_cmp(&age(a)));
         let n_left_out = oldest_first.len().saturating_sub(MAX_DESTINATIONS);
         let lines = oldest_first.into_iter().take(MAX_DESTINATIONS).filter_map(|of| {
@@ -220,7 +223,6 @@ impl MeasuredRun<'_> {
             (&table::DURATION, Seconds(self.started.elapsed().as_secs_f64())),
         ];
         all.extend_from_slice(values);
-        all.retain(|(_, value)| !(self.metrics.omits_zeros && matches!(value, Count(0))));
         write(self.metrics.line(None, &all));
     }
 }

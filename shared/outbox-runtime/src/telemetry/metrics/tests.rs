@@ -12,7 +12,7 @@ fn metrics() -> FunctionMetrics {
     FunctionMetrics {
         namespace: Some("Outbox".to_owned()),
         service: "relay".to_owned(),
-        omits_zeros: false,
+        selection: Selection::All,
     }
 }
 
@@ -39,10 +39,25 @@ fn ages(destinations: &[DestinationMetrics]) -> Vec<(String, f64)> {
 
 #[test]
 fn with_wake_ups_only_a_destination_with_a_backlog_gets_a_line() {
-    let metrics = FunctionMetrics { omits_zeros: true, ..metrics() };
+    let metrics = FunctionMetrics { selection: Selection::WithoutZeros, ..metrics() };
     let (lines, _) =
         metrics.destination_lines(&[destination("idle", 0.0), destination("late", 7.0)]);
     assert!(lines.len() == 1 && lines[0].contains("late"), "{lines:?}");
+}
+
+/// The timeouts, the time of lingering and the alarm's thresholds are the template's.
+#[test]
+fn lean_metrics_have_a_duration_near_the_timeout_and_never_a_destination() {
+    for (timeout, took, is_written) in
+        [(60, 1.0, false), (60, 58.0, true), (90, 65.0, false), (90, 88.0, true), (0, 1.0, true)]
+    {
+        let timeout = Duration::from_secs(timeout);
+        let selection = Selection::Lean { program: Program::Relay, timeout };
+        let lean = FunctionMetrics { selection, ..metrics() };
+        let line = lean.line(None, &[(&table::DURATION, Seconds(took))]);
+        assert_eq!(line.is_some(), is_written, "{took} of {timeout:?}");
+        assert!(lean.destination_lines(&[destination("late", 7.0)]).0.is_empty());
+    }
 }
 
 #[test]
