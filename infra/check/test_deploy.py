@@ -247,7 +247,7 @@ class Deploy(unittest.TestCase):
 
     def test_the_advice_on_quotes_works_in_a_shell(self) -> None:
         self.config.write_text(filled({"a": QUEUE}))
-        advice = self.run_script("--parameter-overrides", "Schedule=rate(5 minutes)").stderr.partition("as in ")[2]
+        advice = self.run_script("--parameter-overrides", "Schedule=rate(5 minutes) PollMs=50").stderr.partition("as in ")[2]
         self.assertEqual(self.deployed("--parameter-overrides", *shlex.split(advice))["Schedule"], "rate(5 minutes)")
 
     def test_the_next_steps_always_include_migrating(self) -> None:

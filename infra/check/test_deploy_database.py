@@ -55,7 +55,7 @@ class Case(unittest.TestCase):
         self.outbox = self.folder / "outbox"
         self.outbox.write_text(OUTBOX.replace("FOLDER", str(self.folder)))
         self.outbox.chmod(0o755)
-        for module in ("from_database", "config", "programs", "outbox"):
+        for module in ("from_database", "config", "outbox"):
             self.enterContext(patch(f"outbox_deploy.{module}.HERE", self.folder))
         self.enterContext(patch.dict(os.environ, PATH=str(self.folder), OUTBOX_VIA="another-admin"))
         self.enterContext(patch("boto3.Session", return_value=SESSION))
@@ -120,7 +120,7 @@ class Case(unittest.TestCase):
 
 class Deploying(Case):
     def test_four_values_end_in_a_verified_stack(self) -> None:
-        output = self.deploys(FOUR, typed="y\nyes\n")
+        output = self.deploys(FOUR, typed="\ny\nyes\n")
         self.has(DatabaseHost=HOST, DatabaseName="shop", DatabaseResourceId="db-BLUE", MigrationSecretArn=MASTER, MigrateInDeploy="true")
         self.has(SubnetIds="subnet-appa,subnet-appb", SecurityGroupIds="sg-FunctionGroup", AlarmTopicArn=arn("sns", "AlarmTopic"))
         self.has(QueueArns=QUEUE, ProducerDatabaseUsers="shop")
@@ -148,7 +148,7 @@ class Deploying(Case):
         self.stops(FOUR, "pass --change-network and --yes")
         self.stops(f"{FOUR} --yes", "doesn't admit the functions", "pass --change-network")
         for typed in ("", "\n", "n\nn\n", "n\ny\nn\n", "y\nn\n"):
-            self.stops(FOUR, "nothing was changed", typed=typed)
+            self.stops(FOUR, "network? [y/N]", "nothing was changed", typed=f"fast\n{typed}")
 
     def test_an_instance_of_aurora_stands_for_its_cluster(self) -> None:
         self.aws.add_cluster("shop", "shop-writer")
@@ -331,12 +331,32 @@ class Saving(Case):
         self.outbox.write_text("#!/bin/sh\ntest $1 = verify || echo unexpected argument >&2")
         self.assertRegex(self.deploys(), "Not checked: whether the functions accept their settings, because .* older release")
 
-    def test_the_plan_names_a_destination_that_an_older_file_would_remove(self) -> None:
+    def test_an_older_file_removes_no_destination_unasked(self) -> None:
         self.deploys()
         older = self.config.read_text()
         self.deploys(f"{AGREED} --destination invoices={arn('sqs', 'invoices')}")
         self.config.write_text(older)
-        self.stops(FOUR, "REMOVE the destination invoices")
+        self.stops(AGREED, f"{self.config} lacks the destination invoices")
+        self.stops(FOUR, "REMOVE the destination invoices", typed="y\nn\n")
+        self.assertIn("Nothing to change", self.deploys(FOUR, typed="\n"))
+        self.config.write_text(older)
+        [cure] = re.findall(f"{SET} 'Destinations=.*", self.run_command(AGREED)[1])
+        self.deploys(f"{AGREED} {cure}")
+        self.has(QueueArns=QUEUE)
+
+    def test_a_file_does_not_move_the_stack(self) -> None:
+        self.deploys()
+        for name in ("DatabaseHost", "DatabaseName", "Schema"):
+            self.config.write_text(f'[default.deploy.parameters.parameter_overrides]\n{name} = "staging"')
+            self.stops(AGREED, f"is set up for the {name}", f"{self.config} sets {name}")
+        self.deploys(f"{AGREED} {SET} Schema=staging")
+
+    def test_the_file_of_a_deleted_stack_is_named(self) -> None:
+        self.deploys()
+        self.aws = Account()
+        self.stops(AGREED, "no security group", f"{self.config} sets", "is not deployed")
+        self.config.unlink()
+        self.deploys()
 
     def test_a_guided_file_keeps_its_values_tags_role_and_bucket(self) -> None:
         role = "arn:aws:iam::123456789012:role/deploy"
@@ -506,6 +526,7 @@ class Denials(Case):
         self.stops(AGREED, "you may not call rds:", *(f"{name}=..." for name in re.findall(r"(\w+)=", BY_HAND)))
         self.assertIn("Not checked: Lambda's quota", self.deploys(f"{FOUR} --yes {BY_HAND}"))
         self.changes_nothing()
+        self.stops(f"{AGREED} --database other-db", "doesn't seem to be other-db", "--stack-name")
 
     def test_each_denied_look_up_is_a_note(self) -> None:
         self.deploys(f"{AGREED} {BY_HAND}")

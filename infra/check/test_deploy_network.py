@@ -182,7 +182,7 @@ class OtherOwners(Case):
 
     def test_endpoints_can_be_declined_and_the_rule_is_still_added(self) -> None:
         self.aws.remove_nat()
-        self.assertIn("you declined an endpoint", self.deploys(FOUR, typed="n\ny\ny\ny\n"))
+        self.assertIn("you declined an endpoint", self.deploys(FOUR, typed="\nn\ny\ny\ny\n"))
         self.assertEqual([name for name in self.prerequisites() if "Endpoint" in name], [])
         self.assertEqual(self.aws.admitted("sg-db"), [(5432, "sg-FunctionGroup")])
         self.changes_nothing(f"{AGREED} --decline endpoints")

@@ -55,12 +55,62 @@ class Urls(Case):
     def test_neon_is_reached_directly_and_only_secrets_manager_gets_the_password(self) -> None:
         output = self.deploys(ON_NEON)
         self.has(DatabaseHost=NEON, DatabaseName="neondb", DatabaseAuth="secret", DatabaseTrust="public", SubnetIds="")
-        self.has(MigrationSecretArn=arn("secretsmanager", "secret:OwnerSecret"), MigrationSessionPooler="false")
+        self.has(MigrationSecretArn=arn("secretsmanager", "secret:OwnerSecret"), MigrationSessionPooler="false", SessionPooler="true")
         self.assertEqual([self.tried(f"DATABASE_{name}") for name in ("HOST", "USER", "PASSWORD")], [NEON, "owner", PASSWORD])
         self.assertEqual(self.aws.secret("OwnerSecret"), {"username": "owner", "host": NEON, "password": PASSWORD})
         self.assertEqual([operation for operation, request in self.aws.requests if "s3cret" in str(request)], ["PutSecretValue"])
         self.assertNotIn("s3cret", output + self.config.read_text())
         self.assertRegex(output, "(?s)is in eu-central-1.*scaling to zero")
+
+    def test_on_neon_the_plan_prices_staying_awake_and_recommends_pausing(self) -> None:
+        asked = ON_NEON.removesuffix("--yes")
+        self.stops(f"{asked} --setup fast", "costs $19.3", "end on day 17", "$1.20  secrets")
+        self.assertNotIn("end on day", self.deploys(asked, typed="\ny\n").partition("Which setup?")[2])
+        self.has(DatabasePauses="true")
+
+    def test_an_existing_stack_is_offered_the_session_pooler_once(self) -> None:
+        asked = ON_NEON.removesuffix("--yes")
+        self.deploys(f"{ON_NEON} {SET} SessionPooler=false")
+        self.config.unlink()
+        self.assertIn(f"{SET} SessionPooler=true", self.deploys(ON_NEON))
+        self.assertIn("Set it?", self.deploys(asked, typed="n\n"))
+        self.assertNotIn("Set it?", self.deploys(asked, typed=""))
+        self.has(SessionPooler="false")
+        self.config.unlink()
+        self.deploys(asked, typed="y\ny\n")
+        self.has(SessionPooler="true")
+
+    def test_only_a_known_host_in_session_mode_gets_the_session_pooler(self) -> None:
+        in_transactions = f"{ON_SUPABASE} {self.with_ca} {SET} DatabasePort=6543"
+        self.stops(f"{in_transactions} SessionPooler=true", "pooler in transaction mode")
+        for line, value in [
+            (f"{ON_SUPABASE} {self.with_ca}", "true"),
+            (in_transactions, "false"),
+            (f"{ON_NEON} {SET} Sources='TABLE tenant'", "false"),
+            (f"--database postgres://owner@db.internal/shop {REST}", "false"),
+        ]:
+            self.deploys(line)
+            self.has(SessionPooler=value)
+            self.config.unlink()
+            del self.aws.stacks["outbox"]
+
+    def test_a_second_supabase_project_takes_the_stack_over_only_on_purpose(self) -> None:
+        first = f"{ON_SUPABASE} {self.with_ca}"
+        second = first.replace("abcdef", "second")
+        self.aws.migration_error = "it stays unfinished"
+        self.fails(first)
+        self.stops(second, "is set up for the project abcdef", "--stack-name")
+        self.aws.migration_error = ""
+        self.deploys(first)
+        self.stops(second, "is set up for the project abcdef")
+        relay, admin = (self.aws.add_secret(role, json.dumps({"username": f"{role}.second"})) for role in ("relay", "admin"))
+        older = self.config.read_text()
+        self.deploys(f"{second} {SET} RelaySecretArn={relay} AdminSecretArn={admin}")
+        self.changes_nothing(second)
+        with patch.object(self.aws, "denied", {"GetSecretValue"}):
+            self.stops(first, "whether the stack outbox serves the project abcdef")
+        self.config.write_text(older)
+        self.stops(first, "is set up for the project second", str(self.config))
 
     def test_later_runs_use_the_stored_password_and_store_a_new_one(self) -> None:
         self.deploys(ON_NEON)

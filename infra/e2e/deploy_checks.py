@@ -17,6 +17,7 @@ from wake_stack import Build
 ADDRESS = "ops@example.com"
 # With wake-ups and an hourly timer, verify doesn't wait.
 HOURLY = ["WakeUp=true", "Schedule='rate(1 hour)'"]
+PLAIN_INSERT = "INSERT INTO outbox.message (destination, message_type, message_group, payload) VALUES ('orders', 't', %s, %s)"
 CLOSED = f"""
 ALTER DATABASE {NAME} OWNER TO {PRODUCER};
 REVOKE ALL ON DATABASE {NAME} FROM PUBLIC;
@@ -39,6 +40,8 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
         release = current_release(shop, build)
         before = state(release, "outbox")
         with release.python(*command_line(shop)) as command:
+            command.wait_for("Which setup?")
+            command.answer("cheapest")
             command.wait_for("to your network? [y/N]")
             command.answer("y")
             plan = command.wait_for("Deploy? [y/N]")
@@ -53,6 +56,7 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
         check_delivery(shop, "outbox")
         step("From a release folder, one command with four values asks, deploys, migrates and verifies")
 
+        switch(release, "pausing", OUTBOX_LINGER_SECONDS="0", OUTBOX_DATABASE_IDLE_SECONDS="60")
         before = state(release, "outbox")
         with release.python(*command_line(shop), "DatabaseSslMode=disable", "--yes") as command:
             output = command.finish(1)
@@ -62,7 +66,30 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
             check_verified(command)
         check_unchanged(before, state(release, "outbox"), "in its second run")
         step("Run again, it verifies and changes nothing")
+
+        switch(release, "fast", OUTBOX_LINGER_SECONDS="62", OUTBOX_WAKE_QUEUE_URL=None)
+        check_plain_inserts(shop)
+        step("One deploy switches from cheapest to pausing, and one to fast. A plain INSERT then waits for no timer")
         Stack(emulator.client, "outbox").delete()
+
+
+def switch(release: ReleaseFolder, setup: str, **settings: str | None) -> None:
+    with release.python("deploy", "--database", INSTANCE, "--setup", setup, "--yes") as command:
+        check_verified(command)
+    found = release.shop.function("outbox-relay")["Environment"]["Variables"]
+    for name, value in (settings | {"OUTBOX_METRICS": "lean"}).items():
+        expect(str(found.get(name)) == str(value), f"with {setup}, the relay has {name}={found.get(name)}.")
+    resources = Stack(release.shop.emulator.client, "outbox").resources()
+    expect("AWS::CloudWatch::Dashboard" not in resources, "a stack with lean metrics has a dashboard.")
+
+
+def check_plain_inserts(shop: Shop) -> None:
+    """They take less than a minute together, so a timer could explain only one."""
+    for group in "xyz":
+        with closing(shop.database.connect(PRODUCER, shop.password)) as connection:
+            connection.cursor().execute(PLAIN_INSERT, (group, group))
+            connection.commit()
+        check_arrival(shop, group, 15)
 
 
 def check_passwords(emulator: Emulator, build: Build) -> None:
@@ -148,8 +175,13 @@ def check_delivery(shop: Shop, name: str) -> None:
         connection.cursor().execute(ENQUEUE, ("first order", "a"))
         connection.commit()
     shop.functions.invoke(FunctionName=f"{name}-relay", Payload="{}")
-    [message] = eventually("the order has arrived", 30, lambda: shop.sqs.receive_message(QueueUrl=shop.queue).get("Messages"))
-    expect(message["Body"] == "first order", f"the queue got {message['Body']}.")
+    check_arrival(shop, "first order", 30)
+
+
+def check_arrival(shop: Shop, body: str, seconds: int) -> None:
+    [message] = eventually(f"{body} has arrived", seconds, lambda: shop.sqs.receive_message(QueueUrl=shop.queue).get("Messages"))
+    expect(message["Body"] == body, f"the queue got {message['Body']}.")
+    shop.sqs.delete_message(QueueUrl=shop.queue, ReceiptHandle=message["ReceiptHandle"])
 
 
 def state(release: ReleaseFolder, name: str) -> dict[str, Any]:

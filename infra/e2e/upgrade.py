@@ -94,6 +94,14 @@ class Upgrade:
         for name in self.resources["AWS::Lambda::Function"]:
             shop.functions.create_alias(FunctionName=name, Name="first", FunctionVersion="$LATEST")
         self.first_identities = self.identities()
+        self.first_setup = self.setup()
+
+    def setup(self) -> list[Any]:
+        """When the relay runs, its size, its metrics and the dashboard."""
+        relay = self.shop.function("outbox-relay")
+        names = ("LINGER_SECONDS", "RUN_INTERVAL_SECONDS", "WAKE_QUEUE_URL", "METRICS", "METRICS_NAMESPACE")
+        settings = [relay["Environment"]["Variables"].get(f"OUTBOX_{name}") for name in names]
+        return [*settings, relay["MemorySize"], self.stack.resources()["AWS::CloudWatch::Dashboard"]]
 
     def identities(self) -> dict[str, Any]:
         """For each of the first queues, functions and roles, something that a replacement would change."""
@@ -113,6 +121,7 @@ class Upgrade:
             self.shop.check_sign_in(f"outbox-{name}")
         identities = self.identities()
         expect(identities == self.first_identities, f"{self.first_identities} were replaced by {identities}.")
+        expect(self.setup() == self.first_setup, f"the setup has changed from {self.first_setup} to {self.setup()}.")
         self.traffic.check_delivery()
 
     def deploy_fails(self, cause: str, *args: str) -> None:

@@ -3,11 +3,12 @@
 
 # ensure_venv NAME FOLDER REQUIREMENTS: install, unless that is done and the requirements are still
 # the same. The stamp is written last; it names the folder, since an environment can't be copied.
+# VENV_PYTHON names the Python to use, for packages that work with any.
 ensure_venv() {
     local name=$1 folder=$2 requirements=$3 stamp python log
     stamp="$folder $(cksum <"$requirements")"
     [[ ! -x $folder/bin/python || $(cat "$folder/stamp" 2>/dev/null) != "$stamp" ]] || return 0
-    python=$(find_python) || fail "no Python 3.11, 3.12 or 3.13 with its venv module, for $name." \
+    python=${VENV_PYTHON:-$(find_python)} || fail "no Python 3.11, 3.12 or 3.13 with its venv module, for $name." \
         "Install one (Debian, Ubuntu: apt-get install python3 python3-venv)."
     say "$name: installing into ${folder#"$checkout/"} with $("$python" --version) (once)."
     log=$(basename "$folder")-install

@@ -1,14 +1,15 @@
 """The deploy command. command_line chooses one of two ways.
 
 with_sam deploys a filled-in samconfig.toml. It and the modules that both ways use need only the standard library:
-    config, template, parameters, destinations, environment, outbox, settings, url
+    config, template, parameters, destinations, environment, outbox, settings, url, terminal, clone, named_setups
 
 from_database looks the values up with boto3 (aws), in these steps:
-    1. saved starts from the stack, the file and the command line.
+    1. saved starts from the stack, the file and the command line. outdated guards against an old file.
     2. These only read, and fill in the plan:
            for a name in RDS: database, proxy and blue_green
            for a URL: public_database, with providers, owner and trial
-           for both: authority, logins, targets, network (with paths, endpoints, vpc and acl), alarms, quota and layers
-    3. summary shows the plan and its price.
-    4. setup, stack (with progress) and programs carry it out.
+           for both: authority, logins, offer, targets, network (with paths, endpoints, vpc and acl), alarms, quota and layers
+    3. summary shows the plan and its price (with cost_model).
+    4. In a clone, clone builds the functions.
+    5. setup, stack (with progress) and programs carry it out.
 """

@@ -2,17 +2,23 @@
 
 import argparse
 import re
+import shlex
+import shutil
 import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-from . import url, with_sam
-from .common import Error
+from . import clone, url, with_sam
+from .common import HERE, Error, read_text
+from .config import read_words
+from .named_setups import SETUPS
+from .template import is_release, template_defaults
+from .terminal import section
 from .url import Url
 
 DESCRIPTION = """Deploys the outbox relay.
 
-  deploy --database shop-db --destination orders=ARN --producer shop --alarm-email ops@example.com
+  deploy --database shop-db --setup fast --destination orders=ARN --producer shop --alarm-email ops@example.com
   deploy --database postgres://OWNER@HOST/DATABASE ...
 
 This looks up the database and its network, checks them, and shows a plan with
@@ -36,12 +42,21 @@ def main() -> None:
 
             from_database.deploy(arguments)
         else:
-            raise Error(f"--database needs the Python packages boto3 and tomlkit. uv fetches them: uv run --script {sys.argv[0]} ...")
+            section("Missing on this machine", missing_without_boto3(arguments))
+            raise Error("nothing was changed. --database needs what is listed above")
     except (Error, OSError) as error:
         sys.stdout.flush()
         sys.exit(f"deploy: {error}")
     except KeyboardInterrupt:
         sys.exit(130)
+
+
+def missing_without_boto3(arguments: argparse.Namespace) -> list[str]:
+    run = "Run" if shutil.which("uv") else "Install uv (https://docs.astral.sh/uv/), then run"
+    packages = f"The Python packages boto3 and tomlkit, which uv fetches.\n{run}: uv run --script {shlex.quote(sys.argv[0])} ..."
+    template = read_text(HERE / "template.yaml")
+    values = template_defaults(template) | read_words(arguments.parameter_overrides)
+    return [*([] if is_release(template) else clone.missing_tools(values["Architecture"])), packages]
 
 
 def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
@@ -55,6 +70,7 @@ def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
     add = parser.add_argument_group("from a database's name or URL").add_argument
     add("--database", type=identifier, metavar="NAME|URL", help="an RDS instance, an Aurora cluster, or a URL")
     dependent = [
+        add("--setup", choices=list(SETUPS), help=" ".join(f"{name}: {setup.about}." for name, setup in SETUPS.items())),
         add("--destination", type=destination, action="append", default=[], metavar="NAME=ARN", help="a queue, topic or bus; repeatable"),
         add("--producer", action="append", default=[], metavar="LOGIN", help="an existing login that may enqueue; repeatable"),
         add("--consumer", action="append", default=[], metavar="LOGIN", help="an existing login that may use the inbox; repeatable"),

@@ -14,6 +14,8 @@ PLACEHOLDER = "CHANGE-ME"
 
 # One NAME=VALUE in SAM's syntax, which `sam deploy --guided` also writes.
 OVERRIDE = re.compile(r"""(?:ParameterKey=)?(\w+)(?:,ParameterValue)?=("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|(?:\\.|[^\s"\\])*)(?:\s+|$)""")
+# JSON, or a text without a second NAME= and without quotes of SAM's.
+ONE_VALUE = re.compile(r"""(?:ParameterKey=)?(\w+)(?:,ParameterValue)?=(\{.*\}|\[.*\]|(?!["']|.*\s[A-Z]\w*=).*)""", re.DOTALL)
 
 
 def default_path() -> Path:
@@ -95,6 +97,19 @@ def read_overrides(given: object) -> dict[str, str]:
         name, value = pair.groups()
         parameters[name] = re.sub(r"""\\([ "'])""", r"\1", value[1:-1] if value.startswith(("'", '"')) else value)
         rest = rest[pair.end() :]
+    return parameters
+
+
+def read_words(words: list[str]) -> dict[str, str]:
+    """Reads --parameter-overrides. The shell has removed the quotes of NAME="a b", so a word with one name is one value."""
+    parameters = {}
+    for word in words:
+        try:
+            parameters |= read_overrides(word)
+        except Error:
+            if not (pair := ONE_VALUE.fullmatch(word)):
+                raise
+            parameters[pair[1]] = pair[2]
     return parameters
 
 

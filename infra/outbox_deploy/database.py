@@ -103,6 +103,7 @@ def look_up(plan: Plan, name: str) -> Database | None:
         check_host(plan, database)
         take_values(plan, database)
     else:
+        check_name(plan, name)
         plan.fill("DatabasePort", plan["DatabasePort"])
         for_iam = ["DatabaseResourceId"] if plan["DatabaseAuth"] == "iam" else []
         for_migration = ["MigrationSecretArn"] if plan["MigrateInDeploy"] == "true" else []
@@ -123,8 +124,8 @@ def check_state(plan: Plan, database: Database) -> None:
         plan.stop(f"The cluster {database.name} has no instance, so it takes no connections", "Add a writer instance to it")
     if source := details.get("ReadReplicaSourceDBInstanceIdentifier") or details.get("ReplicationSourceIdentifier"):
         plan.stop(f"{database.name} is a read replica, and the relay must write", f"Pass --database {source}")
-    if details.get("ServerlessV2ScalingConfiguration", {}).get("MinCapacity") == 0 and plan["DatabasePauses"] != "true":
-        plan.notes.append(f"The relay will keep {database.name} from pausing, which the price leaves out. See DatabasePauses")
+    if details.get("ServerlessV2ScalingConfiguration", {}).get("MinCapacity") == 0:
+        plan.pausing_provider = "Aurora"
 
 
 def check_host(plan: Plan, database: Database) -> None:
@@ -137,6 +138,17 @@ def check_host(plan: Plan, database: Database) -> None:
         other = deployed if deployed not in (None, database.host) else host
         raise Error(
             f"the stack {plan.stack.name} is set up for {other}, but {database.name} is at {database.host}. For a second stack, pass "
+            f"--stack-name and --config-env. Otherwise confirm the host that you want with {overrides('DatabaseHost')}"
+        )
+
+
+def check_name(plan: Plan, name: str) -> None:
+    """Without a look-up, only the start of an RDS host shows which database it is."""
+    host = plan["DatabaseHost"].lower()
+    has_name = ".rds." in host and ".proxy-" not in host
+    if has_name and host.partition(".")[0] != name.rpartition(":")[2].lower() and "DatabaseHost" not in plan.by_hand:
+        raise Error(
+            f"the stack {plan.stack.name} is set up for {host}, which doesn't seem to be {name}. For a second stack, pass "
             f"--stack-name and --config-env. Otherwise confirm the host that you want with {overrides('DatabaseHost')}"
         )
 

@@ -1,10 +1,12 @@
 """From a database's name or URL to a verified stack: look up, check, show, ask, deploy, verify."""
 
 import argparse
+import json
 import os
 import re
 import sys
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, NoCredentialsError
@@ -13,10 +15,13 @@ from . import (
     alarms,
     authority,
     blue_green,
+    clone,
     database,
     layers,
     logins,
     network,
+    offer,
+    outdated,
     programs,
     proxy,
     public_database,
@@ -27,7 +32,7 @@ from . import (
 )
 from .aws import Aws, Denied
 from .common import HERE, Error, merge, read_text, split
-from .config import read_overrides
+from .config import read_words
 from .destinations import grants
 from .environment import broken_rules, size_problem
 from .outbox import Failed
@@ -37,57 +42,107 @@ from .plan import Plan
 from .saved import Saved, add_options, kept
 from .settings import problems
 from .stack import BEFORE_MIGRATION, UNFINISHED, Stack
-from .template import template_defaults, value_problem
+from .template import is_release, template_defaults, value_problem
+from .terminal import agrees, section
 from .url import Url
+
+BUILD = "Build the functions with cargo-lambda, before anything changes. On two cores, the first build can take half an hour"
 
 
 def deploy(arguments: argparse.Namespace) -> None:
-    try:
-        with tempfile.TemporaryDirectory() as folder:
-            run(arguments, find_outbox(Path(folder)))
-    except NoCredentialsError:
-        raise Error("found no AWS credentials. Sign in, or pass --profile") from None
-    except BotoCoreError as error:
-        raise Error(str(error)) from None
+    with tempfile.TemporaryDirectory() as folder:
+        deployment = Deployment(arguments, Path(folder))
+        try:
+            deployment.run()
+        except (Error, BotoCoreError) as error:
+            # Whatever has stopped this run, the next one shouldn't stop for a tool.
+            section("Missing on this machine", deployment.missing_tools())
+            is_signed_out = isinstance(error, NoCredentialsError)
+            raise Error("found no AWS credentials. Sign in, or pass --profile" if is_signed_out else str(error)) from None
 
 
-def run(arguments: argparse.Namespace, outbox: str | None) -> None:
-    if not outbox:
-        raise Error("the program outbox, which verifies the stack, is not on the PATH. Install it first (docs/install.md)")
-    saved = Saved(arguments)
-    saved.require_writable()
-    template = read_text(HERE / "template.yaml")
-    plan = start(arguments, saved, template)
-    permissions = grants(plan.parameters, plan.aws.region)
-    look_up(plan, arguments, outbox)
+class Deployment:
+    def __init__(self, arguments: argparse.Namespace, folder: Path) -> None:
+        self.arguments, self.folder = arguments, folder
+        self.saved = Saved(arguments)
+        self.template = read_text(HERE / "template.yaml")
+        self.is_clone = not is_release(self.template)
+        given = self.saved.parameters | read_words(arguments.parameter_overrides)
+        self.architecture = (template_defaults(self.template) | given)["Architecture"]
 
-    code = programs.Code(template, plan["Architecture"], saved.settings.get("s3_prefix") or plan.stack.name)
-    bucket = saved.settings.get("s3_bucket") or plan.setup.stack.outputs.get("Code", "")
-    if not bucket:
-        plan.setup.add("Code", setup.bucket())
-        plan.additions.append("a private bucket for the functions' code")
-    is_current = bool(bucket) and plan.stack.has(code.template(bucket), plan.values | permissions)
-    steps = [line for line, _ in plan.tasks]
-    steps += [] if is_current else summary.stack_steps(plan, plan.values | permissions)
-    summary.show_findings(plan)
-    if steps or plan.setup.added:
-        summary.show_changes(plan, steps)
-        if declined := get_consent(plan, arguments):
-            arguments.decline.append(declined)
-            return run(arguments, outbox)
-    else:
-        print("\nNothing to change.")
+    def run(self) -> None:
+        self.saved.require_writable()
+        plan = start(self.arguments, self.saved, self.template)
+        self.architecture = plan["Architecture"]
+        try:
+            permissions = settle_parameters(plan, self.arguments, self.saved.path)
+            outbox = self.outbox()
+            look_up(plan, self.arguments, outbox)
+        except Error as error:
+            raise Error(f"{error}{outdated.hint(plan, self.saved.path)}") from None
+        if not self.bucket(plan):
+            plan.setup.add("Code", setup.bucket())
+            plan.additions.append("a private bucket for the functions' code")
 
-    plan.setup.deploy()
-    plan.parameters |= {parameter: plan.setup.stack.outputs[name] for parameter, name in plan.pending.items()}
-    for _, task in plan.tasks:
-        task()
-    if not is_current:
-        deploy_stack(plan, plan.values | permissions, code, bucket or plan.setup.stack.outputs["Code"])
-    # Only now, or a misspelt login that failed the deploy would fail the next one too.
-    settings = {"stack_name": plan.stack.name, "region": plan.aws.region, "profile": plan.aws.profile}
-    saved.save({name: value for name, value in settings.items() if value}, plan.parameters)
-    verify(plan, outbox, arguments.alarm_email)
+        summary.show_findings(plan)
+        values = plan.values | permissions
+        code = None if self.builds_after_consent(plan, values) else self.code(plan)
+        steps = [line for line, _ in plan.tasks]
+        steps += [] if code and self.is_current(plan, values, code) else summary.stack_steps(plan, values)
+        if steps or plan.setup.added:
+            summary.show_changes(plan, [] if code else [BUILD], steps)
+            self.require_tools()
+            if declined := get_consent(plan, self.arguments):
+                self.arguments.decline.append(declined)
+                return self.run()
+        else:
+            print("\nNothing to change.")
+        self.carry_out(plan, permissions, code or self.code(plan))
+        verify(plan, outbox, self.arguments.alarm_email)
+
+    def carry_out(self, plan: Plan, permissions: dict[str, str], code: programs.Code) -> None:
+        # An answer or a build can take long.
+        for stack in (plan.setup.stack, plan.stack):
+            stack.require_unchanged()
+        plan.setup.deploy()
+        plan.parameters |= {parameter: plan.setup.stack.outputs[name] for parameter, name in plan.pending.items()}
+        for _, task in plan.tasks:
+            task()
+        if not self.is_current(plan, plan.values | permissions, code):
+            deploy_stack(plan, plan.values | permissions, code, self.bucket(plan))
+        # Only now, or a misspelt login that failed the deploy would fail the next one too.
+        settings = {"stack_name": plan.stack.name, "region": plan.aws.region, "profile": plan.aws.profile}
+        self.saved.save({name: value for name, value in settings.items() if value}, plan.parameters)
+
+    def bucket(self, plan: Plan) -> str:
+        return self.saved.settings.get("s3_bucket") or plan.setup.stack.outputs.get("Code", "")
+
+    def is_current(self, plan: Plan, values: dict[str, str], code: programs.Code) -> bool:
+        return plan.stack.has(code.template(self.bucket(plan)), values)
+
+    def builds_after_consent(self, plan: Plan, values: dict[str, str]) -> bool:
+        """A script needs no --yes if nothing changes. If only the code may have, just a build can show that."""
+        return self.is_clone and (plan.may_ask or plan.stack.live_parameters != values or plan.has_new_template())
+
+    def code(self, plan: Plan) -> programs.Code:
+        self.require_tools()
+        folder = clone.build_functions(self.architecture) if self.is_clone else HERE
+        return programs.Code(self.template, folder, self.architecture, self.saved.settings.get("s3_prefix") or plan.stack.name)
+
+    def outbox(self) -> str:
+        if program := clone.built_outbox() if self.is_clone else find_outbox(self.folder):
+            return program
+        if not self.is_clone:
+            raise Error("the program outbox, which verifies the stack, is not on the PATH. Install it first (docs/install.md)")
+        self.require_tools()
+        return clone.build_outbox()
+
+    def missing_tools(self) -> list[str]:
+        return clone.missing_tools(self.architecture) if self.is_clone else []
+
+    def require_tools(self) -> None:
+        if self.missing_tools():
+            raise Error("nothing was changed. Install what is missing, then run this command again")
 
 
 def deploy_stack(plan: Plan, values: dict[str, str], code: programs.Code, bucket: str) -> None:
@@ -119,7 +174,7 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
     name = arguments.stack_name or settings.get("stack_name", "outbox")
     if not re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*", name):
         raise Error("a stack's name starts with a letter, and has only letters, digits and hyphens")
-    by_hand = read_overrides(arguments.parameter_overrides)
+    by_hand = read_words(arguments.parameter_overrides)
     aws = Aws(arguments.region or settings.get("region") or os.environ.get("AWS_REGION"), arguments.profile or settings.get("profile"))
     print(f"Checking {arguments.database} in {aws.region}, account {aws.account}.", flush=True)
     stack, prerequisites = (Stack(aws, one, saved.tags(), settings.get("role_arn")) for one in (name, f"{name}-setup"))
@@ -135,12 +190,24 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
     # Someone may have added an id for a switch-over, and an older file must not take it away.
     if "DatabaseResourceId" in deployed.keys() - by_hand.keys():
         parameters["DatabaseResourceId"] = merge(deployed["DatabaseResourceId"], split(parameters["DatabaseResourceId"]))
-    add_options(parameters, arguments)
-    check_parameters(parameters, defaults, name)
-    for parameter, value in parameters.items():
-        if expected := value_problem(parameter, value):
+    plan = Plan(aws, stack, setup.Setup(prerequisites), template, defaults, by_hand, saved.parameters, parameters)
+    plan.declined, plan.may_ask = set(arguments.decline), sys.stdin.isatty() and not arguments.yes
+    return plan
+
+
+def settle_parameters(plan: Plan, arguments: argparse.Namespace, path: Path) -> dict[str, str]:
+    """Applies the options, and makes the checks that need no look-up. Returns the relay's permissions to send."""
+    add_options(plan.parameters, arguments)
+    # Sources has its own checks, with better advice than its pattern.
+    for parameter, value in plan.parameters.items():
+        if parameter != "Sources" and (expected := value_problem(parameter, value)):
             raise Error(f"{parameter} must be {expected}")
-    return Plan(aws, stack, setup.Setup(prerequisites), template, defaults, by_hand, parameters, declined=set(arguments.decline))
+    outdated.check_destinations(plan, path)
+    if arguments.setup:
+        plan.parameters |= offer.parameters_for(plan, arguments.setup)
+    check_parameters(plan.parameters, plan.defaults, plan.stack.name)
+    outdated.check_place(plan)
+    return grants(plan.parameters, plan.aws.region)
 
 
 def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
@@ -160,6 +227,11 @@ def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
         through = proxy.look_up(plan, found)
         blue_green.look_up(plan, found)
     targets.look_up(plan)
+    # The database decides the recommendation, and the setup decides which endpoints are needed.
+    if not arguments.setup and offer.is_open(plan):
+        arguments.setup = offer.ask(plan)
+        plan.parameters |= offer.parameters_for(plan, arguments.setup)
+    offer.describe(plan, arguments.setup)
     network.look_up(plan, found, through)
     alarms.look_up(plan, arguments.alarm_email)
     quota.check(plan)
@@ -179,6 +251,9 @@ def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
 
 def check_settings(plan: Plan, outbox: str) -> None:
     destinations_file = layers.destinations_file(plan)
+    # The program outbox reports a file that is not valid.
+    with suppress(ValueError, TypeError):
+        plan.n_destinations_in_file = len(json.loads(destinations_file or b""))
     if plan.obstacles:
         return
     try:
@@ -206,11 +281,6 @@ def get_consent(plan: Plan, arguments: argparse.Namespace) -> str | None:
     if "--yes" in questions and not agrees(questions["--yes"]):
         raise Error("nothing was changed")
     return None
-
-
-def agrees(question: str) -> bool:
-    print(f"{question} [y/N] ", end="", flush=True)
-    return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
 def verify(plan: Plan, outbox: str, address: str | None) -> None:

@@ -32,7 +32,7 @@ def look_up(plan: Plan, user: str) -> Login | None:
         plan.provide("MigrationSecretArn", "OwnerSecret", setup.owner_secret(), f"a secret for the password of {user}", sample)
     if plan["MigrationSecretArn"] and "MigrationSecretArn" not in plan.pending:
         try:
-            stored = read(plan)
+            stored = read(plan, plan["MigrationSecretArn"])
         except Denied as denied:
             if plan.stack.is_live and not password:
                 plan.notes.append(f"Not checked: the connection from this machine, because {denied}")
@@ -57,7 +57,7 @@ def given_password() -> str:
 
 def from_given_secret(plan: Plan) -> Login | None:
     with plan.checking("the connection from this machine"):
-        secret = read(plan)
+        secret = read(plan, plan["MigrationSecretArn"])
         if all(isinstance(secret.get(key), str) for key in ("username", "password")):
             return Login(secret["username"], secret["password"])
         cure = f"Store them there as JSON, or pass {overrides('MigrationSecretArn')}"
@@ -65,8 +65,7 @@ def from_given_secret(plan: Plan) -> Login | None:
     return None
 
 
-def read(plan: Plan) -> Json:
-    arn = plan["MigrationSecretArn"]
+def read(plan: Plan, arn: str) -> Json:
     with suppress(Missing, ValueError):
         region = arn.split(":")[3] if arn.count(":") >= 6 else ""
         secret = json.loads(plan.aws.call("secretsmanager", "get_secret_value", region, SecretId=arn).get("SecretString", ""))

@@ -22,14 +22,22 @@ class Plan:
     defaults: dict[str, str]
     # From --parameter-overrides. No look-up replaces these.
     by_hand: dict[str, str]
+    # From samconfig.toml.
+    from_file: dict[str, str]
     # What will be saved.
     parameters: dict[str, str]
     # Parameters whose value will be a new resource of the setup stack, with that resource's name.
     pending: dict[str, str] = field(default_factory=dict)
     # The kinds of changes to the network that the user doesn't want.
     declined: set[str] = field(default_factory=set)
+    # In a terminal, and without --yes.
+    may_ask: bool = False
     can_probe: bool = True
     is_database_public: bool = False
+    is_behind_proxy: bool = False
+    # Neon or Aurora, if the database can scale to zero.
+    pausing_provider: str = ""
+    n_destinations_in_file: int = 0
     has_checked_rights: bool = False
     # By service, the destinations whose policy expects a caller's public address.
     expects_public_address: dict[str, list[str]] = field(default_factory=dict)
@@ -46,6 +54,10 @@ class Plan:
     @property
     def values(self) -> dict[str, str]:
         return self.defaults | self.parameters
+
+    @property
+    def deployed(self) -> dict[str, str]:
+        return self.defaults | self.stack.live_parameters
 
     @property
     def prefix(self) -> str:
@@ -81,6 +93,10 @@ class Plan:
         named = set(re.findall(r"\w+", json.dumps(expanded()["Resources"]["Migration"]))) & self.defaults.keys()
         if any(self.stack.parameters.get(name) != self[name] for name in named | {"MigrateInDeploy"}):
             return True
+        return self.has_new_template()
+
+    def has_new_template(self) -> bool:
+        """Apart from the functions' code."""
         deployed, new = (re.sub("CodeUri: .*", "", text).strip() for text in (self.stack.template, self.template))
         return deployed != new
 

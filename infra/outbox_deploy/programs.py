@@ -6,16 +6,14 @@ import subprocess
 from pathlib import Path
 
 from .aws import Aws
-from .common import HERE, Error
-from .template import find_zips, is_release, with_code
+from .template import find_zips, with_code
 
 
 class Code:
     """Objects are named by their content, so the same release always gives the same template."""
 
-    def __init__(self, template: str, architecture: str, prefix: str) -> None:
+    def __init__(self, template: str, folder: Path, architecture: str, prefix: str) -> None:
         self.source, self.prefix = template, prefix
-        folder = HERE if is_release(template) else build(architecture)
         self.zips = {name: path.read_bytes() for name, path in find_zips(folder, architecture).items()}
 
     def key(self, content: bytes, extension: str) -> str:
@@ -34,13 +32,6 @@ class Code:
         template = (first_line + self.template(bucket)).encode()
         aws.call("s3", "put_object", Bucket=bucket, Key=self.key(template, "yaml"), Body=template)
         return f"{aws.client('s3').meta.endpoint_url}/{bucket}/{self.key(template, 'yaml')}"
-
-
-def build(architecture: str) -> Path:
-    print("Building the functions.", flush=True)
-    if subprocess.call([HERE / "package/package"], env=os.environ | {"ARCH": architecture}):
-        raise Error("the functions could not be built. A release folder has them ready (docs/install.md)")
-    return HERE.parent / os.environ.get("CARGO_TARGET_DIR", "target") / "package"
 
 
 def verify(program: str, aws: Aws, prefix: str) -> bool:

@@ -8,6 +8,7 @@ import re
 from dataclasses import replace
 
 from .plan import Plan
+from .terminal import agrees
 from .url import Url
 
 SUPABASE_POOLER = ".pooler.supabase.com"
@@ -42,11 +43,8 @@ def login_suffix(url: Url) -> str:
 def check(plan: Plan, url: Url) -> None:
     if (region := REGION.search(url.host)) and region[1] != plan.aws.region:
         plan.notes.append(f"The database is in {region[1]}, so the relay would be faster there than in {plan.aws.region}")
-    if is_neon(url.host) and plan["DatabasePauses"] != "true":
-        plan.notes.append(
-            "The relay will keep Neon from scaling to zero, which can use up a free plan's compute hours. If your application sends "
-            "wakes, add:\n--parameter-overrides WakeUp=true DatabasePauses=true \"Schedule='rate(1 hour)'\""
-        )
+    if is_neon(url.host):
+        plan.pausing_provider = "Neon"
     if not is_supabase(url.host):
         return
     if plan["DatabasePauses"] == "true":
@@ -58,6 +56,26 @@ def check(plan: Plan, url: Url) -> None:
         plan.fill("MigrationSessionPooler", "true")
         if not login_suffix(url):
             plan.stop("Supabase's pooler needs the project in the user's name", f"Write the user as {url.user}.PROJECT_REF")
+
+
+def set_session_pooler(plan: Plan, url: Url) -> None:
+    """Both providers have a proxy, so the relay can't see that its session is its own. Sources may be on other hosts."""
+    used = replace(url, host=plan["DatabaseHost"], port=int(plan["DatabasePort"]))
+    if with_sessions(used) != used:
+        plan.is_behind_proxy = True
+        if plan["SessionPooler"] == "true":
+            plan.stop(f"{used} is a pooler in transaction mode", "Pass --parameter-overrides SessionPooler=false")
+        return
+    plan.is_behind_proxy = is_neon(used.host) or used.host.endswith(SUPABASE_POOLER)
+    if not plan.is_behind_proxy or plan["Sources"] or "SessionPooler" in plan.parameters:
+        return
+    gain = "On this host, SessionPooler=true lets a lingering relay send sooner, and poll less. Polling can use up a free plan's transfer"
+    if not plan.stack.is_live:
+        plan.parameters["SessionPooler"] = "true"
+    elif plan.may_ask:
+        plan.parameters["SessionPooler"] = "true" if agrees(f"{gain}. Set it?") else "false"
+    else:
+        plan.notes.append(f"{gain}.\nAdd --parameter-overrides SessionPooler=true")
 
 
 def without_ipv4(host: str) -> str:

@@ -1,9 +1,11 @@
 """Takes the parameters from a database's URL, and tries them."""
 
 import socket
+from contextlib import suppress
 from ipaddress import ip_address
 
 from . import owner, providers, trial
+from .aws import Denied
 from .common import Error
 from .plan import Plan, overrides
 from .url import Url
@@ -17,7 +19,10 @@ def look_up(plan: Plan, given: Url, authority: str, outbox: str) -> None:
     if not plan["DatabaseCaFile"]:
         plan.fill("DatabaseTrust", "public")
     plan.login_suffix = providers.login_suffix(url)
+    if plan.login_suffix:
+        check_project(plan)
     providers.check(plan, url)
+    providers.set_session_pooler(plan, url)
     check_address(plan)
     # After an obstacle, the trial would only report it a second time.
     if plan.obstacles:
@@ -41,6 +46,37 @@ def take_place(plan: Plan, given: Url, url: Url) -> None:
         plan.fill(name, wanted)
         if plan[name] == wanted != as_given:
             plan.facts.append(("Pooler", f"{wanted} replaces {as_given}, whose transaction mode can't migrate"))
+
+
+def check_project(plan: Plan) -> None:
+    """Supabase's projects share a host, a port and a database's name. Only the logins in the secrets say which one a stack serves."""
+    wanted, is_known = plan.login_suffix[1:], False
+    for arn, parameter in secrets_in_use(plan).items():
+        with suppress(Denied):
+            login = plan.setup.login_in(arn) or str(owner.read(plan, arn).get("username", ""))
+            if login.endswith(plan.login_suffix):
+                is_known = True
+            # This run would rewrite the owner's secret.
+            elif "." in login and arn != plan.setup.stack.outputs.get("OwnerSecret"):
+                raise Error(
+                    f"the stack {plan.stack.name} is set up for the project {login.rpartition('.')[2]}, by its {parameter}, but the URL "
+                    f"has {wanted}. For a second stack, pass --stack-name and --config-env. To move this one, store the logins "
+                    f"LOGIN.{wanted} in new secrets, and pass {overrides('RelaySecretArn', 'AdminSecretArn')}"
+                )
+    if plan.stack.is_live and not is_known and "RelaySecretArn" not in plan.by_hand:
+        cause = f"No secret that you may read shows whether the stack {plan.stack.name} serves the project {wanted}"
+        plan.stop(cause, f"If it does, confirm its login: --parameter-overrides RelaySecretArn={plan['RelaySecretArn']}")
+
+
+def secrets_in_use(plan: Plan) -> dict[str, str]:
+    """Maps each to its parameter. The stack's present ones count, unless the command line replaces them."""
+    secrets = {}
+    for role in ("Relay", "Admin", "Migration"):
+        parameter = f"{role}SecretArn"
+        planned = plan[parameter] or plan.setup.stack.outputs.get(f"{role}Secret")
+        present = "" if parameter in plan.by_hand else plan.deployed[parameter]
+        secrets |= {arn: parameter for arn in (present, planned) if arn}
+    return secrets
 
 
 def check_address(plan: Plan) -> None:

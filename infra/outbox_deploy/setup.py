@@ -22,6 +22,13 @@ class Setup:
         self.resources[name] = resource
         self.added.append(name)
 
+    def login_in(self, arn: str) -> str:
+        """The login of a function's secret that this stack has generated."""
+        for name in ("RelaySecret", "AdminSecret"):
+            if self.stack.outputs.get(name) == arn:
+                return json.loads(self.resources[name]["Properties"]["GenerateSecretString"]["SecretStringTemplate"])["username"]
+        return ""
+
     def deploy(self) -> None:
         if self.added:
             outputs = {name: {"Value": {"Ref": name}} for name in self.resources}

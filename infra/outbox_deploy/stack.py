@@ -70,6 +70,11 @@ class Stack:
         # boto3 parses a template in JSON.
         return body if isinstance(body, str) else json.dumps(body)
 
+    def require_unchanged(self) -> None:
+        now = self.describe(self.name)
+        if any(now.get(field) != self.found.get(field) for field in ("StackId", "StackStatus", "LastUpdatedTime")):
+            raise Error(f"nothing was changed, because someone has changed the stack {self.name} since the plan. Run this command again")
+
     def wait_until_idle(self) -> None:
         status = self.found.get("StackStatus", "")
         if status.endswith("_IN_PROGRESS") and status != "REVIEW_IN_PROGRESS":

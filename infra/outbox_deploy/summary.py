@@ -4,13 +4,7 @@ from . import price
 from .common import split
 from .destinations import target_arns
 from .plan import Plan
-
-
-def section(title: str, items: list[str]) -> None:
-    if items:
-        print(f"\n{title}")
-        for item in dict.fromkeys(items):
-            print("  - " + item.replace("\n", "\n    "))
+from .terminal import section
 
 
 def show_obstacles(plan: Plan) -> None:
@@ -34,6 +28,8 @@ def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
                 lines.append(f"{name}: {old or '(empty)'} -> {'(new)' if name in plan.pending else value or '(empty)'}")
         before, after = (target_arns(one.get("Destinations", ""), plan.aws.region) for one in (plan.stack.parameters, values))
         lines += [f"REMOVE the destination {name}, whose messages will then wait" for name in before if after and name not in after]
+        if plan.deployed["WakeUp"] == "true" != values["WakeUp"]:
+            lines.append("REMOVE the wake queue. Producers that still send wakes will log warnings")
     elif plan.stack.found:
         lines = [f"Finish the stack {plan.stack.name}, which an earlier run has created"]
     else:
@@ -64,15 +60,10 @@ def untried(plan: Plan) -> list[str]:
     ]
 
 
-def show_changes(plan: Plan, steps: list[str]) -> None:
+def show_changes(plan: Plan, preparations: list[str], steps: list[str]) -> None:
     if plan.setup.added:
         title = f"{'Add to' if plan.setup.stack.found else 'Create'} the stack {plan.setup.stack.name}:"
         steps = ["\n".join([title, *plan.additions, *(["the changes to your network below"] if plan.network_changes else [])]), *steps]
-    section("Plan", steps)
+    section("Plan", preparations + steps)
     section("Changes to your network", plan.network_changes)
-    parts = price.monthly(plan)
-    print(f"\nPrice: about ${sum(parts.values()):.2f} a month while idle")
-    for name, dollars in parts.items():
-        print(f"  {f'${dollars:.2f}':>7}  {name}")
-    extra = "Messages and sources" if plan["Sources"] else "Messages"
-    print(f"  These are the prices of {price.PRICES['region']} on {price.PRICES['read_on']}. {extra} cost extra (docs/cost.md).\n")
+    price.show(plan)

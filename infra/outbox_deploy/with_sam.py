@@ -12,7 +12,7 @@ from typing import Any
 
 from . import outbox
 from .common import HERE, Error, read_text
-from .config import PLACEHOLDER, default_config, deploy_settings, read_overrides
+from .config import PLACEHOLDER, default_config, deploy_settings, read_overrides, read_words
 from .destinations import grants
 from .environment import size_problem
 from .parameters import check_parameters
@@ -33,7 +33,7 @@ def deploy(arguments: argparse.Namespace, for_sam: list[str]) -> None:
     defaults = template_defaults(template)
     # Without Architecture, SAM would keep the stack's last value, which may not match the code.
     architecture = {"Architecture": defaults["Architecture"]}
-    parameters = read_overrides([architecture, settings.pop("parameter_overrides", []), arguments.parameter_overrides])
+    parameters = read_overrides([architecture, settings.pop("parameter_overrides", []), read_words(arguments.parameter_overrides)])
     if unfilled := [name for name, value in (settings | parameters).items() if PLACEHOLDER in str(value)]:
         raise Error(f"replace {PLACEHOLDER} in {path}: {', '.join(unfilled)}")
     check_parameters(parameters, defaults, settings.get("stack_name", ""))

@@ -11,6 +11,7 @@ use url::Url;
 
 mod admin;
 mod connections;
+mod cost;
 mod doctor;
 mod door;
 mod freeze;

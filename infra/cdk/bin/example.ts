@@ -17,6 +17,9 @@ new OutboxRelay(stack, 'Outbox', {
   databaseName: 'shop',
   databaseResourceId: 'cluster-ABCDEFGHIJ',
   destinations: { orders, events: { target: events, maxBytes: 200_000 } },
+  linger: true,
+  memorySize: 128,
+  metrics: 'lean',
   alarmTopicArn: 'arn:aws:sns:eu-west-1:123456789012:alarms',
   tags: { team: 'shop' },
 });

@@ -1,4 +1,4 @@
-# The four inputs of a first plan. The plan warns that signing in also needs database_resource_id.
+# The four inputs of a first plan, and a setup. The plan warns that signing in also needs database_resource_id.
 
 module "outbox" {
   source = "../.."
@@ -9,6 +9,11 @@ module "outbox" {
   destinations = {
     orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" }
   }
+
+  # The setup "fast".
+  linger      = true
+  memory_size = 128 # 256 for messages over 1 MiB.
+  metrics     = "lean"
 
   zips = {
     relay = { path = "relay-x86_64.zip" }
