@@ -15,7 +15,17 @@ build_rust() {
         sed -i "s/fn start() {/& $runtime/" "$copy/shop/src/wake.rs" &&
         project_libraries >"$copy/rustc-wrapper.args" &&
         rustc_wrapper >"$copy/rustc-wrapper" && chmod +x "$copy/rustc-wrapper" &&
-        RUSTC_WORKSPACE_WRAPPER=$copy/rustc-wrapper CARGO_TARGET_DIR=${target:?} cargo build --manifest-path "$copy/Cargo.toml"
+        cargo_in_copy build
+}
+
+# The tests of the crates' feature sqlx. With --package, the dependencies would get other features and compile again.
+test_sqlx() {
+    PATH=$(realpath "$target/debug"):$PATH cargo_in_copy test --quiet --test drivers && cargo_in_copy test --quiet --doc --exclude shop
+}
+
+cargo_in_copy() {
+    RUSTC_WRAPPER=$built/rust/rustc-wrapper CARGO_TARGET_DIR=${target:?} CHECKOUT=$checkout \
+        cargo "$@" --workspace --manifest-path "$built/rust/Cargo.toml"
 }
 
 # Prints arguments for rustc. make examples has already run this build, so it only lists the files.
@@ -24,10 +34,14 @@ project_libraries() {
         sed -n -E 's#.*"([^"]*/deps/lib(aws_config|outbox_wake|tokio)-[0-9a-f]+)\.(rlib|rmeta)".*#--extern=\2=\1.rlib#p'
 }
 
+# make lint never sees the feature sqlx, so clippy compiles that code here.
 rustc_wrapper() {
     cat <<'END'
 #!/bin/sh
-[ "$CARGO_CRATE_NAME" != shop ] || exec "$@" "@$0.args"
+case $CARGO_PKG_NAME in
+    shop) exec "$@" "@$0.args" ;;
+    outbox-producer | outbox-consumer | sqlx-tests) exec clippy-driver "$@" --deny warnings ;;
+esac
 exec "$@"
 END
 }

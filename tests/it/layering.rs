@@ -22,6 +22,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     // outbox-consumer hands its user the transaction of the effect: that is the driver's.
     ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("deadpool-postgres", &["outbox-store", "outbox-runtime", "outbox-consumer"]),
+    ("sqlx", &["outbox-producer", "outbox-consumer"]),
     ("refinery", &["outbox-store"]),
     ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
     ("aws-sdk-eventbridge", &["outbox-publish", "outbox-receivers"]),
@@ -231,6 +232,11 @@ fn no_function_has_what_signs_people_in() {
             assert!(!tree.contains(forbidden), "{package} depends on {forbidden}");
         }
     }
+}
+
+#[test]
+fn no_member_enables_the_feature_sqlx() {
+    assert!(!tree_of(&["--workspace"]).lines().any(|line| line.starts_with("sqlx")));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use thiserror::Error;
-use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
+use tokio_postgres::error::{ErrorPosition, SqlState};
 
 /// Any error of a handler. Its text is not logged, because it may quote the payload. [`Reason`]
 /// explains what is logged.
@@ -89,7 +89,11 @@ fn known(error: &(dyn Error + 'static)) -> Option<Told> {
         return Some(Told::new("handler", *reason));
     }
     if let Some(error) = error.downcast_ref::<tokio_postgres::Error>() {
-        return Some(of_database(error));
+        return Some(of_tokio_postgres(error));
+    }
+    #[cfg(feature = "sqlx")]
+    if let Some(error) = error.downcast_ref::<sqlx::Error>() {
+        return Some(of_sqlx(error));
     }
     let error = error.downcast_ref::<serde_json::Error>()?;
     let line = error.line();
@@ -100,30 +104,77 @@ fn known(error: &(dyn Error + 'static)) -> Option<Told> {
     Some(Told::new("body", text))
 }
 
-/// The server's text may quote the row's values. The names of the objects involved are safe to log.
-fn of_database(error: &tokio_postgres::Error) -> Told {
-    let Some(answer) = error.as_db_error() else {
-        let lost =
-            error.is_closed() || error.source().is_some_and(<dyn Error>::is::<std::io::Error>);
-        let text = if lost {
-            "the database connection was lost"
-        } else {
-            "the driver refused the statement or its parameters"
-        };
-        return Told::new(if lost { "connection" } else { "statement" }, text);
+fn of_tokio_postgres(error: &tokio_postgres::Error) -> Told {
+    let Some(db) = error.as_db_error() else {
+        let is_io = error.source().is_some_and(<dyn Error>::is::<std::io::Error>);
+        return of_driver(error.is_closed() || is_io);
     };
-    let code = answer.code();
-    if tells_names_only(answer) {
-        return Told::new(code.code(), answer.message());
+    of_server(&ServerError {
+        code: db.code().code(),
+        message: db.message(),
+        constraint: db.constraint(),
+        table: db.table(),
+        column: db.column(),
+        routine: db.routine(),
+        is_in_own_statement: matches!(db.position(), Some(ErrorPosition::Original(_))),
+    })
+}
+
+#[cfg(feature = "sqlx")]
+fn of_sqlx(error: &sqlx::Error) -> Told {
+    use sqlx::postgres::{PgDatabaseError, PgErrorPosition};
+
+    let db = error.as_database_error().and_then(|db| db.try_downcast_ref::<PgDatabaseError>());
+    let Some(db) = db else {
+        return match error {
+            // These texts are constant.
+            sqlx::Error::RowNotFound => Told::new("statement", error.to_string()),
+            sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed => {
+                Told::new("connection", error.to_string())
+            }
+            _ => of_driver(matches!(error, sqlx::Error::Io(_))),
+        };
+    };
+    of_server(&ServerError {
+        code: db.code(),
+        message: db.message(),
+        constraint: db.constraint(),
+        table: db.table(),
+        column: db.column(),
+        routine: db.routine(),
+        is_in_own_statement: matches!(db.position(), Some(PgErrorPosition::Original(_))),
+    })
+}
+
+fn of_driver(is_disconnected: bool) -> Told {
+    if is_disconnected {
+        Told::new("connection", "the database connection was lost")
+    } else {
+        Told::new("statement", "the driver refused the statement or its parameters")
     }
-    let about = [
-        ("constraint", answer.constraint()),
-        ("table", answer.table()),
-        ("column", answer.column()),
-    ];
+}
+
+/// An error from Postgres, whichever driver has read it.
+struct ServerError<'a> {
+    code: &'a str,
+    message: &'a str,
+    constraint: Option<&'a str>,
+    table: Option<&'a str>,
+    column: Option<&'a str>,
+    routine: Option<&'a str>,
+    is_in_own_statement: bool,
+}
+
+/// The server's text may quote the row's values. The names of the objects involved are safe to log.
+fn of_server(error: &ServerError<'_>) -> Told {
+    if has_only_names(error) {
+        return Told::new(error.code, error.message);
+    }
+    let about =
+        [("constraint", error.constraint), ("table", error.table), ("column", error.column)];
     let about = about.into_iter().filter_map(|(what, name)| Some(format!(", {what} {}", name?)));
     Told::new(
-        code.code(),
+        error.code,
         format!("the database refused the statement{}", about.collect::<String>()),
     )
 }
@@ -132,18 +183,16 @@ fn of_database(error: &tokio_postgres::Error) -> Told {
 /// of an object that it may not use. The same codes can come with values, from a cast to
 /// `regclass`, a function's dynamic SQL or `RAISE`. Those are recognised by their position and
 /// routine.
-fn tells_names_only(answer: &DbError) -> bool {
+fn has_only_names(error: &ServerError<'_>) -> bool {
+    if !error.is_in_own_statement {
+        return error.routine == Some("aclcheck_error");
+    }
     let lacks =
         [SqlState::UNDEFINED_TABLE, SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_FUNCTION];
-    match answer.position() {
-        Some(ErrorPosition::Original(_)) => {
-            // The parser's routines. A literal that is cast to regclass is looked up by another
-            // one.
-            let reads = ["parserOpenTable", "errorMissingColumn", "ParseFuncOrColumn"];
-            lacks.contains(answer.code()) && answer.routine().is_some_and(|it| reads.contains(&it))
-        }
-        _ => answer.routine() == Some("aclcheck_error"),
-    }
+    // The parser's routines. A literal that is cast to regclass is looked up by another one.
+    let reads = ["parserOpenTable", "errorMissingColumn", "ParseFuncOrColumn"];
+    lacks.contains(&SqlState::from_code(error.code))
+        && error.routine.is_some_and(|it| reads.contains(&it))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The batch: each message in a transaction of its own, with the inbox and the handler in it.
+//! The inbox for tokio-postgres: each message in a transaction of its own, with its handler.
 //!
 //! ```text
 //! BEGIN -> outbox.receive -> true:  handler -> COMMIT    an effect, once
@@ -15,13 +15,14 @@ use std::time::{Duration, Instant};
 use deadpool_postgres::{Object, Pool};
 use futures_util::{FutureExt, future};
 use outbox_store::{Producer, Schema};
+use tokio::time::timeout_at;
 use tokio_postgres::Transaction;
 
+use crate::batch::{Batch, Consumer, Fate};
 use crate::bus::{BatchFailed, BusEvents};
-use crate::event::{SqsEvent, SqsRecord};
+use crate::event::SqsEvent;
 use crate::failure::{HandlerError, Told};
 use crate::message::Message;
-use crate::order::HeldGroups;
 use crate::pointer::{Fetch, Pointer};
 use crate::response::{BatchResponse, Counts};
 
@@ -33,17 +34,8 @@ pub const DEADLINE_MARGIN: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub struct Inbox {
     pool: Pool,
-    consumer: String,
+    consumer: Consumer,
     calls: Producer,
-    margin: Duration,
-    fetch: Option<Fetch>,
-}
-
-/// What became of one message.
-enum Fate {
-    Handled,
-    Copy,
-    Failed(Told),
 }
 
 impl Inbox {
@@ -52,9 +44,7 @@ impl Inbox {
     /// not repeat that effect. The pool's role needs `outbox_consumer`. It doesn't connect yet.
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        let margin = DEADLINE_MARGIN;
-        let fetch = None;
-        Self { pool, consumer: consumer.into(), calls, margin, fetch }
+        Self { pool, consumer: Consumer::named(consumer.into()), calls }
     }
 
     /// The same with an outbox in another schema.
@@ -66,20 +56,22 @@ impl Inbox {
     /// The same with another margin than [`DEADLINE_MARGIN`]. Raise it for a handler that doesn't
     /// end at once when it is dropped.
     #[must_use]
-    pub fn with_margin(self, margin: Duration) -> Self {
-        Self { margin, ..self }
+    pub fn with_margin(mut self, margin: Duration) -> Self {
+        self.consumer.margin = margin;
+        self
     }
 
     /// The same for a queue whose large bodies are in S3 (`claim_check`). This function fetches
     /// each body before the transaction begins, so the handler gets the whole body. Such a message
     /// fails if no function is set, or if it fails or panics.
     #[must_use]
-    pub fn fetching_by<F, R>(self, get: F) -> Self
+    pub fn fetching_by<F, R>(mut self, get: F) -> Self
     where
         F: Fn(Pointer) -> R + Send + Sync + 'static,
         R: Future<Output = Result<String, HandlerError>> + Send + 'static,
     {
-        Self { fetch: Some(Fetch::by(get)), ..self }
+        self.consumer.fetch = Some(Fetch::by(get));
+        self
     }
 
     /// Consumes a batch, one message after the other, and returns those that SQS must deliver
@@ -130,7 +122,7 @@ impl Inbox {
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.consume_records(event.records, HeldGroups::default(), deadline, handler).await
+        self.run(Batch::of_queue(&self.consumer, event, deadline), handler).await
     }
 
     /// Like [`Inbox::consume`], for a function that an event bus invokes. It stops at the first failure, because an event does
@@ -149,135 +141,45 @@ impl Inbox {
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        let held = HeldGroups::Unknown { has_failure: false };
-        let BatchResponse { batch_item_failures, counts } =
-            self.consume_records(events.records, held, deadline, handler).await;
-        if batch_item_failures.is_empty() { Ok(counts) } else { Err(BatchFailed { counts }) }
+        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.for_bus()
     }
 
-    async fn consume_records<H, E>(
-        &self,
-        records: Vec<SqsRecord>,
-        mut held: HeldGroups,
-        deadline: Instant,
-        handler: H,
-    ) -> BatchResponse
+    async fn run<H, E>(&self, mut batch: Batch<'_>, handler: H) -> BatchResponse
     where
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        let until = deadline.checked_sub(self.margin).unwrap_or(deadline);
-        let mut response = BatchResponse::default();
-        let mut client = None;
-        let n_records = records.len();
-        let mut records = records.into_iter();
-        while let Some(record) = records.next() {
-            if held.holds(&record) {
-                response.counts.not_tried += 1;
-                response.report(record.sqs_message_id);
-                continue;
-            }
-            if client.is_none() && Instant::now() < until {
-                client = self.connect(until).await;
-            }
-            let Some(connected) = client.as_mut().filter(|_| Instant::now() < until) else {
-                leave(&mut response, std::iter::once(record).chain(records));
-                break;
-            };
-            let (fate, is_usable) = self.take(connected, &record, until, &handler).await;
-            match fate {
-                Fate::Handled => response.counts.handled += 1,
-                Fate::Copy => response.counts.copies += 1,
-                Fate::Failed(told) => {
-                    log(&record, &told);
-                    held.hold_group_of(&record);
-                    response.counts.failed += 1;
-                    response.report(record.sqs_message_id);
+        let Some(mut client) = batch.connect(self.connect()).await else { return batch.finish() };
+        while let Some((record, message)) = batch.next().await {
+            let attempt = self.attempt(&mut client, &message, batch.until, &handler);
+            let fate = match timeout_at(batch.until.into(), attempt).await {
+                Ok(Ok(fate)) => fate,
+                Ok(Err(error)) if client.is_closed() || error.condemns_connection() => {
+                    Fate::Disconnected(Told::of(&error))
                 }
-            }
-            if !is_usable {
-                self.give_up(client.take());
-                leave(&mut response, records);
+                Ok(Err(error)) => Fate::Failed(Told::of(&error)),
+                Err(_) => Fate::Disconnected(Told::out_of_time()),
+            };
+            batch.note(record, &fate);
+            if matches!(fate, Fate::Disconnected(_)) {
+                self.give_up(client);
                 break;
             }
         }
-        tracing::info!(
-            consumer = self.consumer,
-            received = n_records,
-            handled = response.counts.handled,
-            copies = response.counts.copies,
-            failed = response.counts.failed,
-            not_tried = response.counts.not_tried,
-            "batch consumed"
-        );
-        response
+        batch.finish()
     }
 
-    async fn connect(&self, until: Instant) -> Option<Object> {
-        let connected = tokio::time::timeout_at(until.into(), self.pool.get()).await;
-        let failure = match connected {
-            Ok(Ok(client)) => return Some(client),
-            Ok(Err(source)) => outbox_store::Error::Connection { source }.code().to_owned(),
-            Err(_) => "timeout".to_owned(),
-        };
-        tracing::error!(
-            error.r#type = failure,
-            consumer = self.consumer,
-            "no connection to the database"
-        );
-        None
+    async fn connect(&self) -> Result<Object, String> {
+        let client = self.pool.get().await;
+        client.map_err(|source| outbox_store::Error::Connection { source }.code().to_owned())
     }
 
     /// Closes a connection instead of returning it to the pool, because a statement may still be
     /// running on it, or its server has become a replica. The idle connections are closed too.
     /// After a failover they lead to the same server, and pass every probe.
-    fn give_up(&self, client: Option<Object>) {
-        drop(client.map(Object::take));
+    fn give_up(&self, client: Object) {
+        drop(Object::take(client));
         self.pool.retain(|_, _| false);
-    }
-
-    /// Handles one message. Also returns whether the connection can be used for the next.
-    async fn take<H, E>(
-        &self,
-        client: &mut Object,
-        record: &SqsRecord,
-        until: Instant,
-        handler: &H,
-    ) -> (Fate, bool)
-    where
-        H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
-        E: AsRef<dyn Error + Send + Sync>,
-    {
-        let read = AssertUnwindSafe(self.read(record)).catch_unwind();
-        // A fetch that hangs gets half of the time, so that its neighbours don't follow it to the
-        // dead-letter queue.
-        let now = Instant::now();
-        let half = now + until.saturating_duration_since(now) / 2;
-        let message = match tokio::time::timeout_at(half.into(), read).await {
-            Ok(Ok(Ok(message))) => message,
-            Ok(Ok(Err(told))) => return (Fate::Failed(told), true),
-            Ok(Err(_panic)) => return (Fate::Failed(Told::panicked()), true),
-            Err(_) => return (Fate::Failed(Told::out_of_time()), true),
-        };
-        let attempt = self.attempt(client, &message, until, handler);
-        match tokio::time::timeout_at(until.into(), attempt).await {
-            Ok(Ok(fate)) => (fate, true),
-            Ok(Err(error)) => {
-                let is_usable = !client.is_closed() && !error.condemns_connection();
-                (Fate::Failed(Told::of(&error)), is_usable)
-            }
-            Err(_) => (Fate::Failed(Told::out_of_time()), false),
-        }
-    }
-
-    /// Reads the message, and fetches its body if that is in S3.
-    async fn read(&self, record: &SqsRecord) -> Result<Message, Told> {
-        let mut message = Message::read(record).map_err(|unreadable| Told {
-            code: unreadable.code().to_owned(),
-            error: unreadable.to_string(),
-        })?;
-        message.fetch_body(self.fetch.as_ref()).await?;
-        Ok(message)
     }
 
     async fn attempt<H, E>(
@@ -297,7 +199,7 @@ impl Inbox {
         // Both are sent at once, in this order.
         let (limited, received) = future::join(
             transaction.batch_execute(&limits),
-            self.calls.receive(&transaction, &self.consumer, message.inbox_id()),
+            self.calls.receive(&transaction, &self.consumer.name, message.inbox_id()),
         )
         .await;
         limited?;
@@ -329,7 +231,7 @@ impl Inbox {
 /// The server's time limits for a transaction with this much time left. The server doesn't notice
 /// when a client abandons a statement. That would keep running and lock the message's inbox row,
 /// and every further delivery would wait behind it.
-fn limits(left: Duration) -> String {
+pub(crate) fn limits(left: Duration) -> String {
     // Zero is no limit.
     let left_ms = left.as_millis().clamp(2, i32::MAX.unsigned_abs().into());
     format!(
@@ -342,23 +244,4 @@ fn limits(left: Duration) -> String {
 }
 
 /// Fails if the handler has ended or aborted the transaction.
-const END_OF_HANDLER: &str = "RELEASE SAVEPOINT outbox_consumer";
-
-/// Reports the rest of a batch as not tried.
-fn leave(response: &mut BatchResponse, records: impl Iterator<Item = SqsRecord>) {
-    for record in records {
-        response.counts.not_tried += 1;
-        response.report(record.sqs_message_id);
-    }
-}
-
-fn log(record: &SqsRecord, told: &Told) {
-    tracing::error!(
-        error.r#type = told.code,
-        error = told.error,
-        messaging.message.id = record.sqs_message_id,
-        queue = record.queue_arn,
-        receive_count = record.attributes.approximate_receive_count,
-        "message failed"
-    );
-}
+pub(crate) const END_OF_HANDLER: &str = "RELEASE SAVEPOINT outbox_consumer";

@@ -26,9 +26,12 @@
 //! is a whole function with its template, and `docs/consumers.md` says what else a consumer needs.
 //!
 //! If an event bus invokes the function without a queue between them, use [`Inbox::consume_events`].
+//!
+//! The feature `sqlx` adds `sqlx::Inbox`, whose handlers get a transaction of sqlx.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod batch;
 mod bus;
 mod cloud_event;
 mod event;
@@ -39,6 +42,8 @@ mod order;
 mod pointer;
 mod raw_json;
 mod response;
+#[cfg(feature = "sqlx")]
+pub mod sqlx;
 mod transport;
 
 pub use bus::{BatchFailed, BusEvents};

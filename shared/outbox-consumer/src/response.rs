@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::bus::BatchFailed;
+
 /// The response to Lambda for a batch, if the mapping has `ReportBatchItemFailures`. Lambda deletes
 /// every message that it doesn't list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -36,6 +38,12 @@ pub struct Counts {
 }
 
 impl BatchResponse {
+    /// A bus takes no list of failures, so one failure fails the batch.
+    pub(crate) fn for_bus(self) -> Result<Counts, BatchFailed> {
+        let counts = self.counts;
+        if self.batch_item_failures.is_empty() { Ok(counts) } else { Err(BatchFailed { counts }) }
+    }
+
     pub(crate) fn report(&mut self, sqs_message_id: String) {
         self.batch_item_failures.push(BatchItemFailure { item_identifier: sqs_message_id });
     }

@@ -16,6 +16,18 @@ pub struct MessageKey<'a> {
     message_id: Option<Uuid>,
 }
 
+impl MessageKey<'_> {
+    /// The key's three parameters, and then `further`.
+    pub(crate) fn params<'a>(&'a self, further: Option<Param<'a>>) -> Vec<Param<'a>> {
+        let key: [Param<'a>; 3] = [
+            (&self.id, Type::INT8),
+            (&self.destination, Type::TEXT),
+            (&self.message_id, Type::UUID),
+        ];
+        key.into_iter().chain(further).collect()
+    }
+}
+
 impl From<i64> for MessageKey<'_> {
     fn from(id: i64) -> Self {
         Self { id: Some(id), destination: None, message_id: None }
@@ -41,20 +53,22 @@ pub enum Change {
     NotFound,
 }
 
-/// Runs a statement whose parameters are the key's three, and then `further`.
+impl Change {
+    pub(crate) fn of(outcome: &str) -> Self {
+        match outcome {
+            "cancelled" | "rescheduled" => Self::Done,
+            "not_found" => Self::NotFound,
+            _ => Self::TooLate,
+        }
+    }
+}
+
 pub(crate) async fn run<C: GenericClient>(
     client: &C,
     statement: &str,
     key: MessageKey<'_>,
     further: Option<Param<'_>>,
 ) -> Result<Change, tokio_postgres::Error> {
-    let mut params: Vec<Param<'_>> =
-        vec![(&key.id, Type::INT8), (&key.destination, Type::TEXT), (&key.message_id, Type::UUID)];
-    params.extend(further);
-    let row = client.query_typed_one(statement, &params).await?;
-    Ok(match row.get("outcome") {
-        "cancelled" | "rescheduled" => Change::Done,
-        "not_found" => Change::NotFound,
-        _ => Change::TooLate,
-    })
+    let row = client.query_typed_one(statement, &key.params(further)).await?;
+    Ok(Change::of(row.get("outcome")))
 }

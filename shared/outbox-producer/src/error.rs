@@ -27,31 +27,43 @@ pub enum Error {
         /// Names the message id, the type and the destination.
         reason: String,
     },
-    /// Any other failure, such as a lost connection, a missing grant or a missing schema.
-    #[error("database error{}{}", describe(.0), in_brackets(advice(.0)))]
+    /// Any other failure with tokio-postgres, such as a lost connection, a missing grant or a
+    /// missing schema.
+    #[error("database error{}{}", describe(.0), in_brackets(.0.code().map(SqlState::code).and_then(advice)))]
     Database(#[from] tokio_postgres::Error),
+    /// Any other failure with sqlx.
+    #[cfg(feature = "sqlx")]
+    #[error("database error{}", crate::sqlx::driver::describe(.0))]
+    Sqlx(#[from] sqlx::Error),
 }
 
 impl Error {
+    pub(crate) fn of_enqueue(error: tokio_postgres::Error) -> Self {
+        error
+            .as_db_error()
+            .and_then(|db| Self::refusal(db.code().code(), db.message(), db.column(), db.hint()))
+            .unwrap_or(Self::Database(error))
+    }
+
     /// Class 22 has the refusals of `outbox.enqueue`, and values that Postgres can't read, such as a NUL character.
     /// A refusal drops the driver's error, because its detail can quote the message.
-    pub(crate) fn of_enqueue(error: tokio_postgres::Error) -> Self {
-        match error.as_db_error() {
-            Some(db) if db.code().code().starts_with("22") => Self::Refused {
-                field: db.column().map(str::to_owned),
-                reason: db.message().to_owned(),
-                hint: db.hint().map(str::to_owned),
-            },
-            Some(db) if db.code().code() == "OB002" => {
-                Self::Conflict { reason: db.message().to_owned() }
-            }
-            _ => Self::Database(error),
+    pub(crate) fn refusal(
+        code: &str,
+        reason: &str,
+        field: Option<&str>,
+        hint: Option<&str>,
+    ) -> Option<Self> {
+        let reason = reason.to_owned();
+        if code.starts_with("22") {
+            let (field, hint) = (field.map(str::to_owned), hint.map(str::to_owned));
+            return Some(Self::Refused { field, reason, hint });
         }
+        (code == "OB002").then_some(Self::Conflict { reason })
     }
 }
 
 /// A renamed schema's functions fail with this code if nothing has the old name.
-fn advice(error: &tokio_postgres::Error) -> Option<&'static str> {
-    (error.code() == Some(&SqlState::INVALID_SCHEMA_NAME))
+pub(crate) fn advice(code: &str) -> Option<&'static str> {
+    (code == SqlState::INVALID_SCHEMA_NAME.code())
         .then_some("run `outbox migrate` if the schema is new, or was renamed or copied")
 }

@@ -9,6 +9,8 @@ mod producer;
 mod schema;
 #[doc(hidden)]
 pub mod sql;
+#[cfg(feature = "sqlx")]
+pub mod sqlx;
 
 pub use change::{Change, MessageKey};
 pub use error::Error;

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::change::{self, Change, MessageKey};
 use crate::error::Error;
 use crate::schema::Schema;
-use crate::sql;
+use crate::sql::{self, Statements};
 
 static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::default()));
 
@@ -108,27 +108,13 @@ pub async fn receive<C: GenericClient>(
 /// This crate's functions for a schema that is not named `outbox`.
 #[derive(Clone, Debug)]
 pub struct Producer {
-    enqueue: String,
-    enqueue_strict: String,
-    enqueue_many: String,
-    cancel: String,
-    reschedule: String,
-    lock_groups: String,
-    receive: String,
+    statements: Statements,
 }
 
 impl Producer {
     /// Builds the statements for that schema, without connecting.
     pub fn new(schema: &Schema) -> Self {
-        Self {
-            enqueue: sql::statement(sql::ENQUEUE, schema),
-            enqueue_strict: sql::statement(sql::ENQUEUE_STRICT, schema),
-            enqueue_many: sql::statement(sql::ENQUEUE_MANY, schema),
-            cancel: sql::statement(sql::CANCEL, schema),
-            reschedule: sql::statement(sql::RESCHEDULE, schema),
-            lock_groups: sql::statement(sql::LOCK_GROUPS, schema),
-            receive: sql::statement(sql::RECEIVE, schema),
-        }
+        Self { statements: Statements::new(schema) }
     }
 
     /// Enqueues a message in this schema.
@@ -140,7 +126,7 @@ impl Producer {
         client: &C,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        let id = sql::enqueue(client, &self.enqueue, message, &message.headers).await;
+        let id = sql::enqueue(client, &self.statements.enqueue, message, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }
 
@@ -153,7 +139,8 @@ impl Producer {
         client: &C,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        let id = sql::enqueue(client, &self.enqueue_strict, message, &message.headers).await;
+        let id =
+            sql::enqueue(client, &self.statements.enqueue_strict, message, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }
 
@@ -167,7 +154,7 @@ impl Producer {
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
-        let (statement, payload) = (&self.enqueue_strict, (&payload as _, Type::BYTEA));
+        let (statement, payload) = (&self.statements.enqueue_strict, (&payload as _, Type::BYTEA));
         let id = sql::enqueue_payload(client, statement, message, payload, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }
@@ -182,7 +169,7 @@ impl Producer {
         messages: &[NewMessage],
     ) -> Result<Vec<i64>, Error> {
         let params = [(&Json(messages) as _, Type::JSONB)];
-        let row = client.query_typed_one(&self.enqueue_many, &params).await;
+        let row = client.query_typed_one(&self.statements.enqueue_many, &params).await;
         Ok(row.map_err(Error::of_enqueue)?.get("ids"))
     }
 
@@ -195,7 +182,7 @@ impl Producer {
         client: &C,
         message: impl Into<MessageKey<'_>>,
     ) -> Result<Change, Error> {
-        Ok(change::run(client, &self.cancel, message.into(), None).await?)
+        Ok(change::run(client, &self.statements.cancel, message.into(), None).await?)
     }
 
     /// Reschedules a message in this schema.
@@ -210,7 +197,7 @@ impl Producer {
     ) -> Result<Change, Error> {
         let available_at = available_at.into();
         let time = Some((&available_at as _, Type::TIMESTAMPTZ));
-        Ok(change::run(client, &self.reschedule, message.into(), time).await?)
+        Ok(change::run(client, &self.statements.reschedule, message.into(), time).await?)
     }
 
     /// Locks the groups of these messages in this schema.
@@ -222,7 +209,7 @@ impl Producer {
         client: &C,
         messages: &[NewMessage],
     ) -> Result<(), Error> {
-        Ok(sql::lock_groups(client, &self.lock_groups, messages, false).await?)
+        Ok(sql::lock_groups(client, &self.statements.lock_groups, messages, false).await?)
     }
 
     /// Records a message in this schema's inbox.
@@ -235,6 +222,6 @@ impl Producer {
         consumer: &str,
         message_id: Uuid,
     ) -> Result<bool, Error> {
-        Ok(sql::receive(client, &self.receive, consumer, message_id).await?)
+        Ok(sql::receive(client, &self.statements.receive, consumer, message_id).await?)
     }
 }

@@ -13,12 +13,38 @@ use crate::schema::Schema;
 pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
 pub const LOCK_GROUPS: &str = include_str!("sql/lock_groups.sql");
 pub const RECEIVE: &str = include_str!("sql/receive.sql");
-pub(crate) const ENQUEUE_STRICT: &str = include_str!("sql/enqueue_strict.sql");
-pub(crate) const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
-pub(crate) const CANCEL: &str = include_str!("sql/cancel.sql");
-pub(crate) const RESCHEDULE: &str = include_str!("sql/reschedule.sql");
+const ENQUEUE_STRICT: &str = include_str!("sql/enqueue_strict.sql");
+const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
+const CANCEL: &str = include_str!("sql/cancel.sql");
+const RESCHEDULE: &str = include_str!("sql/reschedule.sql");
 
 pub(crate) type Param<'a> = (&'a (dyn ToSql + Sync), Type);
+
+/// All statements for one schema. Both drivers run these.
+#[derive(Clone, Debug)]
+pub(crate) struct Statements {
+    pub(crate) enqueue: String,
+    pub(crate) enqueue_strict: String,
+    pub(crate) enqueue_many: String,
+    pub(crate) cancel: String,
+    pub(crate) reschedule: String,
+    pub(crate) lock_groups: String,
+    pub(crate) receive: String,
+}
+
+impl Statements {
+    pub(crate) fn new(schema: &Schema) -> Self {
+        Self {
+            enqueue: statement(ENQUEUE, schema),
+            enqueue_strict: statement(ENQUEUE_STRICT, schema),
+            enqueue_many: statement(ENQUEUE_MANY, schema),
+            cancel: statement(CANCEL, schema),
+            reschedule: statement(RESCHEDULE, schema),
+            lock_groups: statement(LOCK_GROUPS, schema),
+            receive: statement(RECEIVE, schema),
+        }
+    }
+}
 
 /// A file's SQL for that schema. Comments are removed, except the first line, which names the statement.
 pub fn statement(file: &str, schema: &Schema) -> String {
@@ -48,21 +74,42 @@ pub(crate) async fn enqueue_payload<C: GenericClient>(
     payload: Param<'_>,
     headers: &(impl Serialize + Debug + Sync + ?Sized),
 ) -> Result<i64, Error> {
-    let params = [
-        (&message.destination as _, Type::TEXT),
-        (&message.message_type as _, Type::TEXT),
-        payload,
-        (&message.message_group as _, Type::TEXT),
-        (&message.message_id as _, Type::UUID),
-        (&Json(headers) as _, Type::JSONB),
-        (&message.available_at as _, Type::TEXT),
-        (&message.correlation_id as _, Type::TEXT),
-        (&message.traceparent as _, Type::TEXT),
-        (&message.tracestate as _, Type::TEXT),
-        (&message.content_type as _, Type::TEXT),
-    ];
+    let headers = Json(headers);
+    let params = message_params(message, payload, &headers);
     let row = client.query_typed_one(statement, &params).await?;
     Ok(row.get("id"))
+}
+
+pub(crate) fn message_params<'a>(
+    message: &'a NewMessage,
+    payload: Param<'a>,
+    headers: &'a (dyn ToSql + Sync),
+) -> [Param<'a>; 11] {
+    [
+        (&message.destination, Type::TEXT),
+        (&message.message_type, Type::TEXT),
+        payload,
+        (&message.message_group, Type::TEXT),
+        (&message.message_id, Type::UUID),
+        (headers, Type::JSONB),
+        (&message.available_at, Type::TEXT),
+        (&message.correlation_id, Type::TEXT),
+        (&message.traceparent, Type::TEXT),
+        (&message.tracestate, Type::TEXT),
+        (&message.content_type, Type::TEXT),
+    ]
+}
+
+/// The destinations and the groups of the messages that have a group.
+pub(crate) fn groups_of<'a>(
+    messages: impl IntoIterator<Item = &'a NewMessage>,
+) -> (Vec<&'a str>, Vec<&'a str>) {
+    messages
+        .into_iter()
+        .filter_map(|message| Some((&*message.destination, message.message_group.as_deref()?)))
+        // Postgres can't read a NUL. The message's own enqueue reports that, so that the caller learns which message has it.
+        .filter(|(destination, group)| !destination.contains('\0') && !group.contains('\0'))
+        .unzip()
 }
 
 pub async fn lock_groups<'a, C: GenericClient>(
@@ -71,12 +118,7 @@ pub async fn lock_groups<'a, C: GenericClient>(
     messages: impl IntoIterator<Item = &'a NewMessage>,
     is_partial: bool,
 ) -> Result<(), Error> {
-    let (destinations, groups): (Vec<&str>, Vec<&str>) = messages
-        .into_iter()
-        .filter_map(|message| Some((&*message.destination, message.message_group.as_deref()?)))
-        // Postgres can't read a NUL. The message's own enqueue reports that, so that the caller learns which message has it.
-        .filter(|(destination, group)| !destination.contains('\0') && !group.contains('\0'))
-        .unzip();
+    let (destinations, groups) = groups_of(messages);
     if groups.is_empty() {
         return Ok(());
     }

@@ -1,5 +1,6 @@
-//! An order and its message in one transaction, by sqlx.
+//! An order and its message in one transaction, by sqlx and the crate `outbox-producer`.
 
+use outbox_producer::{NewMessage, message_id_for};
 use shop::Order;
 use shop::wake::wake;
 use sqlx::{Connection, PgConnection};
@@ -17,19 +18,11 @@ async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Re
     .execute(&mut *transaction)
     .await?;
     // The message id comes from the event's type and the order's id, so a retry inserts nothing.
-    sqlx::query(
-        "SELECT outbox.enqueue(
-             destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-             message_group => $2, message_id => outbox.message_id_for('order.placed.v1', $2),
-             correlation_id => $3
-         )",
-    )
-    .persistent(false)
-    .bind(order.event())
-    .bind(order.id)
-    .bind(format!("order-{}", order.id))
-    .execute(&mut *transaction)
-    .await?;
+    let message = NewMessage::new("orders", "order.placed.v1", order.event())
+        .in_group(order.id.to_string())
+        .with_message_id(message_id_for("order.placed.v1", order.id))
+        .with_correlation_id(format!("order-{}", order.id));
+    outbox_producer::sqlx::enqueue_strict(&mut transaction, &message).await?;
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
     wake();

@@ -1,0 +1,175 @@
+//! The inbox for sqlx, with the feature `sqlx`. It runs the same statements as [`crate::Inbox`].
+
+use std::error::Error;
+use std::panic::AssertUnwindSafe;
+use std::time::{Duration, Instant};
+
+use futures_util::FutureExt;
+pub use outbox_producer::Schema;
+use outbox_producer::sqlx::Producer;
+use sqlx::pool::PoolConnection;
+use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, PgPool, PgTransaction, Postgres};
+use tokio::time::timeout_at;
+use tokio_postgres::error::SqlState;
+
+use crate::batch::{Batch, Consumer, Fate};
+use crate::failure::Told;
+use crate::inbox::{END_OF_HANDLER, limits};
+use crate::pointer::Fetch;
+use crate::{
+    BatchFailed, BatchResponse, BusEvents, Counts, HandlerError, Message, Pointer, SqsEvent,
+};
+
+/// A consumer's inbox on a pool of sqlx. It needs Tokio.
+#[derive(Clone, Debug)]
+pub struct Inbox {
+    pool: PgPool,
+    consumer: Consumer,
+    calls: Producer,
+}
+
+impl Inbox {
+    /// The inbox of the consumer with this name. See [`crate::Inbox::new`].
+    pub fn new(pool: PgPool, consumer: impl Into<String>) -> Self {
+        let calls = Producer::new(&Schema::default());
+        Self { pool, consumer: Consumer::named(consumer.into()), calls }
+    }
+
+    /// The same with an outbox in another schema.
+    #[must_use]
+    pub fn in_schema(self, schema: &Schema) -> Self {
+        Self { calls: Producer::new(schema), ..self }
+    }
+
+    /// The same with another margin than [`crate::DEADLINE_MARGIN`].
+    #[must_use]
+    pub fn with_margin(mut self, margin: Duration) -> Self {
+        self.consumer.margin = margin;
+        self
+    }
+
+    /// The same for a queue whose large bodies are in S3. See [`crate::Inbox::fetching_by`].
+    #[must_use]
+    pub fn fetching_by<F, R>(mut self, get: F) -> Self
+    where
+        F: Fn(Pointer) -> R + Send + Sync + 'static,
+        R: Future<Output = Result<String, HandlerError>> + Send + 'static,
+    {
+        self.consumer.fetch = Some(Fetch::by(get));
+        self
+    }
+
+    /// Consumes a batch, and returns the messages that SQS must deliver again. See
+    /// [`crate::Inbox::consume`].
+    ///
+    /// The handler runs its queries on `&mut **transaction`, which also records the message. Put
+    /// work that may fail without failing the message into a savepoint: `transaction.begin()`.
+    pub async fn consume<H, E>(
+        &self,
+        event: SqsEvent,
+        deadline: Instant,
+        handler: H,
+    ) -> BatchResponse
+    where
+        H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
+        E: AsRef<dyn Error + Send + Sync>,
+    {
+        self.run(Batch::of_queue(&self.consumer, event, deadline), handler).await
+    }
+
+    /// The same for a function that an event bus invokes. See [`crate::Inbox::consume_events`].
+    pub async fn consume_events<H, E>(
+        &self,
+        events: BusEvents,
+        deadline: Instant,
+        handler: H,
+    ) -> Result<Counts, BatchFailed>
+    where
+        H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
+        E: AsRef<dyn Error + Send + Sync>,
+    {
+        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.for_bus()
+    }
+
+    async fn run<H, E>(&self, mut batch: Batch<'_>, handler: H) -> BatchResponse
+    where
+        H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
+        E: AsRef<dyn Error + Send + Sync>,
+    {
+        let Some(mut connection) = batch.connect(self.connect()).await else {
+            return batch.finish();
+        };
+        while let Some((record, message)) = batch.next().await {
+            let attempt = self.attempt(&mut connection, &message, batch.until, &handler);
+            let fate = match timeout_at(batch.until.into(), attempt).await {
+                Ok(Ok(fate)) => fate,
+                Ok(Err(error)) => after_error(&mut connection, Told::of(&error), batch.until).await,
+                Err(_) => Fate::Disconnected(Told::out_of_time()),
+            };
+            batch.note(record, &fate);
+            if matches!(fate, Fate::Disconnected(_)) {
+                self.give_up(connection);
+                break;
+            }
+        }
+        batch.finish()
+    }
+
+    async fn connect(&self) -> Result<PoolConnection<Postgres>, String> {
+        self.pool.acquire().await.map_err(|error| match error {
+            sqlx::Error::Database(_) => Told::of(&error).code,
+            sqlx::Error::PoolTimedOut => "timeout".to_owned(),
+            _ => "connection".to_owned(),
+        })
+    }
+
+    /// Closes the connection, and the idle ones too. After a failover they lead to a replica.
+    fn give_up(&self, connection: PoolConnection<Postgres>) {
+        drop(connection.detach());
+        for _ in 0..self.pool.num_idle() {
+            drop(self.pool.try_acquire().map(PoolConnection::detach));
+        }
+    }
+
+    async fn attempt<H, E>(
+        &self,
+        connection: &mut PgConnection,
+        message: &Message,
+        until: Instant,
+        handler: &H,
+    ) -> Result<Fate, outbox_producer::Error>
+    where
+        H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
+        E: AsRef<dyn Error + Send + Sync>,
+    {
+        let mut transaction = connection.begin().await?;
+        let limits = limits(until.saturating_duration_since(Instant::now()));
+        transaction.execute(AssertSqlSafe(limits)).await?;
+        if !self.calls.receive(&mut transaction, &self.consumer.name, message.inbox_id()).await? {
+            transaction.rollback().await?;
+            return Ok(Fate::Copy);
+        }
+        let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
+        let told = match ended {
+            Ok(Ok(())) => match transaction.execute(END_OF_HANDLER).await {
+                Ok(_) => {
+                    transaction.commit().await?;
+                    return Ok(Fate::Handled);
+                }
+                Err(error) => Told::of(&error),
+            },
+            Ok(Err(error)) => Told::of(error.as_ref()),
+            Err(_panic) => Told::panicked(),
+        };
+        transaction.rollback().await?;
+        Ok(Fate::Failed(told))
+    }
+}
+
+/// sqlx only queues a dropped transaction's ROLLBACK. The ping sends it, and shows whether the
+/// connection still works.
+async fn after_error(connection: &mut PgConnection, told: Told, until: Instant) -> Fate {
+    let is_usable = told.code != SqlState::READ_ONLY_SQL_TRANSACTION.code()
+        && matches!(timeout_at(until.into(), connection.ping()).await, Ok(Ok(())));
+    if is_usable { Fate::Failed(told) } else { Fate::Disconnected(told) }
+}

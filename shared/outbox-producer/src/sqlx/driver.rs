@@ -1,0 +1,73 @@
+//! Runs a statement with sqlx, and reads its errors.
+
+use bytes::BytesMut;
+use sqlx::encode::IsNull;
+use sqlx::error::BoxDynError;
+use sqlx::postgres::types::Oid;
+use sqlx::postgres::{PgArgumentBuffer, PgDatabaseError, PgRow, PgTypeInfo};
+use sqlx::{AssertSqlSafe, Encode, PgConnection, Postgres};
+use tokio_postgres::types;
+
+use crate::error::{Error, advice};
+use crate::sql::{Param, in_brackets};
+
+/// The statement gets no name, so it works behind any pooler. It must also stay out of sqlx's
+/// cache, whose key is the text alone: one text takes a payload of `text` or of `bytea`.
+pub(super) async fn fetch_one(
+    connection: &mut PgConnection,
+    statement: &str,
+    params: &[Param<'_>],
+) -> sqlx::Result<PgRow> {
+    // The statement is one of our files, with a quoted schema.
+    let mut query = sqlx::query(AssertSqlSafe(statement)).persistent(false);
+    for param in params {
+        query = query.bind(Argument(param));
+    }
+    query.fetch_one(connection).await
+}
+
+/// A parameter that tokio-postgres encodes. So both drivers send the same bytes, and sqlx needs
+/// no feature for JSON, UUIDs or times.
+struct Argument<'a>(&'a Param<'a>);
+
+impl Encode<'_, Postgres> for Argument<'_> {
+    fn encode_by_ref(&self, buffer: &mut PgArgumentBuffer) -> Result<IsNull, BoxDynError> {
+        let (value, sql_type) = self.0;
+        let mut bytes = BytesMut::new();
+        let is_null = value.to_sql_checked(sql_type, &mut bytes)?;
+        buffer.extend_from_slice(&bytes);
+        Ok(match is_null {
+            types::IsNull::Yes => IsNull::Yes,
+            types::IsNull::No => IsNull::No,
+        })
+    }
+
+    fn produces(&self) -> Option<PgTypeInfo> {
+        let (_, sql_type) = self.0;
+        Some(PgTypeInfo::with_oid(Oid(sql_type.oid())))
+    }
+}
+
+impl sqlx::Type<Postgres> for Argument<'_> {
+    /// `produces` overrides this for each value.
+    fn type_info() -> PgTypeInfo {
+        PgTypeInfo::with_oid(Oid(types::Type::UNKNOWN.oid()))
+    }
+}
+
+pub(super) fn enqueue_error(error: sqlx::Error) -> Error {
+    from_server(&error)
+        .and_then(|db| Error::refusal(db.code(), db.message(), db.column(), db.hint()))
+        .unwrap_or(Error::Sqlx(error))
+}
+
+/// The same text as for tokio-postgres.
+pub(crate) fn describe(error: &sqlx::Error) -> String {
+    let Some(db) = from_server(error) else { return format!(": {error}") };
+    let (hint, advice) = (in_brackets(db.hint()), in_brackets(advice(db.code())));
+    format!(" {}: {}{hint}{advice}", db.code(), db.message())
+}
+
+fn from_server(error: &sqlx::Error) -> Option<&PgDatabaseError> {
+    error.as_database_error()?.try_downcast_ref()
+}
