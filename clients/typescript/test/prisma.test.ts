@@ -5,11 +5,12 @@ import { randomUUID } from "node:crypto";
 import { after, beforeEach, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { PrismaPg } from "@prisma/adapter-pg";
-import { NotInTransactionError } from "outbox-relay-client";
+import { NotInTransactionError, type Outbox } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/prisma";
 import { Prisma, PrismaClient } from "./generated/client.js";
 import { messageOf } from "./support/cases.js";
 import { createDatabase } from "./support/database.js";
+import { prismaClients } from "./support/prisma-clients.js";
 
 const database = await createDatabase();
 const connect = (timeout: number) =>
@@ -21,6 +22,10 @@ after(() => prisma.$disconnect().then(database.drop));
 const ADD_LINE = { where: { id: "a" }, data: { version: 1, lines: { create: [{ text: "a" }] } } };
 const hasCode = (code: string) => (error: unknown) => error instanceof Prisma.PrismaClientKnownRequestError && error.code === code;
 
+type Operation = { args: unknown; query(args: never): unknown };
+const asTenant = async ({ args, query }: Operation) =>
+  (await prisma.$transaction([prisma.$executeRaw`SELECT set_config('shop.tenant', 'north', true)`, query(args as never) as never]))[1];
+
 async function assertStored(count: number): Promise<void> {
   const { rows } = await database.owner.query(
     "SELECT (SELECT count(*) FROM line)::int AS lines, count(*)::int AS messages FROM outbox.message",
@@ -28,22 +33,79 @@ async function assertStored(count: number): Promise<void> {
   assert.deepEqual(rows, [{ lines: count, messages: count }]);
 }
 
-test("the client's timeout waits for a nested write, and rejects with Prisma's error", async (t) => {
-  const hasty = connect(100);
-  t.after(() => hasty.$disconnect());
-  const outbox = createOutbox(hasty);
+async function assertExpires<Tx>(outbox: Outbox<Tx, never>, write: (tx: Tx) => Promise<unknown>): Promise<void> {
   const blocker = await database.owner.connect();
   await blocker.query("BEGIN; UPDATE cart SET version = 2");
   let work: Promise<unknown> | undefined;
   const expiring = outbox.transaction((tx) => {
     // Timers fire in order, so the lock outlasts the timeout.
     void sleep(300).then(() => blocker.query("COMMIT").finally(() => blocker.release()));
-    work = tx.cart.update(ADD_LINE).then(() => outbox.enqueue(tx, messageOf()));
+    work = write(tx).then(() => outbox.enqueue(tx, messageOf()));
     return work;
   });
   await assert.rejects(expiring, hasCode("P2028"));
   await Promise.allSettled([work]);
   await assertStored(0);
+}
+
+for (const [kind, dress] of Object.entries(prismaClients)) {
+  test(`${kind} client: the timeout waits for a nested write, and rejects with Prisma's error`, async (t) => {
+    const hasty = connect(100);
+    t.after(() => hasty.$disconnect());
+    await assertExpires(createOutbox(dress(hasty)), (tx) => tx.cart.update(ADD_LINE));
+  });
+
+  test(`${kind} client: a write is refused if an extension moves it into a transaction of its own`, async () => {
+    const outbox = createOutbox(dress(prisma.$extends({ query: { $allModels: { $allOperations: asTenant } } }) as never));
+    await assert.rejects(
+      outbox.transaction((tx) => tx.cart.update(ADD_LINE)),
+      /update would commit separately/,
+    );
+    assert.equal(await outbox.transaction((tx) => tx.cart.count()), 1);
+    await assertStored(0);
+  });
+}
+
+test("a wrapper's timeout counts, also for a write in an extension's method or with the fluent API", async (t) => {
+  const withTimeout = <Client extends object>(client: Client, timeout: number) => {
+    const $transaction = (work: never, options?: object) => (client as PrismaClient).$transaction(work, { timeout, ...options });
+    return new Proxy(client, { get: (_, name) => (name === "$transaction" ? $transaction : Reflect.get(client, name)) });
+  };
+  async function addLine(this: unknown) {
+    await (this as PrismaClient).cart.update(ADD_LINE);
+  }
+  await assertExpires(createOutbox(withTimeout(prisma.$extends({ client: { addLine } }), 100)), (tx) => tx.addLine());
+  await assertExpires(createOutbox(withTimeout(prisma, 100)), (tx) => tx.cart.update(ADD_LINE).lines());
+
+  const hasty = connect(10);
+  t.after(() => hasty.$disconnect());
+  const slow = (tx: Prisma.TransactionClient) => sleep(50).then(() => tx.cart.count());
+  await createOutbox(withTimeout(hasty, 600_000)).transaction(async (tx) => {
+    await assert.rejects(hasty.$transaction(slow), hasCode("P2028"));
+    assert.equal(await slow(tx), 1);
+  });
+});
+
+test("a batch of tx's writes rolls back with the transaction, and a batch of the client's doesn't", async () => {
+  const failing = createOutbox(prisma).transaction(async (tx) => {
+    // Before Prisma 7.5, `tx` has no `$transaction`.
+    await ("$transaction" in tx ? tx : prisma).$transaction([tx.cart.update(ADD_LINE), tx.$executeRaw`INSERT INTO line VALUES ('b', 'a')`]);
+    await prisma.$transaction([prisma.cart.create({ data: { id: "b", version: 0 } })]);
+    throw new Error("declined");
+  });
+  await assert.rejects(failing, /declined/);
+  await assertStored(0);
+  assert.equal(await prisma.cart.count(), 2);
+});
+
+test("a lazy client stays unopened until its first transaction, and a union of clients keeps its types", async () => {
+  createOutbox(new Proxy({} as PrismaClient, { get: () => assert.fail("the client was used") }));
+  for (const client of [prisma, prisma.$extends({ client: { $replica: () => prisma } })]) {
+    const outbox = createOutbox(client);
+    assert.deepEqual(await outbox.transaction((tx) => tx.$queryRaw`SELECT id FROM cart`, { timeout: 600_000 }), [{ id: "a" }]);
+    // @ts-expect-error There is no such model.
+    assert.equal(await outbox.transaction(async (tx) => tx.basket), undefined);
+  }
 });
 
 test("a failed branch doesn't roll back in the middle of a nested write", async () => {
@@ -57,17 +119,7 @@ test("a failed branch doesn't roll back in the middle of a nested write", async 
   await assertStored(0);
 });
 
-test("a write is refused if an extension moves it into a transaction of its own", async () => {
-  type Operation = { args: unknown; query(args: never): unknown };
-  const asTenant = async ({ args, query }: Operation) =>
-    (await prisma.$transaction([prisma.$executeRaw`SELECT set_config('shop.tenant', 'north', true)`, query(args as never) as never]))[1];
-  const outbox = createOutbox(prisma.$extends({ query: { $allModels: { $allOperations: asTenant } } }));
-  await assert.rejects(
-    outbox.transaction((tx) => tx.cart.update(ADD_LINE)),
-    /update would commit separately/,
-  );
-  assert.equal(await outbox.transaction((tx) => tx.cart.count()), 1);
-
+test("a call is refused if an extension moves it into a transaction of its own", async () => {
   const withRawQueries = createOutbox(prisma.$extends({ query: { $allOperations: asTenant } }));
   await assert.rejects(
     withRawQueries.transaction((tx) => withRawQueries.enqueue(tx, messageOf())),

@@ -6,7 +6,7 @@ import { NotInTransactionError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { deadline, until } from "../timer.js";
 import { innermost, runWithin, SCOPE, scopesAround } from "./lookup.js";
-import { guardBuilder, runStatement } from "./own-statements.js";
+import { guardBuilder, guardLazy, runStatement } from "./own-statements.js";
 import { intercept, type Method } from "./proxy.js";
 import { mayEnd, type Scope } from "./scope.js";
 import type { Library } from "./traits.js";
@@ -51,7 +51,7 @@ async function waitForConnection<Tx>(library: Library<Tx>, { tx, root, parent, t
 function handleFor<Tx>(library: Library<Tx>, scope: Scope, object: object): object {
   const onCall = (name: string, method: Method, args: unknown[]) => {
     const role = scope.transaction.roleOf(name);
-    const takesSql = !library.traits?.watch && (role === "query" || role === "builder");
+    const takesSql = !library.traits?.watch && (role === "query" || role === "builder" || role === "lazy");
     if (takesSql && (name === "file" || mayEnd(args[0]))) scope.transaction.isKnownOpen = false; // postgres.js reads a file later.
     switch (role) {
       case "savepoint":
@@ -60,6 +60,8 @@ function handleFor<Tx>(library: Library<Tx>, scope: Scope, object: object): obje
         return runStatement(scope, method, args);
       case "builder":
         return guardBuilder(scope, method(...args));
+      case "lazy":
+        return guardLazy(scope, method(...args) as Promise<unknown>);
       case "part":
         return handleFor(library, scope, method(...args) as object);
       case "commit":

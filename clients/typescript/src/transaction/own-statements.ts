@@ -42,6 +42,21 @@ export function guardBuilder(scope: Scope, builder: unknown): unknown {
   });
 }
 
+/** Wraps a lazy promise without delaying its result. Prisma answers parallel branches at once, so a delay would reorder them. */
+export function guardLazy(scope: Scope, query: Promise<unknown>): unknown {
+  if (typeof query?.then !== "function" || isPlainPromise(query)) return query;
+  let hasStarted = false;
+  return intercept(query, (name, method, args) => {
+    if (!hasStarted && (name === "then" || name === "catch" || name === "finally")) {
+      const live = innermost(scope).live;
+      if (!live) return Reflect.apply(Promise.prototype[name], refuse([]), args);
+      hasStarted = true;
+      live.noteStatement(query);
+    }
+    return method(...args);
+  });
+}
+
 /** The queries of postgres.js are promises too, but have more methods. */
 function isPlainPromise(value: unknown): value is Promise<unknown> {
   return types.isPromise(value) && !("execute" in value);

@@ -11,6 +11,8 @@ export function intercept(
 ): object {
   // A spy stays on the proxy. On a pooled client, it would tie the connection's later users to this proxy.
   const replaced = new Map<string | symbol, unknown>();
+  // Reading a method twice gives the same function.
+  const methods = new Map<string | symbol, { own: Method; proxy: Method }>();
   const call = (name: string, method: Method, args: unknown[]) => {
     const result = onCall(name, (...given) => Reflect.apply(method, object, given), args);
     return result === object ? proxy : result;
@@ -21,7 +23,10 @@ export function intercept(
       if (supplied !== undefined) return supplied;
       const value = Reflect.get(object, name);
       if (typeof value !== "function" || name === "constructor" || isClass(value)) return value;
-      return new Proxy(value, { apply: (method, _this, args) => call(String(name), method, args) });
+      if (methods.get(name)?.own !== value) {
+        methods.set(name, { own: value, proxy: new Proxy(value, { apply: (method, _this, args) => call(String(name), method, args) }) });
+      }
+      return methods.get(name)?.proxy;
     },
     set(_, name, value) {
       if (typeof Reflect.get(object, name) !== "function") return Reflect.set(object, name, value);

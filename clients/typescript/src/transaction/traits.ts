@@ -13,6 +13,8 @@ export type Role =
   | "query"
   /** Returns an object that sends such a statement when it is awaited or executed. */
   | "builder"
+  /** Returns a promise that sends such a statement once, when it is first awaited. */
+  | "lazy"
   /** Returns an object whose methods have the same roles, such as a repository. */
   | "part"
   /** Starts a read or a stream, which the library would send even after the rollback. */

@@ -106,7 +106,24 @@ function onKysely({ CamelCasePlugin, Kysely, PostgresDialect, sql: kyselySql }: 
   });
 }
 
-type Connect = (url: string, isPooled: boolean, poolSize?: number) => Promise<Library>;
+export function onPrisma(url: string, max = 10, dress = (plain: PrismaClient) => plain): Library {
+  // The defaults, two seconds to begin and five to finish, are too short for a loaded machine.
+  const transactionOptions = { maxWait: 600_000, timeout: 3_600_000 };
+  const prisma = dress(new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max }), transactionOptions }));
+  return library<Prisma.TransactionClient, Parameters<typeof prisma.$transaction>[1]>({
+    createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
+    serializable: { isolationLevel: "Serializable" },
+    ownTransaction: (work) => prisma.$transaction(work),
+    lacksSavepoints: /^7\.[0-4]\./.test(Prisma.prismaVersion.client),
+    savepoint: (tx, work) => tx.$transaction(work),
+    byHand: (tx, sql, ...values) => tx.$queryRaw(sql, ...values),
+    nestedWrite: (tx, id, text) => tx.cart.update({ where: { id }, data: { version: { increment: 1 }, lines: { create: [{ text }] } } }),
+    timeLimit: (timeout) => ({ timeout }),
+    close: () => prisma.$disconnect(),
+  });
+}
+
+export type Connect = (url: string, isPooled: boolean, poolSize?: number) => Promise<Library>;
 
 /** This version neither refuses a late statement nor reports a failed commit. */
 export const olderLibraries: Record<string, Connect> = {
@@ -143,22 +160,7 @@ export const libraries: Record<string, Connect> = {
 
   "postgres.js 3": async (url, isPooled, max = 10) => onPostgresJs(postgres3(url, { prepare: !isPooled, max }) as unknown as postgres.Sql),
 
-  async Prisma(url, _isPooled, max = 10) {
-    // The defaults, two seconds to begin and five to finish, are too short for a loaded machine.
-    const transactionOptions = { maxWait: 600_000, timeout: 3_600_000 };
-    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max }), transactionOptions });
-    return library<Prisma.TransactionClient, Parameters<typeof prisma.$transaction>[1]>({
-      createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
-      serializable: { isolationLevel: "Serializable" },
-      ownTransaction: (work) => prisma.$transaction(work),
-      lacksSavepoints: /^7\.[0-4]\./.test(Prisma.prismaVersion.client),
-      savepoint: (tx, work) => tx.$transaction(work),
-      byHand: (tx, sql, ...values) => tx.$queryRaw(sql, ...values),
-      nestedWrite: (tx, id, text) => tx.cart.update({ where: { id }, data: { version: { increment: 1 }, lines: { create: [{ text }] } } }),
-      timeLimit: (timeout) => ({ timeout }),
-      close: () => prisma.$disconnect(),
-    });
-  },
+  Prisma: async (url, _isPooled, max) => onPrisma(url, max),
 
   async "Drizzle on pg"(url, _isPooled, max = 10) {
     const db = drizzleOnPg(pool(url, max));

@@ -12,13 +12,14 @@ export function withPort(url: string, port: number): string {
 }
 
 /** A proxy for Postgres that counts the completed statements, and how often a client starts to write after the server has answered. */
-export async function countingProxy(databaseUrl: string) {
+export async function countingProxy(databaseUrl: string, onSent?: (data: Buffer) => void) {
   const { hostname, port } = new URL(databaseUrl);
   const counter = { roundTrips: 0, statements: 0 };
   const server = createServer({ noDelay: true }, (client) => {
     const database = connect({ host: hostname, port: Number(port || 5432), noDelay: true });
     let isAnswered = true;
-    client.on("data", () => {
+    client.on("data", (data) => {
+      onSent?.(data);
       if (isAnswered) counter.roundTrips++;
       isAnswered = false;
     });

@@ -1,0 +1,125 @@
+// Prisma's ROLLBACK doesn't wait for a write of several statements, whose later ones then commit by themselves. So the package notes each
+// write of its transactions, and applies their timeout in Prisma's place.
+//
+// It wraps two private methods, which lie below every proxy, wrapper and extension. They pass all other calls on unchanged. An extension of
+// ours would change `tx` and the arguments, and a wrapper of `$transaction` would bypass it.
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { NotInTransactionError, OutboxError } from "../errors.js";
+import { LONGEST_MS } from "../timer.js";
+import { innermost, scopeOf } from "../transaction/lookup.js";
+import type { Work } from "../transaction/traits.js";
+
+interface Client {
+  $connect?: unknown;
+  $queryRawUnsafe(sql: string): PromiseLike<unknown>;
+  _originalClient?: Client;
+  _engineConfig?: { adapter?: unknown; transactionOptions?: { timeout?: number } };
+  _extensions?: { isEmpty?(): boolean; getAllQueryCallbacks?(model: string, operation: string): unknown[] };
+  _createPrismaPromise?(run: (transaction?: Interactive) => Promise<void>): PromiseLike<void>;
+  _transactionWithCallback?: Method<Begin>;
+  _executeRequest?: Method<Request>;
+}
+
+type Method<Argument> = (argument: Argument) => Promise<unknown>;
+type Interactive = { kind: "itx"; id: string };
+type Begin = { callback: Work<Client, unknown>; options?: { timeout?: number } };
+type Request = { action: string; model?: string; transaction?: Interactive | { kind: "batch"; lock: PromiseLike<void> } };
+
+/** True on the way from `outbox.transaction`, through the application's wrappers, to Prisma. */
+const isBeginning = new AsyncLocalStorage<boolean>();
+/** The `tx` of each running work, by Prisma's id of its transaction. */
+const working = new Map<string | undefined, object>();
+const wrapped = new WeakSet<Client>();
+
+/** Runs the work in the transaction that `begin` opens. A mock, which lacks the private methods, runs as it is. */
+export function guarded<Tx extends object, T>(prisma: object, work: Work<Tx, T>, begin: (work: Work<Tx, T>) => Promise<T>): Promise<T> {
+  wrapMethods(prisma as Client);
+  return isBeginning.run(true, begin, (tx) => {
+    wrapMethods(tx as Client); // A wrapper may hide its client.
+    const id = transactionOf(tx as Client)?.id;
+    if (id !== undefined) working.set(id, tx);
+    return isBeginning.run(false, work, tx).finally(() => working.delete(id));
+  });
+}
+
+export function extendsRawQueries(tx: object): boolean {
+  return (tx as Client)._extensions?.getAllQueryCallbacks?.("$none", "$queryRawUnsafe")?.length !== 0;
+}
+
+function wrapMethods({ _originalClient: client }: Client): void {
+  if (!client || wrapped.has(client)) return;
+  const { _transactionWithCallback: begin, _executeRequest: execute } = client;
+  if (!begin || !execute) return;
+  wrapped.add(client);
+  client._transactionWithCallback = function (given) {
+    return isBeginning.getStore() ? beginWithOwnTimer(this, begin.bind(this), given) : begin.call(this, given);
+  };
+  client._executeRequest = function (request) {
+    return executeInScope(this, execute.bind(this), request);
+  };
+}
+
+function transactionOf(client: Client): Interactive | undefined {
+  let found: Interactive | undefined;
+  const probe = client._createPrismaPromise?.(async (transaction) => {
+    found = transaction;
+  });
+  probe?.then(); // This runs the callback at once.
+  return found;
+}
+
+async function beginWithOwnTimer(client: Client, begin: Method<Begin>, given: Begin): Promise<unknown> {
+  const timeout = given.options?.timeout ?? client._engineConfig?.transactionOptions?.timeout;
+  // Without a driver adapter, Prisma's engine or Accelerate runs the transaction. Without `$connect`, this is a savepoint.
+  if (!timeout || !client._engineConfig?.adapter || !client.$connect) return begin(given);
+
+  const expired = new OutboxError(`Transaction API error: this is an expired transaction. Its timeout was ${timeout} ms.`);
+  let open: Client | undefined;
+  const callback = (tx: Client) => {
+    open = tx;
+    let timer: NodeJS.Timeout;
+    return new Promise((resolve, reject) => {
+      const expire = () => {
+        const scope = scopeOf(working.get(transactionOf(tx)?.id));
+        if (scope) scope.root.abort(expired);
+        else reject(expired); // A wrapper's own code is running.
+      };
+      timer = setTimeout(expire, timeout).unref();
+      Promise.resolve(given.callback(tx)).then(resolve, reject);
+    }).finally(() => clearTimeout(timer));
+  };
+  try {
+    return await begin({ ...given, callback, options: { ...given.options, timeout: LONGEST_MS } });
+  } catch (error) {
+    if (error !== expired) throw error;
+    // A query in the ended transaction fails with the class and the code P2028 of Prisma's own timeout.
+    const ofPrisma = await open?.$queryRawUnsafe("").then(undefined, (failure) => failure);
+    throw ofPrisma instanceof Error ? Object.assign(ofPrisma, { message: expired.message }) : expired;
+  }
+}
+
+/** Runs after the application's extensions. It returns Prisma's own promise, because any delay would change the statements' order. */
+function executeInScope(client: Client, execute: Method<Request>, request: Request): Promise<unknown> {
+  const { action, model, transaction } = request;
+  const own = transaction?.kind === "batch" ? transactionOf(client) : transaction;
+  const scope = own && scopeOf(working.get(own.id));
+  if (!scope) return execute(request);
+
+  // Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. For a plain one, it would commit separately.
+  if (transaction?.kind === "batch" && client._extensions?.isEmpty?.()) {
+    transaction.lock.then(); // The rest of the batch must not wait for this request.
+    return executeInScope(client, execute, { ...request, transaction: own });
+  }
+  if (/^(find|count|aggregate|groupBy)/.test(action)) return execute(request);
+  if (transaction !== own) {
+    return Promise.reject(new OutboxError(`${action} would commit separately, because an extension has put it into $transaction([...])`));
+  }
+  if (!model) return execute(request); // The handle notes raw SQL, so that the package's own statements don't count.
+
+  const live = innermost(scope).live;
+  if (!live) return Promise.reject(new NotInTransactionError());
+  const running = execute(request);
+  live.noteStatement(running);
+  return running;
+}
