@@ -51,6 +51,12 @@ def is_aborted(error: BaseException) -> bool:
     return _diagnose(error)[0] == "25P02"
 
 
+def is_from_postgres(error: BaseException) -> bool:
+    """asyncpg also gives a SQLSTATE to an argument that it refuses itself, but no message."""
+    sqlstate, text, _ = _diagnose(error)
+    return bool(sqlstate and text)
+
+
 def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
     """Raises this package's error for a database error, if there is one. `role` is the one that the statement needs.
 

@@ -50,6 +50,9 @@ def _has_unread_error(caller: Caller) -> bool:
     return getattr(caller, "_log_traceback", False)
 
 
+Outcome = Literal["committed", "rolled back", "closed"]
+
+
 class Scope:
     def __init__(self, *, is_exclusive: bool) -> None:
         """An exclusive scope is only for the caller that opens it, and for the tasks that are started in it."""

@@ -16,6 +16,7 @@ from ..queues import Queue
 from .tasks import make_app
 
 Counts = Callable[[], dict[str, int]]
+FAILS_AT_COMMIT = "CREATE TEMPORARY TABLE twice (n int UNIQUE INITIALLY DEFERRED); INSERT INTO twice VALUES (1), (1)"
 
 
 @pytest.fixture

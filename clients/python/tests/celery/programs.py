@@ -7,14 +7,17 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any
+from unittest.mock import patch
 
 from celery import Celery
 from django.db import DatabaseError, connections, transaction
+from kombu.transport.virtual import Channel
 from sqlalchemy import exc, text
 
 from ..clients import Undo
 from ..programs import Step, inside, resolved
 from .models import Order
+from .tasks import do_nothing
 
 _COMMON = ["delay"] * 4 + ["write", "write", "read", "block", "block", "raise"]
 DJANGO = [*_COMMON, "other block", "other write", "on_commit", "other on_commit", "swallow"]
@@ -41,6 +44,12 @@ class Sent:
     name: str
     levels: list[Level]
     data: list[int]  # The rows that its transaction had written
+    is_chosen: bool
+    published: list[object] = field(compare=False)  # What went to the broker during the call
+
+
+def _comparable(message: dict[str, Any]) -> object:
+    return message | {"properties": message["properties"] | {"delivery_tag": "random", "reply_to": "one for each app"}}
 
 
 class Run:
@@ -54,8 +63,13 @@ class Run:
 
     def delay(self, levels: list[Level]) -> None:
         name = f"<{self.name} {len(self.sent)}>"
-        eval(compile("app.send_task(name)", name, "eval"), {"app": self.app, "name": name})
-        self.sent.append(Sent(name, list(levels), [row for level in levels for row in level.rows]))
+        random = Random(name)
+        is_chosen, call = random.random() < 0.5, random.choice(["app.send_task(name, ", "task.apply_async(", "task.s().apply_async("])
+        task = self.app.task(name=name, shared=False, **({"use_outbox": True} if is_chosen else {}))(do_nothing)
+        with patch.object(Channel, "basic_publish", autospec=True, side_effect=Channel.basic_publish) as publish:
+            eval(compile(f"{call}task_id=name)", name, "eval"), {"app": self.app, "name": name, "task": task})
+        published = [_comparable(it.args[1]) for it in publish.call_args_list if type(it.args[0]).__module__.startswith("kombu.")]
+        self.sent.append(Sent(name, list(levels), [row for level in levels for row in level.rows], is_chosen, published))
 
     def new_row(self, levels: list[Level]) -> int:
         self.n_rows += 1

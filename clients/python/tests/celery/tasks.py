@@ -21,6 +21,9 @@ def make_app(prefix: str) -> Celery:
     return app
 
 
+def do_nothing() -> None: ...
+
+
 @shared_task(name="note")
 def note(*words: object) -> str:
     line = " ".join(map(str, words))

@@ -2,11 +2,13 @@
 
 from contextlib import closing, suppress
 from functools import partial
+from typing import Any
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery, current_app
-from django.db import transaction
+from django.db import IntegrityError, transaction
+from django.test import TestCase
 
 from outbox_client import NotInTransaction, install_sql
 from outbox_client.celery import send_directly, tasks_in, use_django
@@ -14,7 +16,7 @@ from outbox_client.celery import send_directly, tasks_in, use_django
 from .. import servers
 from ..clients import DjangoClient
 from ..queues import Queue
-from .conftest import Counts
+from .conftest import FAILS_AT_COMMIT, Counts
 from .tasks import note
 
 
@@ -33,6 +35,39 @@ def test_a_task_rolls_back_with_its_savepoint(database: DjangoClient, counts: Co
         note.delay()
         raise InterruptedError
     assert counts() == {"outbox": 0, "direct": 0}
+
+
+def test_each_dropped_task_is_logged_and_no_other(
+    app: Celery, database: DjangoClient, counts: Counts, caplog: pytest.LogCaptureFixture
+) -> None:
+    with pytest.raises(ZeroDivisionError), database.transaction():
+        transaction.on_commit(lambda: 1 / 0, using=database.alias)
+        app.send_task("committed")
+        savepoint = database.connection.savepoint()
+        app.send_task("savepoint")
+        transaction.savepoint_rollback(savepoint, using=database.alias)
+    with pytest.raises(IntegrityError), database.transaction():
+        database.execute(FAILS_AT_COMMIT)
+        app.send_task("failed commit")
+    with pytest.raises(NotInTransaction, match="closed without a commit"), database.transaction():
+        app.send_task("close")
+        database.connection.close()
+    assert [message.split("'")[1] for message in caplog.messages] == ["savepoint", "failed commit", "close"]
+    assert counts() == {"outbox": 1, "direct": 0}
+
+
+def test_the_end_of_a_test_case_logs_no_task(app: Celery, database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:
+    case: Any = type("Case", (TestCase,), {"databases": {database.alias}})
+    of_class = case._enter_atomics()
+    app.send_task("of the class")
+    of_test = case._enter_atomics()
+    for name in ("kept", "undone"):
+        with database.transaction():
+            app.send_task(name)
+            transaction.set_rollback(name == "undone", using=database.alias)
+    case._rollback_atomics(of_test)
+    case._rollback_atomics(of_class)
+    assert [message.split("'")[1] for message in caplog.messages] == ["undone"]
 
 
 def test_the_commit_wakes_the_relay(database: DjangoClient, queue: Queue) -> None:

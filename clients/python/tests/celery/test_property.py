@@ -1,4 +1,7 @@
-"""A task is never worse off than with plain Celery, in random programs. PROPERTY_SEEDS=500 runs more of them."""
+"""A task is never worse off than with plain Celery, in random programs. A task that is not chosen behaves exactly as there.
+
+PROPERTY_SEEDS=500 runs more of them.
+"""
 
 import json
 from base64 import b64decode
@@ -26,8 +29,13 @@ from .programs import DjangoRun, Run, Sent, SqlAlchemyRun, random_steps
 Library = tuple[list[str], Callable[[Celery, str, list[Step]], Run]]
 
 
+@pytest.fixture(params=[False, True], ids=["all tasks", "chosen tasks"])
+def opt_in(request: pytest.FixtureRequest) -> bool:
+    return bool(request.param)
+
+
 @pytest.fixture(params=["django", *(name for name in CLIENTS if "sqlalchemy" in name)])
-def library(request: pytest.FixtureRequest, app: Celery, owner_url: str) -> Iterator[Library]:
+def library(request: pytest.FixtureRequest, app: Celery, owner_url: str, opt_in: bool) -> Iterator[Library]:
     """The kinds of steps, and a function that runs a program."""
 
     def run_django(app: Celery, name: str, steps: list[Step]) -> Run:
@@ -52,10 +60,10 @@ def library(request: pytest.FixtureRequest, app: Celery, owner_url: str) -> Iter
         client: Any = stack.enter_context(closing(CLIENTS[request.param](owner_url, False)))
         if request.param == "django":
             other = stack.enter_context(closing(DjangoClient(owner_url, False)))
-            use_django(app, using=client.alias)
+            use_django(app, using=client.alias, opt_in=opt_in)
             yield programs.DJANGO, run_django
         else:
-            use_sqlalchemy(app, client.engine)
+            use_sqlalchemy(app, client.engine, opt_in=opt_in)
             yield programs.SESSION if client.is_session else programs.CONNECTION, run_sqlalchemy
 
 
@@ -65,13 +73,17 @@ def broken_promise(task: Sent, n_arrived: int, rows: set[int], log: str) -> str 
         return "it was sent twice"
     if n_arrived == 0 and "rolled back" not in ends and not ("closed" in ends and has_warning):
         return "it vanished"
+    if (n_arrived == 0) != (f"{task.name!r} was not sent" in log):
+        return "the log is wrong about whether it was dropped"
     if n_arrived == 1 and not rows.issuperset(task.data) and not has_warning:
         return "it was sent without its data, and without a warning"
     return None
 
 
 @pytest.mark.usefixtures("orders")
-def test_a_task_is_never_worse_off(library: Library, app: Celery, owner: Any, queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_task_is_never_worse_off(
+    library: Library, app: Celery, owner: Any, queue: Queue, caplog: pytest.LogCaptureFixture, opt_in: bool
+) -> None:
     def take_rows() -> set[int]:
         return {row["part_of"] for row in owner.execute("DELETE FROM celery_order WHERE id > 0 RETURNING part_of")}
 
@@ -80,15 +92,20 @@ def test_a_task_is_never_worse_off(library: Library, app: Celery, owner: Any, qu
     take_rows()
     results = []
     with Celery(broker="memory://", set_as_current=False) as plain_app:
+        plain_app.conf.task_default_queue = queue.name
         for seed in SEEDS:
             steps = random_steps(Random(seed), kinds)
             plain, plain_rows = run(plain_app, f"seed {seed}", steps), take_rows()
             ours, rows = run(app, f"seed {seed}", steps), take_rows()
             assert (ours.errors, rows, ours.sent) == (plain.errors, plain_rows, plain.sent), f"seed {seed}: {steps}"
-            results += [(task, rows, steps) for task in ours.sent]
+            results += [(task, as_plain, rows, steps) for task, as_plain in zip(ours.sent, plain.sent, strict=True)]
 
     joined = Counter(message.message_type for message in enqueued(owner))
     direct = Counter(json.loads(b64decode(body))["headers"]["task"] for body in queue.bodies())
-    for task, rows, steps in results:
-        assert broken_promise(task, joined[task.name] + direct[task.name], rows, caplog.text) is None, f"{task}: {steps}"
-    assert joined.total() > len(SEEDS) / 4  # Sending everything directly, with a warning, would keep the promise too.
+    for task, as_plain, rows, steps in results:
+        if opt_in and not task.is_chosen:
+            assert len(task.published) == 1 and task.published == as_plain.published, f"{task}: {steps}"
+            assert (joined[task.name], direct[task.name], task.name in caplog.text) == (0, 1, False), f"{task}: {steps}"
+        else:
+            assert broken_promise(task, joined[task.name] + direct[task.name], rows, caplog.text) is None, f"{task}: {steps}"
+    assert joined.total() > len(SEEDS) / (8 if opt_in else 4)  # Sending everything directly, with a warning, would keep the promise too.

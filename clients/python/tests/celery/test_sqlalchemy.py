@@ -4,6 +4,7 @@ import asyncio
 import gc
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from typing import Any
 
 import psycopg
@@ -12,6 +13,7 @@ from anyio import to_thread
 from celery import Celery, Task, chain, group
 from celery.app.trace import build_tracer
 from sqlalchemy import Engine, NullPool, create_engine, event, select, text
+from sqlalchemy.exc import IntegrityError
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
@@ -21,7 +23,7 @@ from outbox_client.testing import enqueued
 from outbox_client.testing._task import arguments_in
 
 from ..queues import Queue
-from .conftest import Counts
+from .conftest import FAILS_AT_COMMIT, Counts
 from .models import Order
 from .tasks import note
 
@@ -143,7 +145,22 @@ def test_each_task_that_is_lost_with_its_session_is_reported(
     del session
     gc.collect()
     assert counts() == {"outbox": 0, "direct": 0}
-    assert ["never committed" in it for it in caplog.messages if "was not sent" in it] == [False, False, True]
+    assert ["never committed" in it for it in caplog.messages if "was not sent" in it] == [False, False, False, True]
+
+
+@pytest.mark.parametrize("is_session", [True, False])
+def test_strict_mode_raises_for_a_close_but_only_logs_a_rollback_or_a_failed_commit(
+    sessions: sessionmaker[Session], engine: Engine, counts: Counts, caplog: pytest.LogCaptureFixture, is_session: bool
+) -> None:
+    for end, error in [("rollback", None), ("close", NotInTransaction), ("commit", IntegrityError)]:
+        caplog.clear()
+        with pytest.raises(error) if error else nullcontext(), sessions() if is_session else engine.connect() as session:
+            session.execute(text(FAILS_AT_COMMIT))
+            note.delay()
+            note.delay()
+            getattr(session, end)()
+        assert caplog.text.count("'note' was not sent") == 2
+    assert counts() == {"outbox": 0, "direct": 0}
 
 
 def test_an_engine_without_postgres_still_sends(app: Celery, counts: Counts, caplog: pytest.LogCaptureFixture) -> None:

@@ -9,14 +9,14 @@ from functools import cache
 from typing import Any, cast
 from weakref import WeakKeyDictionary, WeakSet, ref
 
-from sqlalchemy import Connection, Dialect, Engine, event, inspect
+from sqlalchemy import Connection, Dialect, Engine, ExceptionContext, event, inspect
 from sqlalchemy.orm.session import Session, SessionTransaction, SessionTransactionOrigin
 
-from .._errors import NotInTransaction
-from .._scopes import current_caller, stack_of
+from .._errors import NotInTransaction, is_from_postgres
+from .._scopes import Outcome, current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
-from .sqlalchemy_transactions import Level, Outcome, Owner, Transaction, bind_of, kind_of, latest, level_of, top_of
+from .sqlalchemy_transactions import Level, Owner, Transaction, bind_of, kind_of, latest, level_of, top_of
 
 _waking: WeakKeyDictionary[object, Level] = WeakKeyDictionary()  # The transaction of each pooled connection that owes a wake
 _wrapped_dialects: WeakSet[Dialect] = WeakSet()
@@ -46,6 +46,7 @@ def follow_changes() -> None:
     follow_transactions()
     event.listen(Session, "after_attach", _session_attached)
     event.listen(Engine, "before_cursor_execute", _connection_executes)
+    event.listen(Engine, "handle_error", _connection_failed)
 
 
 def wake_after_commit(connection: Connection, waker: Waker) -> None:
@@ -126,7 +127,11 @@ def _session_committed(session: Session) -> None:
 def _session_rolled_back(session: Session) -> None:
     """A flush that fails rolls back at once, but the level ends only later."""
     if level := top_of(session):
-        level.at_end = {key: _always(action, "rolled back") for key, action in level.at_end.items()}
+        _note_rollback(level)
+
+
+def _note_rollback(level: Level) -> None:
+    level.at_end = {key: _always(action, "rolled back") for key, action in level.at_end.items()}
 
 
 def _session_ended(session: Session, transaction: SessionTransaction) -> None:
@@ -143,6 +148,24 @@ def _connection_executes(connection: Connection, _cursor: object, statement: str
     if transaction := latest.get(connection):
         _write(connection)
         transaction.note_use(kind_of(statement))
+        transaction.is_aborted = False  # This statement either fails too, or rolls back to a savepoint.
+
+
+def _connection_failed(context: ExceptionContext) -> None:
+    transaction = latest.get(context.connection) if context.connection else None
+    if transaction is None or not is_from_postgres(context.original_exception):
+        return
+    transaction.is_aborted = True
+    if transaction.state == "kept":  # Any later statement would have begun another transaction, so this is the COMMIT.
+        _note_failed_commit(transaction)
+        while transaction.if_commit_fails:
+            transaction.if_commit_fails.pop(0)()
+
+
+def _note_failed_commit(transaction: Transaction) -> None:
+    _note_rollback(transaction)
+    if (session := transaction.of_session) and session.connection() is transaction.owner():
+        _note_rollback(session)
 
 
 def _connection_begins_savepoint(connection: Connection, *_: object) -> None:
@@ -157,6 +180,8 @@ def _connection_commits(connection: Connection, *_: object) -> None:
         if level:
             level.check_complete()
         _write(connection)
+        if level and latest[connection].is_aborted:
+            _note_failed_commit(latest[connection])
         _end(connection, is_kept=True)
 
 
@@ -178,6 +203,8 @@ def _rolling_back_on_error(connection: Connection) -> Generator[None]:
                 connection.connection.rollback()
             except BaseException:
                 connection.invalidate()
+        if top_of(connection):
+            _note_failed_commit(latest[connection])
         _end(connection, is_kept=False)
         raise
 

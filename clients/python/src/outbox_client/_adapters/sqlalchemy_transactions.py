@@ -8,17 +8,16 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import Literal, cast
+from typing import cast
 from weakref import WeakKeyDictionary, ref
 
 from sqlalchemy import Connection, Engine
 from sqlalchemy.orm import Session
 
-from .._scopes import Scope, current_caller, stack_of
+from .._scopes import Outcome, Scope, current_caller, stack_of
 from .._wake import Waker
 
 Owner = Session | Connection
-Outcome = Literal["committed", "rolled back", "closed"]
 
 # What a statement does. The first match counts, and anything else is "other".
 _KINDS = {
@@ -49,6 +48,8 @@ class Transaction(Level):
         self.last_user = self.opener
         self.of_session: Transaction | None = None  # Set if a session has taken this connection.
         self.kinds: set[str] = set()  # Of its statements
+        self.is_aborted = False  # Postgres has refused its last statement, and would answer COMMIT with a rollback.
+        self.if_commit_fails: list[Callable[[], None]] = []  # A connection's transaction ends before the real COMMIT.
         self.follows_commit: bool = not is_explicit and before is not None and before.state == "kept" and before.has_changes()
         self.ids_after_commit: set[tuple[str, int]] = set()  # For the test helpers: each message's schema and id
 

@@ -17,28 +17,32 @@ if TYPE_CHECKING:
 __all__ = ["send_directly", "tasks_in", "use_django", "use_sqlalchemy"]
 
 
-def use_django(app: Celery, *, using: str = "default", strict: bool = False) -> None:
+def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = None, strict: bool = False) -> None:
     """From now on, a task that is sent inside `atomic(using)` goes through that database's outbox.
 
-    `strict=True` is for tests: it raises NotInTransaction in place of each warning. A later call replaces this one.
+    With `opt_in=True`, that holds only for tasks with the option `use_outbox=True`.
+    `strict=True` is for tests: it raises NotInTransaction if such a task skips the outbox, or if a close drops it.
+    A later call replaces this one, but keeps `opt_in` unless it is given.
     """
     from ._django import DjangoDatabase
 
-    _app.install(app, DjangoDatabase(using), is_strict=strict)
+    _app.install(app, DjangoDatabase(using), is_opt_in=opt_in, is_strict=strict)
 
 
-def use_sqlalchemy(app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None, strict: bool = False) -> None:
+def use_sqlalchemy(
+    app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None, opt_in: bool | None = None, strict: bool = False
+) -> None:
     """From now on, a task that is sent in a transaction of one of these engines goes through the outbox.
 
-    `strict=True` is for tests: it raises NotInTransaction in place of each warning. A later call replaces this one.
+    `opt_in` and `strict` work as in `use_django`.
     """
     from ._sqlalchemy import SqlAlchemyDatabase
 
-    _app.install(app, SqlAlchemyDatabase(engines, outbox or Outbox()), is_strict=strict)
+    _app.install(app, SqlAlchemyDatabase(engines, outbox or Outbox()), is_opt_in=opt_in, is_strict=strict)
 
 
 def tasks_in(connection: SyncConnection | AsyncConnection) -> AbstractContextManager[None]:
-    """The block's tasks join the transaction of this session or connection. Use it where a plain call gives a warning."""
+    """All of the block's tasks join the transaction of this session or connection, whatever their `use_outbox` says."""
     if connection is None:
         raise TypeError("expected the connection or session of your transaction, but got None")
     return _app.choose(connection)

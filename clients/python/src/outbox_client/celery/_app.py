@@ -30,9 +30,13 @@ class Database(Protocol):
 @dataclass
 class _Setup:
     database: Database
+    is_opt_in: bool
     is_strict: bool
     warned_lines: set[str] = field(default_factory=set)
     has_warned_of_eager_mode: bool = False
+
+    def covers(self, task: object) -> bool:
+        return bool(getattr(task, "use_outbox", not self.is_opt_in))
 
 
 @dataclass
@@ -57,7 +61,7 @@ def choose(connection: Any) -> Generator[None]:
         _choice.reset(token)
 
 
-def install(app: Celery, database: Database, *, is_strict: bool) -> None:
+def install(app: Celery, database: Database, *, is_opt_in: bool | None, is_strict: bool) -> None:
     """Reads no configuration, because Django's settings may not be loaded yet."""
     if isinstance(app, Proxy):  # celery.current_app
         app = app._get_current_object()
@@ -65,7 +69,9 @@ def install(app: Celery, database: Database, *, is_strict: bool) -> None:
         app.send_task = partial(_send_task, app, vars(app).get("send_task"))
         # A spawned worker process gets a pickled copy of the app. Celery calls the copy's fixups.
         app.fixups = {*app.fixups, partial(_note_copy, _module_being_imported())}
-    _setups[app] = _Setup(database, is_strict)
+    if is_opt_in is None:  # A test's call that only adds `strict` must not change which tasks are covered.
+        is_opt_in = app in _setups and _setups[app].is_opt_in
+    _setups[app] = _Setup(database, is_opt_in, is_strict)
     signals.task_prerun.connect(_before_task)
 
 
@@ -73,9 +79,11 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
     method = type(app).send_task  # Looked up now, because tracing libraries and tests patch the class.
     send = earlier_wrapper or (method.__get__(app, type(app)) if hasattr(method, "__get__") else method)
     setup, choice, is_mock = _setups[app], _choice.get(), hasattr(method, "assert_called")
-    if is_mock or is_sent_by_worker():
+    name = args[0] if args else options.get("name", "")
+    is_chosen = (choice and choice.is_open) or setup.covers(options.get("task_type") or _task_named(app, name))
+    if is_mock or not is_chosen or is_sent_by_worker():
         return send(*args, **options)
-    origin = Origin(args[0] if args else options.get("name", ""), setup.warned_lines, is_strict=setup.is_strict)
+    origin = Origin(name, setup.warned_lines, is_strict=setup.is_strict)
     try:
         if choice and choice.is_open:
             join = None if choice.connection is None else setup.database.given(choice.connection)
@@ -93,6 +101,11 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
 
     with outbox_producer(app, _given_producer(options), origin, join) as producer:
         return send(*args, **options | {"producer": producer, "connection": None})
+
+
+def _task_named(app: Celery, name: str) -> object:
+    """None for another service's task. To find a chosen one, this finalizes the app, as any `delay` does."""
+    return app.tasks.get(name) if app.finalized or (app.autofinalize and _setups[app].is_opt_in) else None
 
 
 def _given_producer(options: dict[str, Any]) -> Any:
@@ -126,7 +139,7 @@ def _before_task(task: Any, **_: object) -> None:
     while _copies:
         _set_up_copy(*_copies.popitem())
     setup = _setups.get(task.app)
-    if setup and task.app.conf.task_always_eager and not setup.has_warned_of_eager_mode:
+    if setup and setup.covers(task) and task.app.conf.task_always_eager and not setup.has_warned_of_eager_mode:
         setup.has_warned_of_eager_mode = True
         log.warning("task_always_eager is set, so tasks skip the outbox and run before the commit")
 
@@ -138,6 +151,6 @@ def _set_up_copy(copy: Celery, module: str) -> None:
     if copy in _setups:  # The module has set up the current app, which is this copy.
         return
     if len(originals) == 1:
-        install(copy, originals[0].database, is_strict=originals[0].is_strict)
+        install(copy, originals[0].database, is_opt_in=originals[0].is_opt_in, is_strict=originals[0].is_strict)
     else:
         log.warning("tasks skip the outbox in this spawned process: importing %s must set it up, for one app of this name", module)

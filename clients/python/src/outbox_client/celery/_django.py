@@ -14,8 +14,10 @@ from django.db.backends.signals import connection_created
 from .._adapters import sync_adapter_for
 from .._adapters.base import has_failed
 from .._adapters.django import is_from_test
+from .._scopes import Outcome
 from ..django._settings import configured_outbox
-from ._task import FAILED, CannotJoin, Join, Origin, Task
+from ._django_outcomes import at_end
+from ._task import FAILED, ROLLED_BACK, CannotJoin, Join, Origin, Task
 
 # Django hides a thread's connections from the async code that the thread calls. That code does inherit this variable.
 _inherited: ContextVar[dict[str, weakref.ref[BaseDatabaseWrapper]]] = ContextVar("outbox_client.celery.connections")
@@ -32,7 +34,7 @@ class DjangoDatabase:
         if (own := connections[self._alias]).in_atomic_block:
             for other in connections.all(initialized_only=True):
                 if other is not own and _is_in_own_atomic(other):
-                    _watch_both(own, other, origin)
+                    at_end(other, lambda outcome: None if outcome == "committed" else origin.note_end("other rollback"))
             return self.given(own)
         for connection in connections.all(initialized_only=True):
             if _is_in_own_atomic(connection) and not _is_in_commit_hook():
@@ -57,17 +59,17 @@ def _write(connection: BaseDatabaseWrapper, task: Task) -> None:
     except (LookupError, ValueError) as error:  # The setting may refuse a tenant that has no outbox.
         raise CannotJoin(f"OUTBOX_SCHEMA or OUTBOX_SOURCE raised {type(error).__name__}") from None
     task.write(outbox, connection)
+    if not task.is_published:
+        at_end(connections[connection.alias], partial(_report, task.origin))
 
 
-def _watch_both(own: BaseDatabaseWrapper, other: BaseDatabaseWrapper, origin: Origin) -> None:
-    """Django has no rollback hook. But a rollback frees the commit hooks without calling them."""
-
-    def after_others_commit() -> None:
-        when_freed.detach()
-
-    when_freed = weakref.finalize(after_others_commit, origin.note_end, "other rollback")
-    other.on_commit(after_others_commit)
-    own.on_commit(lambda: origin.note_end("own commit"))
+def _report(origin: Origin, outcome: Outcome) -> None:
+    if outcome == "committed":
+        origin.note_end("own commit")
+    elif outcome == "rolled back":
+        origin.report_lost(ROLLED_BACK)
+    else:
+        origin.report_closed()
 
 
 def _remember(connection: BaseDatabaseWrapper, **_: object) -> None:

@@ -13,12 +13,10 @@ from sqlalchemy.orm import Session
 from .._adapters.base import has_failed
 from .._adapters.sqlalchemy import flush, mark_changed_for_zope
 from .._adapters.sqlalchemy_events import follow_changes
-from .._adapters.sqlalchemy_transactions import Outcome, Owner, Transaction, bind_of, connection_of, latest, level_of, used_by_caller
+from .._adapters.sqlalchemy_transactions import Owner, Transaction, bind_of, connection_of, latest, level_of, used_by_caller
 from .._outbox import Outbox
-from .._scopes import current_caller
-from ._task import FAILED, CannotJoin, Join, Origin, Outlook, Task, ask_postgres
-
-_NO_COMMIT = "its session or connection was closed without a commit"
+from .._scopes import Outcome, current_caller
+from ._task import FAILED, NO_COMMIT, ROLLED_BACK, CannotJoin, Join, Origin, Outlook, Task, ask_postgres
 
 
 class SqlAlchemyDatabase:
@@ -123,26 +121,31 @@ class SqlAlchemyDatabase:
 
 
 def _watch(owner: Owner, task: Task) -> None:
-    """Keeps the task from vanishing with a transaction that nobody ends."""
+    """Logs the task if its transaction doesn't commit."""
     level_of(owner)
     transaction = latest[owner]
     transaction.has_changes()  # Notes them, because a session forgets them when it is closed.
     holder = (connection_of(owner) if _has_outer_transaction(owner) else None) or owner
+    level, held = level_of(holder), latest[holder]
     abandoned = weakref.finalize(holder, task.origin.report_lost, "its transaction was never committed or rolled back")
 
     def at_end(outcome: Outcome) -> None:
         abandoned.detach()
         if outcome == "committed":
             task.origin.note_end("own commit")
-        if outcome != "closed" or task.is_published:
+        if task.is_published:
             return
-        if transaction.may_have_changes():
-            task.origin.report_lost(f"{_NO_COMMIT}, which rolled back its data")
+        if outcome == "committed":
+            held.if_commit_fails.append(partial(task.origin.report_lost, ROLLED_BACK))
+        elif outcome == "rolled back":
+            task.origin.report_lost(ROLLED_BACK)
+        elif transaction.may_have_changes():
+            task.origin.report_closed()
         else:  # As for a dispatcher that only locks rows
-            task.origin.warn(_NO_COMMIT)
+            task.origin.warn(NO_COMMIT)
             task.send_directly()
 
-    level_of(holder).at_end[task] = at_end
+    level.at_end[task] = at_end
 
 
 def _warn_of_later_changes(transaction: Transaction, origin: Origin, outcome: Outcome) -> None:

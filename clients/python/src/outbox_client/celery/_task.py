@@ -16,6 +16,8 @@ from .._outbox import Outbox
 from .._wake import log
 
 FAILED = "its transaction has failed"
+ROLLED_BACK = "its transaction or savepoint was rolled back"
+NO_COMMIT = "its session or connection was closed without a commit"
 _OBSTACLES = {
     "missing": "the database has no outbox yet, or one that is too old, so run the migrations",
     "renamed": "the outbox's schema was renamed or copied, so run `outbox migrate`",
@@ -81,6 +83,12 @@ class Origin:
     def report_lost(self, reason: str) -> None:
         """Logs every time, because this is the task's only trace. It is no error: the task has shared its data's fate."""
         log.warning("%s: the task %r was not sent: %s", self.line, self._task_name, reason)
+
+    def report_closed(self) -> None:
+        """A close may hide a forgotten commit, so it fails a strict test."""
+        self.report_lost(f"{NO_COMMIT}, which rolled back any changes")
+        if self._is_strict:
+            raise NotInTransaction(f"{self.line}: the task {self._task_name!r} was not sent: {NO_COMMIT}. Commit or roll back first")
 
     def note_end(self, end: Literal["own commit", "other rollback"]) -> None:
         """A task joins one transaction, but its data may be in another database's. Either may end first."""
