@@ -50,6 +50,7 @@ nav:
       - TypeScript: libraries/typescript.md
       - Prisma: libraries/prisma.md
       - NestJS: libraries/nestjs.md
+      - Rust: libraries/rust.md
   - When you need it:
       - Sending:
           - Large messages: sending/large-messages.md
