@@ -118,6 +118,12 @@ check-typescript-lowest: ## The TypeScript package's transactions with the lowes
 	@infra/local/up
 	@set -a; source .local/env; clients/typescript/check-lowest
 
+.PHONY: check-rust-guide
+check-rust-guide: ## Follow the Rust guide outside the checkout, with the last commit's crates from a git URL (not part of CI)
+	@infra/local/up
+	@cargo build --workspace --all-targets # As for the tests. `outbox` prints the SQL.
+	@set -a; source .local/env; examples/guides/check-rust
+
 .PHONY: check-migrations
 check-migrations: ## Install and upgrade the outbox with psql, Alembic, Django and Drizzle, from the printed SQL
 	@infra/local/up
