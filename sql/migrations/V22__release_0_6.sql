@@ -65,7 +65,8 @@ DECLARE
         [20, "table", ["place"]],
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
-        [21, "trigger", ["message.message_counted", "message.message_marked"]]
+        [21, "trigger", ["message.message_counted", "message.message_marked"]],
+        [22, "function", ["due_groups"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -238,6 +239,52 @@ END;
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
 
+-- begin sql/schema/bookmark_read.sql due_groups
+CREATE OR REPLACE FUNCTION outbox.due_groups(destination text, INOUT groups jsonb, INOUT unlisted_from bigint, first_group text, most bigint)
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    lowest_id CONSTANT bigint := -9223372036854775808;
+    n_visits  integer;
+    names     text[];
+BEGIN
+    -- With a bookmark, the due part of the index is full of sent messages.
+    IF unlisted_from IS DISTINCT FROM lowest_id THEN
+        RETURN;
+    END IF;
+    FOREACH n_visits IN ARRAY '{10, 50, 250, 2000}'::integer[] LOOP
+        PERFORM FROM outbox.message AS m
+        WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+          AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+        ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+        OFFSET n_visits LIMIT 1;
+        EXIT WHEN NOT FOUND; -- Few messages are scheduled.
+
+        names := ARRAY(
+            SELECT m.message_group
+            FROM outbox.message AS m
+            WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+              AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+            LIMIT 10 * n_visits);
+        IF cardinality(names) < 10 * n_visits THEN
+            SELECT coalesce(jsonb_object_agg(page.name, lowest_id), '{}') INTO groups
+            FROM (
+                SELECT DISTINCT name COLLATE "C" AS name FROM unnest(names) AS name WHERE name COLLATE "C" >= first_group ORDER BY 1 LIMIT most
+            ) AS page;
+            unlisted_from := NULL;
+            RETURN;
+        END IF;
+
+        EXIT WHEN n_visits = 2000;
+        PERFORM FROM outbox.group_heads(destination, '{}', lowest_id, first_group, n_visits) HAVING count(*) = n_visits;
+        EXIT WHEN NOT FOUND; -- There are few groups.
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages, it leaves out the groups that have nothing due.';
+-- end sql/schema/bookmark_read.sql
+
 -- begin sql/schema/guard.sql installed_version
 CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 22;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
@@ -273,6 +320,8 @@ FOR statement IN
 LOOP
     EXECUTE statement;
 END LOOP;
+
+GRANT EXECUTE ON FUNCTION outbox.due_groups TO outbox_relay, outbox_admin;
 
 -- begin sql/upgrade/readers.sql
 -- Gives readers what was added after the first release, so that their queries and dumps keep working. None of it shows a payload to a

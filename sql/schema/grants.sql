@@ -94,12 +94,13 @@ GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_
 REVOKE EXECUTE ON FUNCTION
     outbox.note_late_message, outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads,
     outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.list_open_transactions,
-    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids
+    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids, outbox.due_groups
     FROM PUBLIC;
 GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.relay_bookmark, outbox.late_message, outbox.bookmark_state TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads, outbox.unfinished_ids
     TO outbox_relay, outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.due_groups TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
 
 -- Every program reads the identity with the version. Relays and operators record it, and the places in S3.

@@ -50,5 +50,6 @@
         [20, "table", ["place"]],
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
-        [21, "trigger", ["message.message_counted", "message.message_marked"]]
+        [21, "trigger", ["message.message_counted", "message.message_marked"]],
+        [22, "function", ["due_groups"]]
     ]';

@@ -13,6 +13,7 @@ mod blocked;
 mod kept;
 mod million;
 mod pinned;
+mod scheduled;
 
 /// A message is written three times: inserted, claimed, marked. The second is a HOT update.
 #[tokio::test]

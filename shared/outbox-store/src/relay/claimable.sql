@@ -43,8 +43,9 @@ FROM (
     UNION ALL
     SELECT
     FROM open
+    CROSS JOIN LATERAL outbox.due_groups(open.destination, open.groups, open.unlisted_from, '', NULL) AS due
     -- Half a second of visits, however many of the groups can't be claimed.
-    CROSS JOIN LATERAL outbox.group_heads(open.destination, open.groups, open.unlisted_from, '', 50000 / greatest(cardinality($1), 1)) AS head
+    CROSS JOIN LATERAL outbox.group_heads(open.destination, due.groups, due.unlisted_from, '', 50000 / greatest(cardinality($1), 1)) AS head
     CROSS JOIN LATERAL (
         SELECT m.available_at, m.locked_until
         FROM outbox.message AS m

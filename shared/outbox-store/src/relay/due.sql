@@ -46,7 +46,7 @@ SELECT oldest.destination,
            ORDER BY m.available_at, m.id
            LIMIT 1
        ) IS NOT NULL AS has_ungrouped,
-       other_has_group IS NOT NULL AND (other_has_group OR oldest.groups <> '{}' OR (
+       other_since IS NOT NULL AND (other_has_group OR oldest.groups <> '{}' OR (
            SELECT m.id
            FROM outbox.message AS m
            WHERE m.destination = oldest.destination AND m.id >= oldest.unlisted_from

@@ -30,7 +30,8 @@ pub struct Visited {
 impl Store {
     /// Visits up to `n_groups` groups of each destination in order of name, and returns which can
     /// be claimed. Another relay may still claim them first. Each group costs about 10
-    /// microseconds, however many messages wait in it.
+    /// microseconds, however many messages wait in it. Beside many scheduled messages, it may leave
+    /// out the groups that have nothing due.
     pub async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> Result<Vec<Visited>, Error> {
         let destinations: Vec<&str> = from.iter().map(|from| from.destination.as_str()).collect();
         let groups: Vec<&str> = from.iter().map(|from| from.group.as_str()).collect();

@@ -3,6 +3,7 @@
 --   $1 text[]  destinations, each once
 --   $2 text[]  of each the group to start at, in order of their names; the empty text for the first
 --   $3 integer most groups to visit of each destination
+-- It may leave out groups that have no due message.
 -- Returns destination, message_group and lost_claims (as in claim.sql) of every group visited, in no order; lost_claims is
 -- NULL where the head can't be claimed.
 -- Uses message_group_idx, one step for each group, however many messages wait in it.
@@ -12,9 +13,11 @@ SELECT b.destination, head.message_group,
 FROM outbox.bounds($1::text[])
 -- end bounds
 AS b
+CROSS JOIN LATERAL (SELECT ($2::text[])[array_position($1, b.destination)]) AS page (first_group)
+CROSS JOIN LATERAL outbox.due_groups(b.destination, b.groups, b.unlisted_from, page.first_group, $3::integer) AS due
 CROSS JOIN LATERAL (
     SELECT *
-    FROM outbox.group_heads(b.destination, b.groups, b.unlisted_from, ($2::text[])[array_position($1, b.destination)], $3::integer)
+    FROM outbox.group_heads(b.destination, due.groups, due.unlisted_from, page.first_group, $3)
     ORDER BY message_group COLLATE "C"
     LIMIT $3
 ) AS head

@@ -42,13 +42,24 @@ needed AS MATERIALIZED (
             ORDER BY 1
             LIMIT 1
         ),
-        -- The first message of each group, unless everything is scheduled for later.
-        head AS (
-            SELECT head.*
-            FROM outbox.group_heads(open.destination, open.groups, open.unlisted_from, '', 5001) AS head
+        -- The groups to visit, unless everything is scheduled for later.
+        due AS (
+            SELECT * FROM outbox.due_groups(open.destination, open.groups, open.unlisted_from, '', 5001)
             WHERE (SELECT since <= now() FROM oldest)
+        ),
+        head AS (
+            SELECT head.* FROM due CROSS JOIN LATERAL outbox.group_heads(open.destination, due.groups, due.unlisted_from, '', 5001) AS head
         )
         SELECT since AS until FROM oldest WHERE since > now()
+        UNION ALL
+        -- If groups were left out, the first scheduled message stands for them. That wake is in vain if its group is blocked.
+        (SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+         FROM outbox.message AS m
+         WHERE m.destination = open.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+           AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+           AND (SELECT due.unlisted_from IS DISTINCT FROM open.unlisted_from FROM due)
+         ORDER BY 1
+         LIMIT 1)
         UNION ALL
         SELECT free_at FROM head WHERE NOT is_dead
         UNION ALL
@@ -64,10 +75,17 @@ needed AS MATERIALIZED (
         UNION ALL
         (SELECT greatest(m.available_at, m.locked_until)
          FROM outbox.message AS m
-         WHERE m.destination = open.destination AND m.available_at >= open.scheduled_from
+         WHERE m.destination = open.destination AND m.available_at BETWEEN open.scheduled_from AND now()
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id
          LIMIT 5000)
+        UNION ALL
+        (SELECT m.available_at
+         FROM outbox.message AS m
+         WHERE m.destination = open.destination AND m.available_at > now() AND m.available_at >= open.scheduled_from
+           AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.available_at, m.id
+         LIMIT 1)
         -- end waiting
     ) AS waiting
 )

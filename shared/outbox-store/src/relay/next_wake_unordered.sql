@@ -12,7 +12,7 @@ WITH oldest AS (
     SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) AS since, m.available_at, m.locked_until
     FROM outbox.message AS m
     WHERE m.destination = open.destination
-      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= open.since_from
+      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN open.since_from AND now()
       AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
     ORDER BY 1
     LIMIT 5001
@@ -20,5 +20,12 @@ WITH oldest AS (
 SELECT greatest(since, available_at, locked_until) AS until FROM oldest
 UNION ALL
 -- Retries are not in the order of their next attempts. If there are too many to know, poll.
-SELECT now() + greatest($3::bigint, 10) * interval '1 second' FROM oldest WHERE since <= now() HAVING count(*) > 5000
+SELECT now() + greatest($3::bigint, 10) * interval '1 second' FROM oldest HAVING count(*) > 5000
+UNION ALL
+(SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+ FROM outbox.message AS m
+ WHERE m.destination = open.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+   AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+ ORDER BY 1
+ LIMIT 1)
 -- end waiting
