@@ -20,6 +20,11 @@ use crate::world::World;
 /// One message of a thousand is refused by the endpoint for good.
 const POISONOUS: u32 = 1000;
 
+/// One transaction with a group in this many is an import: many messages for one of the first groups.
+const IMPORTING: u32 = 150;
+const LARGEST_IMPORT: u32 = 200;
+const IMPORTING_GROUPS: u32 = 7;
+
 /// A producer repeats a transaction in up to this many sources, with the same message ids and groups.
 const MOST_TWINS: usize = 3;
 
@@ -339,7 +344,13 @@ impl Plan {
         let fits = world.destinations.iter().filter(|d| (d.n_groups > 0) == is_grouped);
         let fits: Vec<_> = fits.filter(|d| !d.has_commit_order()).collect();
         let destination = fits[rng.usize(..fits.len())];
-        let number = is_grouped.then(|| rng.u32(..destination.n_groups));
+        let (number, most_messages) = if !is_grouped {
+            (None, 50)
+        } else if rng.u32(..IMPORTING) == 0 {
+            (Some(rng.u32(..IMPORTING_GROUPS.min(destination.n_groups))), LARGEST_IMPORT)
+        } else {
+            (Some(rng.u32(..destination.n_groups)), 4)
+        };
         let lingers = match rng.u32(..100) {
             0..2 => Duration::from_millis(rng.u64(100..1500)),
             2..10 => Duration::from_millis(rng.u64(1..30)),
@@ -350,7 +361,7 @@ impl Plan {
             group: number.map(|number| format!("group-{number}")),
             // Two of three groups belong to aggregates whose row is locked.
             locks: number.is_some_and(|number| number % 3 != 0),
-            messages: Draft::draw_many(world, rng, transaction, if is_grouped { 4 } else { 50 }),
+            messages: Draft::draw_many(world, rng, transaction, most_messages),
             ending: Ending::draw(rng),
             lingers,
         }
