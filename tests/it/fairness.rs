@@ -59,6 +59,29 @@ async fn a_destination_that_stops_answering_leaves_a_quarter_of_the_requests_to_
 }
 
 #[tokio::test]
+async fn a_quiet_group_is_sent_while_busy_groups_wait_for_their_answers() {
+    let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
+    let held = gate.clone();
+    // Only a group's first request is answered.
+    endpoint.answer_always(move |request| {
+        let is_first = request.entries[0].body == r#"{"n": 1}"#;
+        if is_first { Answer::Accept } else { Answer::Accept.behind(&held) }
+    });
+    db.insert(100, "'d0'", "'busy-0'").await;
+    let meanwhile = async {
+        for (group, n_messages) in [("'busy-1'", 100), ("'busy-2'", 100), ("'quiet'", 1)] {
+            let first = db.insert(n_messages, "'d0'", group).await[0];
+            let is_sent = async || (db.status(first).await == "dispatched").then_some(());
+            eventually("a new group's first message", is_sent).await;
+        }
+        let n_sent = db.count("dispatched").await;
+        assert!(n_sent < 100, "the busy groups must still be waiting, but {n_sent} are sent");
+        gate.open();
+    };
+    tokio::join!(drain(&db, &endpoint, 1, RunPolicy::default()), meanwhile);
+}
+
+#[tokio::test]
 async fn suspects_of_many_destinations_share_one_claim() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.insert(40, "'d' || i % 40", "NULL").await;

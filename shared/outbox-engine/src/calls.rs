@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::cutoff::{Times, within};
-use crate::destination::Deadlines;
+use crate::destination::{BusyGroups, Deadlines, busy_groups};
 use crate::error::Error;
 use crate::progress::Observer;
 use crate::store::{RelayStore, StoreResult};
@@ -32,6 +32,7 @@ pub(crate) struct Calls<P, S> {
 pub(crate) struct Leased {
     pub(crate) claim: Claim,
     pub(crate) deadlines: Deadlines,
+    pub(crate) busy: BusyGroups,
     /// The outbox's id, if any message has a large body.
     pub(crate) outbox: Option<Uuid>,
 }
@@ -42,13 +43,14 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         &self,
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
+        max_bytes: u64,
         times: Times,
     ) -> Result<Leased, Error> {
         let started = Instant::now();
         let terms = Terms {
             lease: self.policy.lease,
             claimed_by: &self.claimed_by,
-            max_bytes: self.policy.claim_bytes,
+            max_bytes,
             for_envelopes: self.destinations.any_needs_time(),
         };
         let claim = within(times.claim_until, self.store.claim(wanted, lost_claims, terms));
@@ -62,7 +64,9 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         let deadlines = Deadlines::of(&claim.messages, &ages, &self.destinations, started);
         let cutoff = times.cutoff(claim.leased_until.into());
         match within(Some(cutoff.answer), Box::pin(self.record_places(&claim))).await {
-            Ok(outbox) => Ok(Leased { claim, deadlines, outbox }),
+            Ok(outbox) => {
+                Ok(Leased { busy: busy_groups(wanted, &claim), claim, deadlines, outbox })
+            }
             Err(error) => {
                 let marks = claim.messages.iter().map(|it| (it.id, Mark::Released)).collect();
                 Box::pin(mark::write(&self.store, claim.token, marks, cutoff)).await;

@@ -14,13 +14,14 @@ use outbox_store::{Breaker, DueDestination, Quota, Wanted};
 use tokio::time::Instant;
 
 use crate::logs;
+use crate::room::{Amount, Room};
 
 pub(crate) use batch::Batch;
 use breaker::RequestLimit;
 pub(crate) use breaker::RunBreaker;
 pub(crate) use bucket::{Bucket, UploadPermit};
 pub(crate) use expiry::{Deadlines, Expiry};
-pub(crate) use groups::{Groups, Level, NOT_SUSPECT};
+pub(crate) use groups::{BusyGroups, Groups, Level, NOT_SUSPECT, busy_groups};
 
 /// An older request limit says nothing about what the destination takes now.
 const REQUEST_LIMIT_HOLDS: Duration = Duration::from_mins(1);
@@ -34,7 +35,9 @@ pub(crate) struct DestinationState {
     pub(crate) groups: Groups,
     /// Whether a claim of messages without a group also takes those with one.
     pub(crate) has_unordered_groups: bool,
-    /// Claimed messages, oldest claim first.
+    /// Whether a request may carry several messages of one group.
+    pub(crate) batches_groups: bool,
+    /// Claimed messages. The first batch that has an entry ready gets the next request.
     pub(crate) queue: Vec<Batch>,
     pub(crate) breaker: RunBreaker,
     pub(crate) bucket: Bucket,
@@ -63,6 +66,8 @@ pub(crate) struct BodyUpload {
     pub(crate) until: Instant,
     pub(crate) entry: Entry,
     pub(crate) permit: UploadPermit,
+    /// The entry with its body, which the upload takes out of it.
+    carried: Amount,
 }
 
 /// Filling the queue.
@@ -78,6 +83,7 @@ impl DestinationState {
             groups: Groups::at(group_position),
             has_unordered_groups: false,
             queue: Vec::new(),
+            batches_groups: false,
             breaker: RunBreaker::with_limit(request_limit.unwrap_or_default()),
             bucket,
             expiry: Expiry::default(),
@@ -123,17 +129,22 @@ impl DestinationState {
     }
 
     pub(crate) fn may_have_more_in_groups(&self) -> bool {
-        self.due.as_ref().is_some_and(|due| due.has_groups) && self.groups.may_have_more
+        self.due.as_ref().is_some_and(|due| due.has_groups)
+            && (self.groups.may_have_more || self.groups.has_free())
     }
 
-    pub(crate) fn wants_claim(&self) -> bool {
-        self.has_claimable() && self.has_room()
+    pub(crate) fn wants_claim(&self, room: Room) -> bool {
+        self.has_claimable() && self.takes_batch(room)
     }
 
-    pub(crate) fn wants_groups(&self) -> bool {
+    pub(crate) fn wants_groups(&self, room: Room) -> bool {
         self.claimable().is_some_and(|due| due.has_groups)
-            && self.groups.wants_page()
-            && self.has_room()
+            && self.groups.wants_page(self.n_busy_groups_queued(), Instant::now())
+            && self.takes_batch(room)
+    }
+
+    fn n_busy_groups_queued(&self) -> usize {
+        self.queue.iter().map(|batch| batch.busy_groups.len()).sum()
     }
 
     fn claimable(&self) -> Option<&DueDestination> {
@@ -141,14 +152,16 @@ impl DestinationState {
         due.filter(|due| self.breaker.allows(due.breaker == Breaker::ProbeDue))
     }
 
-    /// The queue holds the batch that is being sent and the next. It takes none while the destination may be hanging.
-    fn has_room(&self) -> bool {
+    /// Two batches that wait for requests are enough to keep those busy. The queue takes none while
+    /// the destination may be hanging.
+    fn takes_batch(&self, room: Room) -> bool {
         !self.breaker.is_at_limit()
-            && self.queue.iter().filter(|batch| batch.packer.n_waiting() > 0).count() < 2
+            && self.queue.iter().filter(|batch| batch.awaits_first_turn()).count() < 2
+            && room.admits(&self.queue)
     }
 
     /// Adds this destination's share to a claim. If it has messages both with and without groups, each kind gets half.
-    pub(crate) fn ask(&mut self, share: u32, wanted: &mut Wanted) {
+    pub(crate) fn ask(&self, share: u32, room: Room, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
         let share = ask_probe(due, wanted).unwrap_or(share);
         let n_grouped = match (due.has_groups && self.groups.has_free(), due.has_ungrouped) {
@@ -157,7 +170,11 @@ impl DestinationState {
             (true, false) => share,
             (false, _) => 0,
         };
-        wanted.groups.extend(self.groups.take_free(&due.destination, n_grouped));
+        let n_groups = self.groups.n_free() + self.n_busy_groups_queued();
+        let n_per_request =
+            if self.batches_groups { self.settings.target.max_entries() } else { 1 };
+        let depth = room.group_depth(&self.queue, n_groups, n_per_request);
+        wanted.groups.extend(self.groups.quotas(&due.destination, n_grouped, depth));
         if share > n_grouped {
             wanted.ungrouped.push(Quota {
                 destination: due.destination.clone(),
@@ -191,12 +208,16 @@ impl DestinationState {
         if !self.breaker.has_free_request(limit) {
             return None;
         }
-        let mut open = self.queue.iter_mut().filter(|batch| batch.may_send(&self.breaker, now));
-        let (entries, batch) =
-            open.find_map(|batch| Some((batch.packer_at(now).next_request()?, batch)))?;
-        batch.n_calls += 1;
+        let queue = self.queue.iter_mut().enumerate();
+        let mut open = queue.filter(|(_, batch)| batch.may_send(&self.breaker, now));
+        let (place, entries) = open.find_map(|(place, it)| Some((place, it.next_request(now)?)))?;
+        let batch = &self.queue[place];
+        let request = OutgoingRequest { token: batch.token, until: batch.cutoff.answer, entries };
+        if batch.is_between_turns() {
+            self.queue[place..].rotate_left(1);
+        }
         self.breaker.request_started();
-        Some(OutgoingRequest { token: batch.token, until: batch.cutoff.answer, entries })
+        Some(request)
     }
 
     /// Turns the outcomes of a request into marks. A group goes on only if all its messages were accepted.
@@ -207,7 +228,8 @@ impl DestinationState {
         mut outcomes: Vec<Outcome>,
         policy: &RunPolicy,
     ) -> Vec<(i64, Mark)> {
-        let batch = end_call(&mut self.queue, token);
+        let batch = end_call(&mut self.queue, token, Amount::of_all(&entries));
+        self.groups.sent(entries.len());
         let now = Instant::now();
         if self.breaker.answered(&outcomes, batch.is_probe.then_some(token), now) {
             batch.is_probe = false;
@@ -238,17 +260,18 @@ impl DestinationState {
             open.find_map(|batch| Some((batch.packer_at(now).next_to_store()?, batch)))?;
         batch.n_calls += 1;
         let permit = self.bucket.start(SystemTime::now());
-        Some(BodyUpload { token: batch.token, until: batch.cutoff.upload, entry, permit })
+        let carried = Amount::of(&entry);
+        Some(BodyUpload { token: batch.token, until: batch.cutoff.upload, entry, permit, carried })
     }
 
     /// Ends an upload; `None` means that it was given up. A failure of S3 never costs the message an attempt.
     pub(crate) fn uploaded(
         &mut self,
-        BodyUpload { token, entry, permit, .. }: BodyUpload,
+        BodyUpload { token, entry, permit, carried, .. }: BodyUpload,
         result: Option<Result<(), Failure>>,
         backoff: &Backoff,
     ) -> Option<(i64, Mark)> {
-        let batch = end_call(&mut self.queue, token);
+        let batch = end_call(&mut self.queue, token, carried);
         self.bucket.finish(&self.settings.name, &permit, result.as_ref(), SystemTime::now());
         let mut mark = match result {
             Some(Ok(())) => {
@@ -279,10 +302,10 @@ impl DestinationState {
     }
 }
 
-fn end_call(queue: &mut [Batch], token: ClaimToken) -> &mut Batch {
+fn end_call(queue: &mut [Batch], token: ClaimToken, carried: Amount) -> &mut Batch {
     let batch = queue.iter_mut().find(|batch| batch.token == token);
     let batch = batch.expect("a batch stays queued while its calls run");
-    batch.n_calls -= 1;
+    batch.end_call(carried);
     batch
 }
 

@@ -5,11 +5,14 @@ use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
 use outbox::{Destination, Destinations, Failure};
-use outbox_store::{Claim, DueDestination, FailedRequests, GroupsFrom, Visited, Wanted};
+use outbox_store::{
+    Claim, DueDestination, FailedRequests, GroupQuota, GroupsFrom, Visited, Wanted,
+};
 use tokio::time::Instant;
 
 use crate::batch_size::even_parts;
 use crate::destination::{DestinationState, Inherited};
+use crate::room::Room;
 
 /// Groups that one query visits, over all destinations. That takes about 20 ms.
 const GROUPS_PER_QUERY: u32 = 2_000;
@@ -68,7 +71,7 @@ impl RunDestinations {
         self.all.iter_mut().for_each(|it| it.due = None);
         for due in due {
             let Some(settings) = known.get(&due.destination) else { continue };
-            let index = self.find_or_add(settings);
+            let index = self.find_or_add(settings, known);
             self.all[index].scanned(due, at);
             self.all[index].expiry.scanned(due, known.max_age(&due.destination), at);
             if !known.orders_groups(&due.destination) {
@@ -80,28 +83,32 @@ impl RunDestinations {
     /// Applies a ring of the doorbell.
     pub(crate) fn rang(&mut self, name: &str, has_group: bool, known: &Destinations) {
         let Some(settings) = known.get(name) else { return };
-        let index = self.find_or_add(settings);
+        let index = self.find_or_add(settings, known);
         self.all[index].rang(has_group);
         if !known.orders_groups(name) {
             self.all[index].ignore_group_order();
         }
     }
 
-    fn find_or_add(&mut self, settings: &Arc<Destination>) -> usize {
+    fn find_or_add(&mut self, settings: &Arc<Destination>, known: &Destinations) -> usize {
         *self.indexes.entry(settings.name.clone()).or_insert_with(|| {
             let inherited = self.memory.remove(&settings.name).unwrap_or_default();
-            self.all.push(DestinationState::new(Arc::clone(settings), inherited));
+            self.all.push(DestinationState {
+                batches_groups: known.batches_groups(&settings.name),
+                ..DestinationState::new(Arc::clone(settings), inherited)
+            });
             self.all.len() - 1
         })
     }
 
     /// Where to look for free groups next, and how many groups of each destination to visit.
-    pub(crate) fn next_group_pages(&mut self) -> (Vec<GroupsFrom>, u32) {
+    pub(crate) fn next_group_pages(&mut self, room: Room) -> (Vec<GroupsFrom>, u32) {
         let page = |it: &mut DestinationState| GroupsFrom {
             destination: it.settings.name.clone(),
             group: it.groups.next_page(),
         };
-        let from: Vec<_> = self.all.iter_mut().filter(|it| it.wants_groups()).map(page).collect();
+        let from: Vec<_> =
+            self.all.iter_mut().filter(|it| it.wants_groups(room)).map(page).collect();
         let share = even_parts(GROUPS_PER_QUERY, from.len()).next().unwrap_or(0);
         (from, share.max(SMALLEST_GROUP_PAGE))
     }
@@ -119,8 +126,9 @@ impl RunDestinations {
 
     /// Divides a claim evenly, in full requests, among the destinations whose queue has room. If it does not reach
     /// them all, the next claim starts with the others.
-    pub(crate) fn divide(&mut self, n_messages: u32) -> Wanted {
-        let wanting: Vec<usize> = self.in_turn().filter(|&it| self.all[it].wants_claim()).collect();
+    pub(crate) fn divide(&mut self, n_messages: u32, room: Room) -> Wanted {
+        let wanting: Vec<usize> =
+            self.in_turn().filter(|&it| self.all[it].wants_claim(room)).collect();
         let mut shares = vec![0; wanting.len()];
         // Requests differ in size, so the next one always goes to the smallest share.
         let mut smallest: BinaryHeap<_> = (0..wanting.len()).map(|it| Reverse((0, it))).collect();
@@ -138,7 +146,7 @@ impl RunDestinations {
         }
         let mut wanted = Wanted::default();
         for (index, share) in wanting.into_iter().zip(shares).filter(|&(_, share)| share > 0) {
-            self.all[index].ask(share, &mut wanted);
+            self.all[index].ask(share, room, &mut wanted);
         }
         wanted
     }
@@ -152,8 +160,10 @@ impl RunDestinations {
         let n_grouped = claim.messages.iter().filter(|it| it.message_group.is_some()).count();
         let is_full =
             wanted.groups.iter().map(|it| it.n_messages as usize).sum::<usize>() <= n_grouped;
-        for quota in &wanted.groups {
-            let groups = &mut self.all[self.indexes[&quota.destination]].groups;
+        for quotas in reached_groups(wanted, claim).chunk_by(|a, b| a.destination == b.destination)
+        {
+            let groups = &mut self.all[self.indexes[&quotas[0].destination]].groups;
+            groups.claimed(quotas);
             groups.has_backlog = is_full;
             groups.may_have_more |= is_full || claim.is_cut || n_grouped != 1;
         }
@@ -227,4 +237,16 @@ impl RunDestinations {
         );
         None
     }
+}
+
+/// The groups that a claim got to before its bytes ran out. The others keep their place in line.
+fn reached_groups<'a>(wanted: &'a Wanted, claim: &Claim) -> &'a [GroupQuota] {
+    if !claim.is_cut {
+        return &wanted.groups;
+    }
+    let served: HashSet<_> =
+        claim.messages.iter().map(|it| (&it.destination, it.message_group.as_ref())).collect();
+    let is_served = |it: &GroupQuota| served.contains(&(&it.destination, Some(&it.message_group)));
+    // The first free group always gets a message. If none got one, none was free.
+    wanted.groups.iter().rposition(is_served).map_or(&wanted.groups, |last| &wanted.groups[..=last])
 }

@@ -8,6 +8,7 @@
 //! relay.rs             Relay: the public methods
 //!   engine.rs          starts a run and reports it (targets.rs: records the destinations of the settings)
 //!   run.rs             the loop: scan, find groups, claim or wait (batch_size.rs: how many; retries.rs: after a failure)
+//!     room.rs          how much each destination and group may claim, so that none delays another
 //!     pace.rs          when the next round starts
 //!     doorbell.rs      hears producers commit while the run lingers
 //!     run/scan.rs      starts a round, with a scan, the result of the last one, or the doorbell's rings
@@ -46,6 +47,7 @@ mod progress;
 mod relay;
 mod report;
 mod retries;
+mod room;
 mod run;
 mod sender;
 mod span;

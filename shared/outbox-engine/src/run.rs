@@ -154,8 +154,9 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         if !self.sender.may_claim() {
             return Step::Wait(None);
         }
-        let can_claim = self.sender.destinations.any(DestinationState::wants_claim);
-        let can_find = self.sender.destinations.any(DestinationState::wants_groups);
+        let room = self.sender.room();
+        let can_claim = self.sender.destinations.any(|it| it.wants_claim(room));
+        let can_find = self.sender.destinations.any(|it| it.wants_groups(room));
         let can_expire = self.sender.destinations.any(|it| it.expiry.to_check.is_some());
         let has_work = can_claim || can_find || can_expire;
         if now >= self.suspects.check_at {
@@ -191,8 +192,12 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             is_finished && !is_any_blocked && self.bookmark.hides_nothing();
         match self.pace.next(situation, now) {
             Next::Answer => Step::Answer,
-            Next::Scan(at) if now < at => Step::Wait(Some(at)),
-            Next::Scan(_) => Step::Scan,
+            Next::Scan(at) => {
+                // A full queue keeps the round open, and each of its claims puts the poll off.
+                let is_open = situation.sending == Sending::BackedUp;
+                let at = if is_open { at.min(self.rescan_at) } else { at };
+                if now < at { Step::Wait(Some(at)) } else { Step::Scan }
+            }
             Next::Done => Step::Done,
         }
     }
@@ -230,7 +235,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
 
     async fn find_groups(&mut self) -> Result<(), Error> {
         let started = Instant::now();
-        let (from, limit) = self.sender.destinations.next_group_pages();
+        let room = self.sender.room();
+        let (from, limit) = self.sender.destinations.next_group_pages(room);
         let visited = self.query(self.calls.store.groups(&from, limit)).await?;
         self.sender.destinations.found_groups(&from, limit, visited);
         self.pace.queried(Instant::now());
@@ -239,14 +245,11 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     }
 
     async fn claim(&mut self) -> Result<(), Error> {
-        let n_messages = self.sender.batch_size.next(self.times.start_until);
-        let wanted = self.sender.destinations.divide(n_messages);
-        let leased = self.lease(&wanted, NOT_SUSPECT).await.inspect_err(|_| {
-            // The groups that it asked for must be found again.
-            for destination in &mut self.sender.destinations.all {
-                destination.groups.freed(Vec::new());
-            }
-        })?;
+        let room = self.sender.room();
+        let n_in_time = self.sender.batch_size.next(self.times.start_until);
+        let n_messages = n_in_time.min(room.messages_for_claim());
+        let wanted = self.sender.destinations.divide(n_messages, room);
+        let leased = self.lease(&wanted, NOT_SUSPECT).await?;
         self.pace.queried(Instant::now());
         let claim = &leased.claim;
         if !claim.messages.is_empty() {
@@ -264,7 +267,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     }
 
     async fn lease(&mut self, wanted: &Wanted, lost: Level) -> Result<Leased, Error> {
-        let leased = self.while_sending(self.calls.claim(wanted, lost, self.times).boxed()).await?;
+        let call = self.calls.claim(wanted, lost, self.sender.room().bytes_for_claim(), self.times);
+        let leased = self.while_sending(call.boxed()).await?;
         let claim = &leased.claim;
         self.sender.destinations.probed(wanted, claim);
         if !claim.messages.is_empty() {

@@ -27,13 +27,15 @@ use crate::mark::{self, WrittenMarks};
 use crate::overtaken;
 use crate::progress::RunProgress;
 use crate::report::FullReport;
+use crate::room::Room;
 use crate::store::RelayStore;
 use crate::table_check::Checked;
 
 use open_claim::{FreedGroups, OpenClaim};
 
-/// A run stops claiming when it holds this many times the batch size of unmarked messages.
-const MAX_BATCHES_HELD: usize = 8;
+/// A run stops claiming while the marks of this many batches are unwritten. A crash would send
+/// those messages again.
+const MAX_BATCHES_UNWRITTEN: usize = 6;
 
 pub(crate) struct Sender<'a, P, S> {
     pub(crate) destinations: &'a mut RunDestinations,
@@ -113,19 +115,24 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         }
     }
 
-    /// Whether the run may claim more. Two claims keep the requests going. More are allowed while memory permits and
-    /// the sender would otherwise run short of work.
+    /// The room that the queues leave for the next claim.
+    pub(crate) fn room(&self) -> Room {
+        let queues = self.rotation.iter().map(|&to| self.destinations.all[to].queue.as_slice());
+        queues.fold(Room::new(&self.calls.policy), Room::beside)
+    }
+
+    /// Whether the run may claim more. Two claims keep the requests going. More are allowed while
+    /// there is room, the marks keep up, and the sender would otherwise run short of work.
     pub(crate) fn may_claim(&self) -> bool {
         let policy = &self.calls.policy;
         let batch_size = policy.batch_size as usize;
-        let n_held: usize = self.claims.values().map(|claim| claim.n_unmarked).sum();
+        let n_unwritten: usize = self.claims.values().map(OpenClaim::n_unwritten).sum();
+        let marks_keep_up = n_unwritten / MAX_BATCHES_UNWRITTEN < batch_size;
         let queues = self.rotation.iter().map(|&to| &self.destinations.all[to]);
-        let n_bytes: u64 = queues.clone().flat_map(|it| &it.queue).map(|it| it.n_bytes).sum();
         let moving = queues.filter(|it| !it.breaker.is_at_limit()).flat_map(|it| &it.queue);
-        let has_memory = n_held / MAX_BATCHES_HELD < batch_size && n_bytes < policy.claim_bytes;
-        let needs_work = self.n_requests < self.request_limit()
-            || moving.map(|it| it.packer.n_waiting()).sum::<usize>() < batch_size;
-        self.claims.len() < 2 || (has_memory && needs_work)
+        let needs_work = self.n_requests < policy.concurrency
+            || moving.map(|it| it.packer.n_ready()).sum::<usize>() < batch_size;
+        self.claims.len() < 2 || (!self.room().is_full() && marks_keep_up && needs_work)
     }
 
     /// The SDK keeps several copies of a request, so large ones don't get the higher limits.
@@ -171,7 +178,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     }
 
     /// Puts claimed messages into their destinations' queues.
-    pub(crate) fn enqueue(&mut self, Leased { claim, deadlines, outbox }: Leased) {
+    pub(crate) fn enqueue(&mut self, Leased { claim, deadlines, mut busy, outbox }: Leased) {
         if claim.messages.is_empty() {
             return;
         }
@@ -192,7 +199,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 &deadlines,
             );
             batch.is_probe = claim.probes.contains(&state.settings.name);
-            if self.calls.destinations.batches_groups(&state.settings.name) {
+            batch.busy_groups = busy.remove(&state.settings.name).unwrap_or_default();
+            if state.batches_groups {
                 batch.packer.batch_groups();
             }
             self.report.count(&state.settings.name, &marks);
@@ -351,13 +359,20 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         }
     }
 
-    /// Takes the batches that will send no more out of their queues.
+    /// Takes the batches that will send no more out of their queues. The other batches release
+    /// their stopped groups at once, or a retry would wait for the longest group of its batch.
     fn close_batches(&mut self) {
         self.rotation.retain(|&to| {
             let state = &mut self.destinations.all[to];
             while let Some(batch) = state.take_finished(self.sending_at) {
                 let claim = self.claims.get_mut(&batch.token).expect(OPEN);
                 claim.close_batch(batch, to, &state.settings.name);
+            }
+            for batch in &mut state.queue {
+                let stopped = batch.take_stopped();
+                if !stopped.is_empty() {
+                    self.claims.get_mut(&batch.token).expect(OPEN).release(stopped);
+                }
             }
             !state.queue.is_empty()
         });

@@ -6,6 +6,7 @@ mod bucket;
 mod claims;
 mod doorbell;
 mod expiry;
+mod fairness;
 mod logs;
 mod marks;
 mod memory_doorbell;
@@ -29,11 +30,16 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::destinations::RunDestinations;
+use crate::room::Room;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 fn token() -> ClaimToken {
     ClaimToken::new(Uuid::nil())
+}
+
+fn room() -> Room {
+    Room::new(&outbox::RunPolicy::default())
 }
 
 fn destination(name: &str) -> Destination {

@@ -219,8 +219,9 @@ impl<P: Publish + Clone> Visitor<P> {
         engine.set_policy(RunPolicy {
             concurrency: shares.part_of(self.policy.concurrency),
             claim_bytes: shares.part_of(claim_bytes) as u64,
-            // A turn scans after each claim anyway, and a poll during a mark would open a second connection.
-            poll: LONGEST_VISIT,
+            // A turn polls only while a claim is slow to send. More polls would often meet a mark,
+            // and open a second connection.
+            poll: TURN,
             ..self.policy.clone()
         });
         let deadline = self.deadline(terms);

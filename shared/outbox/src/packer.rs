@@ -209,6 +209,30 @@ impl Packer {
         self.ready.len() + if is_storing { 0 } else { behind }
     }
 
+    /// How many entries could go into a request now, not counting the later messages of groups.
+    #[doc(hidden)]
+    pub fn n_ready(&self) -> usize {
+        self.ready.len()
+    }
+
+    /// The entries that wait only for a request or an upload.
+    #[doc(hidden)]
+    pub fn sendable(&self) -> impl Iterator<Item = &Entry> {
+        self.ready.iter().chain(&self.to_store)
+    }
+
+    /// The entries that wait for an earlier message of their group.
+    #[doc(hidden)]
+    pub fn behind(&self) -> impl Iterator<Item = &Entry> {
+        self.groups.values().flat_map(|group| &group.behind)
+    }
+
+    /// Removes the entries that will never be handed out, so that they can be released early.
+    #[doc(hidden)]
+    pub fn take_stopped(&mut self) -> Vec<Entry> {
+        std::mem::take(&mut self.stopped)
+    }
+
     /// The next request: as many entries as the limits allow, all of different groups unless groups are batched.
     /// `None` while nothing is ready, which may change when an entry in flight is accepted.
     pub fn next_request(&mut self) -> Option<Vec<Entry>> {

@@ -1,6 +1,5 @@
 //! A batch: the messages of one claim for one destination, checked and ready to be packed into requests.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +9,7 @@ use tokio::time::Instant;
 use super::{Deadlines, RunBreaker};
 use crate::cutoff::Cutoff;
 use crate::logs;
-
-/// A group that fills this fraction of a claim probably has more messages.
-const BUSY_GROUP_FRACTION: u32 = 32;
+use crate::room::{Amount, Occupant};
 
 /// A message whose body was stored has this long to be sent, even if its turn is over. Otherwise a slow upload would be repeated forever.
 const AFTER_UPLOAD: Duration = Duration::from_secs(1);
@@ -27,11 +24,16 @@ pub(crate) struct Batch {
     pub(crate) deadlines: Deadlines,
     /// Requests and uploads in flight.
     pub(crate) n_calls: usize,
-    pub(crate) n_bytes: u64,
+    /// The entries in the packer and in those calls.
+    held: Amount,
+    /// Batches take turns. In its turn, a batch sends the entries that were ready when it began.
+    n_left_in_turn: usize,
+    has_had_turn: bool,
     /// Whether it probes an open breaker and has no result yet.
     pub(crate) is_probe: bool,
-    /// Groups to claim again without searching for them. `None` if no message has a group.
-    pub(crate) busy_groups: Option<Vec<String>>,
+    pub(crate) has_groups: bool,
+    /// Groups to claim again without searching for them.
+    pub(crate) busy_groups: Vec<String>,
 }
 
 impl Batch {
@@ -46,8 +48,7 @@ impl Batch {
         deadlines: &Deadlines,
     ) -> (Self, Vec<(i64, Mark)>) {
         let deadlines = deadlines.only(&messages);
-        let n_bytes = messages.iter().map(|it| (it.payload.len() + it.headers.len()) as u64).sum();
-        let busy_groups = busy_groups(&messages, policy.batch_size / BUSY_GROUP_FRACTION);
+        let has_groups = messages.iter().any(|it| it.message_group.is_some());
         let mut marks = Vec::new();
         let packer = Packer::of_claim_from(
             context,
@@ -63,12 +64,15 @@ impl Batch {
             token,
             cutoff,
             send_until: cutoff.send,
+            held: Amount::of_all(packer.sendable().chain(packer.behind())),
             packer,
             deadlines,
             n_calls: 0,
-            n_bytes,
+            n_left_in_turn: 0,
+            has_had_turn: false,
             is_probe: false,
-            busy_groups,
+            has_groups,
+            busy_groups: Vec::new(),
         };
         (batch, marks)
     }
@@ -79,7 +83,43 @@ impl Batch {
         &mut self.packer
     }
 
+    /// Starts a request.
+    pub(crate) fn next_request(&mut self, now: Instant) -> Option<Vec<Entry>> {
+        let n_ready = self.packer_at(now).n_ready();
+        let entries = self.packer.next_request()?;
+        if self.is_between_turns() {
+            self.n_left_in_turn = n_ready;
+        }
+        self.n_left_in_turn = self.n_left_in_turn.saturating_sub(n_ready - self.packer.n_ready());
+        self.has_had_turn |= self.is_between_turns();
+        self.n_calls += 1;
+        Some(entries)
+    }
+
+    pub(crate) fn is_between_turns(&self) -> bool {
+        self.n_left_in_turn == 0
+    }
+
+    /// Whether messages that were sendable at its claim still wait for a request.
+    pub(crate) fn awaits_first_turn(&self) -> bool {
+        !self.has_had_turn && self.packer.is_ready()
+    }
+
+    /// Ends a request or an upload that carried this much.
+    pub(crate) fn end_call(&mut self, carried: Amount) {
+        self.n_calls -= 1;
+        self.held = self.held - carried;
+    }
+
+    /// Removes the entries that stay unsent after a failure or an expiry in their group.
+    pub(crate) fn take_stopped(&mut self) -> Vec<Entry> {
+        let stopped = self.packer.take_stopped();
+        self.held = self.held - Amount::of_all(&stopped);
+        stopped
+    }
+
     pub(crate) fn stored(&mut self, entry: Entry, now: Instant) {
+        self.held = self.held + Amount::of(&entry);
         self.send_until = self.send_until.max(self.cutoff.upload.min(now + AFTER_UPLOAD));
         self.packer.stored(entry);
     }
@@ -102,11 +142,12 @@ impl Batch {
     }
 }
 
-fn busy_groups(messages: &[Message], more_than: u32) -> Option<Vec<String>> {
-    let mut counts: HashMap<&String, u32> = HashMap::new();
-    for group in messages.iter().filter_map(|message| message.message_group.as_ref()) {
-        *counts.entry(group).or_default() += 1;
+impl Occupant for Batch {
+    fn held(&self) -> Amount {
+        self.held
     }
-    let busy = counts.iter().filter(|(_, n)| **n > more_than.max(1));
-    (!counts.is_empty()).then(|| busy.map(|(&group, _)| group.clone()).collect())
+
+    fn sendable(&self) -> Amount {
+        self.held - Amount::of_all(self.packer.behind())
+    }
 }

@@ -1,13 +1,17 @@
 //! Finds a destination's free message groups: those whose first unfinished message can be claimed.
 //!
-//! A round visits all groups by name, page by page, so every group gets its turn. The order within a group does not
-//! depend on this file: `claim_groups.sql` and [`outbox::Packer`] keep it.
+//! A search visits all groups by name, page by page, so every group gets its turn. A group is
+//! *busy* if its claim got all that it asked for. It is then claimed again without a search.
+//!
+//! The order within a group does not depend on this file: `claim_groups.sql` and
+//! [`outbox::Packer`] keep it.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use outbox_store::{GroupQuota, Visited};
+use indexmap::IndexSet;
+use outbox_store::{Claim, GroupQuota, Visited, Wanted};
 use tokio::time::Instant;
 
 use crate::batch_size::even_parts;
@@ -16,26 +20,40 @@ use crate::batch_size::even_parts;
 pub(crate) type Level = RangeInclusive<i32>;
 pub(crate) const NOT_SUSPECT: Level = 0..=1;
 
-/// A round that found nothing is followed by this pause per group, ten times what the visit took.
+/// A search that found nothing is followed by this pause per group, ten times what the visit took.
 const PAUSE_PER_GROUP: Duration = Duration::from_micros(100);
 
-/// No pause is longer, unless the round itself took longer.
+/// No pause is longer, unless the search itself took longer.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
 
-/// Finding a group costs as much as claiming a message. So a backlog is claimed this deep, as long as that leaves enough groups.
-const BACKLOG_DEPTH: usize = 3;
-const ENOUGH_GROUPS: usize = 160;
+/// A search visits the busy groups in vain. So the next one waits until this many messages were
+/// sent for each of them, which takes as many round trips unless all requests are in use.
+const SENT_PER_BUSY_GROUP: usize = 4;
+
+/// It waits no longer than this for each, because their requests may hang.
+const PAUSE_PER_BUSY_GROUP: Duration = Duration::from_millis(2);
+
+/// Each group in a claim costs about as much as a message. So a backlog is claimed this deep, as
+/// long as that leaves enough groups.
+const BACKLOG_DEPTH: usize = 5;
+const ENOUGH_GROUPS: usize = 100;
+
+/// The busy groups of a claim, by destination.
+pub(crate) type BusyGroups = HashMap<String, Vec<String>>;
 
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Groups {
-    /// Where the next page starts. It is empty between rounds.
+    /// Where the next page starts. It is empty between searches.
     pub(crate) position: String,
-    /// In random order, so that several relays don't compete for the same groups.
-    free: HashSet<String>,
+    /// The free groups that a search has found. Their order is random, so that several relays
+    /// don't compete for the same ones.
+    found: HashSet<String>,
+    /// The busy groups that are free, in the order in which they became so. None is in `found`.
+    busy: IndexSet<String>,
     /// Groups whose first message is a suspect, with its lost claims.
     suspects: BTreeMap<String, i32>,
-    wants_round: bool,
+    wants_search: bool,
     n_visited: u32,
     has_found: bool,
     /// Whether one page has listed them all. Otherwise deeper claims would make a quiet group wait long for its turn.
@@ -45,46 +63,64 @@ pub(crate) struct Groups {
     /// False if the last search and its claim found a single message, so that none can wait behind it.
     pub(crate) may_have_more: bool,
     paused_until: Option<Instant>,
+    searched_at: Option<Instant>,
+    n_sent_since_search: usize,
 }
 
 impl Groups {
-    /// Finishes the round of an earlier run, then makes a whole one.
+    /// Finishes the search of an earlier run, then makes a whole one.
     pub(crate) fn at(position: String) -> Self {
-        Self { position, wants_round: true, ..Self::default() }
+        Self { position, wants_search: true, ..Self::default() }
     }
 
     pub(crate) fn scanned(&mut self, now: Instant) {
         let is_paused = self.paused_until.is_some_and(|until| now < until);
-        self.wants_round |= self.position.is_empty() && !is_paused;
+        self.wants_search |= self.position.is_empty() && !is_paused;
     }
 
-    /// This run has marked messages of groups. A round that passed those groups while they were leased is out of date.
+    /// This run has marked messages of groups. A search that passed those groups while they were leased is out of date.
     pub(crate) fn freed(&mut self, busy_groups: Vec<String>) {
-        self.free.extend(busy_groups);
-        self.wants_round = true;
+        for group in busy_groups {
+            self.found.remove(&group);
+            self.busy.insert(group);
+        }
+        self.wants_search = true;
         self.paused_until = None;
     }
 
-    /// Leaves the groups that marks have freed meanwhile to the round after the next scan.
+    /// Leaves the groups that marks have freed meanwhile to the search after the next scan.
     pub(crate) fn wait_for_scan(&mut self) {
-        if self.wants_round && self.position.is_empty() {
-            self.wants_round = false;
+        if self.wants_search && self.position.is_empty() {
+            self.wants_search = false;
             self.may_have_more = true;
-            self.paused_until = None; // Or that scan would start no round.
+            self.paused_until = None; // Or that scan would start no search.
         }
     }
 
-    pub(crate) fn has_free(&self) -> bool {
-        !self.free.is_empty()
+    pub(crate) fn sent(&mut self, n_messages: usize) {
+        self.n_sent_since_search += n_messages;
     }
 
-    pub(crate) fn wants_page(&self) -> bool {
-        self.free.is_empty() && (self.wants_round || !self.position.is_empty())
+    pub(crate) fn n_free(&self) -> usize {
+        self.found.len() + self.busy.len()
+    }
+
+    pub(crate) fn has_free(&self) -> bool {
+        self.n_free() > 0
+    }
+
+    /// `n_queued` counts the busy groups that are being sent.
+    pub(crate) fn wants_page(&self, n_queued: usize, now: Instant) -> bool {
+        let n_busy = n_queued + self.busy.len();
+        let pause = PAUSE_PER_BUSY_GROUP.saturating_mul(n_busy.try_into().unwrap_or(u32::MAX));
+        let is_time = self.n_sent_since_search >= SENT_PER_BUSY_GROUP * n_busy
+            || self.searched_at.is_none_or(|at| now >= at + pause);
+        self.found.is_empty() && ((self.wants_search && is_time) || !self.position.is_empty())
     }
 
     pub(crate) fn next_page(&mut self) -> String {
         if self.position.is_empty() {
-            self.wants_round = false;
+            self.wants_search = false;
             self.n_visited = 0;
             self.has_found = false;
             self.may_have_more = false;
@@ -93,6 +129,8 @@ impl Groups {
     }
 
     pub(crate) fn found(&mut self, page: Vec<Visited>, limit: u32, now: Instant) {
+        self.searched_at = Some(now);
+        self.n_sent_since_search = 0;
         let is_full = page.len() == limit as usize;
         self.are_few = self.position.is_empty() && !is_full;
         let end = page.iter().map(|visited| &visited.message_group).max().filter(|_| is_full);
@@ -103,33 +141,70 @@ impl Groups {
             self.has_found |= lost_claims.is_some();
             self.may_have_more |= lost_claims.is_none();
             match lost_claims {
-                Some(lost) if NOT_SUSPECT.contains(&lost) => _ = self.free.insert(message_group),
+                Some(lost) if NOT_SUSPECT.contains(&lost) => {
+                    if !self.busy.contains(&message_group) {
+                        self.found.insert(message_group);
+                    }
+                }
                 Some(lost) => _ = self.suspects.insert(message_group, lost),
                 None => _ = self.suspects.remove(&message_group),
             }
         }
         let pause = PAUSE_PER_GROUP.saturating_mul(self.n_visited);
-        let round_took = pause / 10;
-        let longest_pause = LONG_PAUSE.max(round_took);
+        let search_took = pause / 10;
+        let longest_pause = LONG_PAUSE.max(search_took);
         self.paused_until = (!self.has_found).then(|| now + pause.min(longest_pause));
     }
 
-    /// Spreads the messages over many groups, because a group has only one request in flight.
-    pub(crate) fn take_free(&mut self, destination: &str, n_messages: u32) -> Vec<GroupQuota> {
-        let mut n_groups = self.free.len().min(n_messages as usize);
-        if self.has_backlog && self.are_few {
+    /// Spreads the messages over many groups, because a group has only one request in flight. None
+    /// gets more than `depth`.
+    pub(crate) fn quotas(&self, destination: &str, n_messages: u32, depth: u32) -> Vec<GroupQuota> {
+        let mut n_groups = self.n_free().min(n_messages as usize);
+        if (self.has_backlog || !self.busy.is_empty()) && self.are_few && depth > 1 {
             n_groups =
                 n_groups.min((n_messages as usize).div_ceil(BACKLOG_DEPTH).max(ENOUGH_GROUPS));
         }
-        let shares = even_parts(n_messages, n_groups);
-        let groups = shares.zip(self.free.extract_if(|_| true));
-        groups.map(|(n_messages, group)| quota(destination, group, n_messages)).collect()
+        // Each kind of group may take half of the places, and any that the other kind leaves.
+        let n_busy = self.busy.len().min(random_half(n_groups));
+        let groups = self.found.iter().take(n_groups - n_busy).chain(&self.busy);
+        let shares = even_parts(n_messages, n_groups).map(|share| share.min(depth));
+        shares.zip(groups).map(|(share, group)| quota(destination, group.clone(), share)).collect()
+    }
+
+    /// A claim has taken these groups, or found that they are not free.
+    pub(crate) fn claimed(&mut self, quotas: &[GroupQuota]) {
+        let names = quotas.iter().map(|quota| &quota.message_group);
+        let busy: HashSet<_> = names.filter(|&name| !self.found.remove(name)).collect();
+        self.busy.retain(|name| !busy.contains(name));
     }
 
     pub(crate) fn suspects(&mut self, destination: &str, at: &Level, most: u32) -> Vec<GroupQuota> {
         let groups = self.suspects.extract_if(.., |_, lost| at.contains(lost));
         groups.take(most as usize).map(|(group, _)| quota(destination, group, 1)).collect()
     }
+}
+
+/// The groups that probably have more messages than the claim got. One message proves nothing.
+pub(crate) fn busy_groups(wanted: &Wanted, claim: &Claim) -> BusyGroups {
+    let mut counts: HashMap<(&String, &String), u32> = HashMap::new();
+    for message in &claim.messages {
+        if let Some(group) = &message.message_group {
+            *counts.entry((&message.destination, group)).or_default() += 1;
+        }
+    }
+    let mut busy = BusyGroups::new();
+    for GroupQuota { destination, message_group, n_messages } in &wanted.groups {
+        let n_claimed = counts.get(&(destination, message_group)).copied().unwrap_or(0);
+        if n_claimed > 1 && (n_claimed >= *n_messages || claim.is_cut) {
+            busy.entry(destination.clone()).or_default().push(message_group.clone());
+        }
+    }
+    busy
+}
+
+/// Chance decides whether it rounds up.
+fn random_half(whole: usize) -> usize {
+    whole / 2 + fastrand::usize(..=whole % 2)
 }
 
 fn quota(destination: &str, message_group: String, n_messages: u32) -> GroupQuota {
@@ -141,13 +216,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_backlog_in_few_groups_is_claimed_three_deep() {
+    fn only_a_backlog_in_few_groups_is_claimed_five_deep() {
         for (has_backlog, are_few, n_groups) in
-            [(true, true, 167), (false, true, 500), (true, false, 500)]
+            [(true, true, 100), (false, true, 500), (true, false, 500)]
         {
-            let free = (0..1_000).map(|n| n.to_string()).collect();
-            let mut groups = Groups { free, are_few, has_backlog, ..Groups::default() };
-            let quotas = groups.take_free("orders", 500);
+            let found = (0..1_000).map(|n| n.to_string()).collect();
+            let groups = Groups { found, are_few, has_backlog, ..Groups::default() };
+            let quotas = groups.quotas("orders", 500, 10);
             assert_eq!(
                 (quotas.len(), quotas.iter().map(|it| it.n_messages).sum()),
                 (n_groups, 500)
@@ -161,8 +236,8 @@ mod tests {
         groups.freed(Vec::new());
         groups.paused_until = Some(Instant::now() + Duration::from_hours(1));
         groups.wait_for_scan();
-        assert!(!groups.wants_page() && groups.may_have_more);
+        assert!(!groups.wants_page(0, Instant::now()) && groups.may_have_more);
         groups.scanned(Instant::now());
-        assert!(groups.wants_page());
+        assert!(groups.wants_page(0, Instant::now()));
     }
 }

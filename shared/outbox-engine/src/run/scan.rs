@@ -12,7 +12,7 @@ use crate::progress::RunProgress;
 use crate::store::RelayStore;
 
 /// A long round scans this often, to find new destinations and messages that committed late with a lower id.
-const RESCAN: Duration = Duration::from_secs(1);
+const RESCAN: Duration = Duration::from_millis(200);
 
 /// Slow scans, as with thousands of destinations, are spaced out up to this interval.
 const SLOWEST_RESCAN: Duration = Duration::from_secs(4);
@@ -51,6 +51,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         let now = Instant::now();
         let has_rung = self.pace.answers(!self.doorbell.take_rings().is_empty(), now);
         let may_reuse = self.pace.expects_more(now) && self.start_at.is_none() && !has_rung;
+        let may_reuse = may_reuse && now < self.rescan_at;
         let lifetime = self.pace.scan_lifetime();
         self.pace.start_round();
         match self.last_scan.take_if(|it| may_reuse && it.is_steady && now < it.started + lifetime)
@@ -120,7 +121,7 @@ impl LastScan {
 }
 
 pub(crate) fn time_to_rescan(scan_took: Duration) -> Duration {
-    (scan_took * 4).clamp(RESCAN, SLOWEST_RESCAN)
+    (scan_took * 10).clamp(RESCAN, SLOWEST_RESCAN)
 }
 
 /// A probe must be made only once, so a scan that calls for one never counts as the same.

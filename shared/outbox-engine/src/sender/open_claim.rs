@@ -1,23 +1,29 @@
 //! A claim whose messages are not all marked yet. It collects marks, so that one transaction writes many.
 
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use outbox::Mark;
+use outbox::{Entry, Mark};
 use outbox_store::{Claim, Tally};
 use tokio::time::Instant;
 
-use crate::cutoff::Cutoff;
+use crate::cutoff::{Cutoff, earlier};
 use crate::destination::Batch;
 
 /// How long a mark waits for the other marks of its claim.
 const MARK_WITHIN: Duration = Duration::from_millis(250);
+
+/// The same for the mark that frees a group, whose next message may be waiting for it.
+const FREE_GROUP_WITHIN: Duration = Duration::from_millis(100);
 
 /// Destinations whose groups are free once the marks are written, each with the groups to claim again at once.
 pub(super) type FreedGroups = Vec<(usize, Vec<String>)>;
 
 pub(super) struct OpenClaim {
     pub(super) cutoff: Cutoff,
-    pub(super) n_unmarked: usize,
+    n_unmarked: usize,
+    /// The id of each group's last message in this claim.
+    group_ends: HashSet<i64>,
     pub(super) freed: FreedGroups,
     pub(super) unused_probes: Vec<String>,
     marks: Vec<(i64, Mark)>,
@@ -29,8 +35,12 @@ pub(super) struct OpenClaim {
 
 impl OpenClaim {
     pub(super) fn new(claim: &Claim, cutoff: Cutoff) -> Self {
+        let grouped = claim.messages.iter().filter(|it| it.message_group.is_some());
+        let last_ids: HashMap<_, _> =
+            grouped.map(|it| ((&it.destination, &it.message_group), it.id)).collect();
         Self {
             cutoff,
+            group_ends: last_ids.into_values().collect(),
             n_unmarked: claim.messages.len(),
             freed: Vec::new(),
             unused_probes: Vec::new(),
@@ -43,10 +53,20 @@ impl OpenClaim {
     }
 
     pub(super) fn add(&mut self, marks: impl IntoIterator<Item = (i64, Mark)>) {
-        self.marks.extend(marks);
-        if self.write_at.is_none() && !self.marks.is_empty() {
-            self.write_at = Some(Instant::now() + MARK_WITHIN);
+        let now = Instant::now();
+        for (id, mark) in marks {
+            let wait = if self.group_ends.contains(&id) { FREE_GROUP_WITHIN } else { MARK_WITHIN };
+            self.write_at = Some(earlier(now + wait, self.write_at));
+            self.marks.push((id, mark));
         }
+    }
+
+    pub(super) fn release(&mut self, unsent: impl IntoIterator<Item = Entry>) {
+        self.add(unsent.into_iter().map(|entry| (entry.message.id, Mark::Released)));
+    }
+
+    pub(super) fn n_unwritten(&self) -> usize {
+        self.marks.len() + self.n_writing
     }
 
     /// Releases what a batch did not use: its unsent messages and its probe.
@@ -54,10 +74,14 @@ impl OpenClaim {
         if batch.is_probe {
             self.unused_probes.push(name.to_owned());
         }
-        if let Some(groups) = batch.busy_groups {
-            self.freed.push((to, groups));
+        self.release(batch.packer.into_unsent());
+        if !batch.busy_groups.is_empty() {
+            // They have more to send, and the claim's other destinations may be slow.
+            self.write_at = Some(Instant::now());
         }
-        self.add(batch.packer.into_unsent().map(|entry| (entry.message.id, Mark::Released)));
+        if batch.has_groups {
+            self.freed.push((to, batch.busy_groups));
+        }
     }
 
     /// The marks to write now: when every message has one, or the first has waited long enough. One write runs at a time.

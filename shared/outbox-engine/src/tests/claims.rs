@@ -25,7 +25,7 @@ fn page(groups: &[&str], lost_claims: Option<i32>) -> Vec<Visited> {
 }
 
 fn shares(states: &mut RunDestinations, n_messages: u32) -> Vec<String> {
-    let quotas = states.divide(n_messages).ungrouped;
+    let quotas = states.divide(n_messages, room()).ungrouped;
     quotas.iter().map(|it| format!("{}{}", it.destination, it.n_messages)).collect()
 }
 
@@ -53,9 +53,9 @@ fn a_custom_bus_gets_its_share_in_hundreds_and_crowds_out_nobody() {
 #[test]
 fn a_share_is_split_between_messages_with_and_without_groups() {
     let mut states = scanned(&[DueDestination { has_groups: true, ..due("a") }, due("b")]);
-    let (from, limit) = states.next_group_pages();
+    let (from, limit) = states.next_group_pages(room());
     states.found_groups(&from, limit, page(&["g", "h", "i"], Some(0)));
-    let wanted = states.divide(100);
+    let wanted = states.divide(100, room());
     assert_eq!(wanted.ungrouped[0].n_messages, 25);
     assert_eq!(wanted.groups.iter().map(|it| it.n_messages).collect::<Vec<_>>(), [9, 8, 8]);
 }
@@ -63,18 +63,18 @@ fn a_share_is_split_between_messages_with_and_without_groups() {
 #[test]
 fn a_claim_goes_on_where_the_last_ended_until_the_next_scan() {
     let mut states = scanned(&[due("a")]);
-    let wanted = states.divide(7);
+    let wanted = states.divide(7, room());
     assert_eq!(wanted.ungrouped[0].after, 0);
     states.claimed(&wanted, &claim_of(7));
-    assert_eq!(states.divide(7).ungrouped[0].after, 7);
+    assert_eq!(states.divide(7, room()).ungrouped[0].after, 7);
     scan(&mut states, &[DueDestination { first_fresh_id: Some(4), ..due("a") }]);
-    assert_eq!(states.divide(7).ungrouped[0].after, 3);
+    assert_eq!(states.divide(7, room()).ungrouped[0].after, 3);
 }
 
 #[test]
 fn a_destination_that_returned_less_than_its_share_is_used_up_unless_the_claim_was_cut() {
     let mut states = scanned(&["a", "b"].map(due));
-    let wanted = states.divide(20);
+    let wanted = states.divide(20, room());
     states.claimed(&wanted, &Claim { is_cut: true, ..claim_of(1) });
     assert_eq!(shares(&mut states, 20), ["a10", "b10"]);
     states.claimed(&wanted, &claim_of(10));
@@ -84,16 +84,16 @@ fn a_destination_that_returned_less_than_its_share_is_used_up_unless_the_claim_w
 #[test]
 fn an_open_breaker_allows_one_message_when_a_probe_is_due() {
     let with = |breaker| scanned(&[DueDestination { breaker, ..due("a") }]);
-    assert!(with(Breaker::Open).divide(10).is_empty());
+    assert!(with(Breaker::Open).divide(10, room()).is_empty());
     let mut states = with(Breaker::ProbeDue);
-    let wanted = states.divide(10);
+    let wanted = states.divide(10, room());
     assert_eq!((wanted.ungrouped[0].n_messages, wanted.probes.len()), (1, 1));
     states.probed(&wanted, &claim_of(0));
-    assert!(states.divide(10).is_empty(), "another relay has the probe");
+    assert!(states.divide(10, room()).is_empty(), "another relay has the probe");
 }
 
 #[test]
-fn a_round_goes_page_by_page_and_pauses_if_it_found_nothing() {
+fn a_search_goes_page_by_page_and_pauses_if_it_found_nothing() {
     let mut groups = Groups::at(String::new());
     let now = Instant::now();
     assert_eq!(groups.next_page(), "");
@@ -101,28 +101,28 @@ fn a_round_goes_page_by_page_and_pauses_if_it_found_nothing() {
     assert_eq!(groups.next_page(), "h\u{1}");
     groups.found(page(&["i"], None), 2, now);
     groups.scanned(now);
-    assert!(!groups.wants_page());
+    assert!(!groups.wants_page(0, now));
     groups.scanned(now + SECOND);
-    assert!(groups.wants_page() && groups.next_page().is_empty());
+    assert!(groups.wants_page(0, now) && groups.next_page().is_empty());
     groups.freed(Vec::new());
     groups.found(page(&["g"], None), 2, now);
-    assert!(groups.wants_page(), "a mark was written while the page was read");
+    assert!(groups.wants_page(0, now), "a mark was written while the page was read");
 }
 
 #[test]
-fn the_next_run_finishes_the_round_and_then_makes_a_whole_one() {
+fn the_next_run_finishes_the_search_and_then_makes_a_whole_one() {
     let due = [DueDestination { has_groups: true, ..due("a") }];
     let mut first = scanned(&due);
-    let (from, _) = first.next_group_pages();
+    let (from, _) = first.next_group_pages(room());
     first.found_groups(&from, 1, page(&["g"], Some(0)));
     let mut next = RunDestinations::new(first.into_memory());
     scan(&mut next, &due);
     for position in ["g\u{1}", ""] {
-        let (from, limit) = next.next_group_pages();
+        let (from, limit) = next.next_group_pages(room());
         assert_eq!(from[0].group, position);
         next.found_groups(&from, limit, Vec::new());
     }
-    assert!(next.next_group_pages().0.is_empty());
+    assert!(next.next_group_pages(room()).0.is_empty());
 }
 
 #[test]

@@ -28,7 +28,7 @@ async fn dispatch_one_and_release_two(rig: &Rig) -> WrittenMarks {
     let quota = Quota { destination: "a".into(), n_messages: 3, after: 0 };
     let wanted = Wanted { ungrouped: vec![quota], ..Wanted::default() };
     let terms =
-        Terms { lease: policy.lease, claimed_by: "test", max_bytes: 1, for_envelopes: false };
+        Terms { lease: policy.lease, claimed_by: "test", max_bytes: 100, for_envelopes: false };
     let (claim, _) = rig.store.claim(&wanted, 0..=0, terms).await.unwrap();
     let cutoff = Times::new(Instant::now(), None, &policy).cutoff(claim.leased_until.into());
     let dispatched = Mark::Dispatched { broker_message_id: "b".into() };

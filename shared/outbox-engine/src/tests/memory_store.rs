@@ -1,4 +1,6 @@
-//! A store in memory whose queries can be made to fail. It has no groups, pauses or breakers: `tests/it` covers those.
+//! A store in memory whose queries can be made to fail. It has no pauses or breakers: `tests/it` covers those.
+
+mod claims;
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
@@ -68,6 +70,8 @@ pub(super) struct MemoryRow {
     pub(super) status: RowStatus,
     /// Whether somebody else holds the row's lock.
     pub(super) is_locked: bool,
+    /// When it was scheduled for, or its last retry was.
+    pub(super) due_at: Instant,
     enqueued_at: Instant,
     token: Option<ClaimToken>,
     /// The end of a lease, or of the wait for a retry.
@@ -79,6 +83,8 @@ type Script = Box<dyn FnMut(StoreQuery) -> Option<Fault> + Send>;
 #[derive(Default)]
 pub(super) struct Tables {
     pub(super) rows: BTreeMap<i64, MemoryRow>,
+    ids: BTreeMap<String, claims::IdsByGroup>,
+    pub(super) n_group_visits: usize,
     /// The rows of `outbox.run`: the report and the error code.
     pub(super) runs: Vec<(FullReport, Option<String>)>,
     pub(super) queries: Vec<StoreQuery>,
@@ -104,19 +110,27 @@ impl MemoryStore {
     }
 
     pub(super) fn insert(&self, message: Message) {
-        if let Some(doorbell) = &self.tables().doorbell {
-            doorbell
-                .ring(Ring::Message { destination: message.destination.clone(), has_group: false });
+        self.schedule(message, Duration::ZERO);
+    }
+
+    pub(super) fn schedule(&self, message: Message, delay: Duration) {
+        let mut tables = self.tables();
+        let (destination, group) = (message.destination.clone(), message.message_group.clone());
+        if let Some(doorbell) = &tables.doorbell {
+            let has_group = group.is_some();
+            doorbell.ring(Ring::Message { destination: destination.clone(), has_group });
         }
+        tables.ids.entry(destination).or_default().entry(group).or_default().push_back(message.id);
         let row = MemoryRow {
             message,
             status: RowStatus::Pending,
             is_locked: false,
             enqueued_at: Instant::now(),
             token: None,
-            claimable_at: Instant::now(),
+            due_at: Instant::now() + delay,
+            claimable_at: Instant::now() + delay,
         };
-        self.tables().rows.insert(row.message.id, row);
+        tables.rows.insert(row.message.id, row);
     }
 
     /// The script decides for each query whether it fails.
@@ -203,6 +217,7 @@ impl MemoryRow {
             Mark::Retry { delay, gives_attempt_back, .. } => {
                 self.status = RowStatus::Pending;
                 self.claimable_at = Instant::now() + *delay;
+                self.due_at = self.claimable_at;
                 self.message.attempts -= i32::from(*gives_attempt_back);
                 self.message.lost_claims = 0;
             }
@@ -216,43 +231,6 @@ impl MemoryRow {
 }
 
 impl Tables {
-    fn due(&self) -> Vec<DueDestination> {
-        let mut found: BTreeMap<&str, DueDestination> = BTreeMap::new();
-        for row in self.rows.values().filter(|row| row.is_unfinished() && !self.is_bookmark_wrong) {
-            let name = &row.message.destination;
-            let destination = found.entry(name).or_insert_with(|| due(name));
-            destination.has_suspects |= row.message.lost_claims > 0;
-        }
-        found.into_values().collect()
-    }
-
-    fn claim(
-        &mut self,
-        wanted: &Wanted,
-        lost_claims: &RangeInclusive<i32>,
-        lease: Duration,
-    ) -> Claim {
-        let token = ClaimToken::new(Uuid::from_u128(self.queries.len() as u128));
-        let until = Instant::now() + lease;
-        let mut messages = Vec::new();
-        for quota in &wanted.ungrouped {
-            let rows = self.rows.values_mut().filter(|row| {
-                row.message.destination == quota.destination && row.is_claimable(lost_claims)
-            });
-            let rows = rows.take(quota.n_messages as usize);
-            messages.extend(rows.map(|row| row.lease(token, until)));
-        }
-        messages.sort_by_key(|message| message.id);
-        Claim {
-            token,
-            messages,
-            probes: Vec::new(),
-            ends: BTreeMap::new(),
-            is_cut: false,
-            leased_until: until.into_std(),
-        }
-    }
-
     /// Like the SQL, it counts a repeated mark without applying it again.
     fn mark(&mut self, token: ClaimToken, marks: &Marks) -> Tally {
         let mut tally = Tally::default();
@@ -272,6 +250,7 @@ impl Tables {
                 Mark::Released => tally.released += 1,
             }
         }
+        self.remove_finished_ids();
         tally
     }
 
@@ -354,8 +333,13 @@ impl RelayStore for MemoryStore {
         self.answer(StoreQuery::Scan, |tables| (tables.due(), tables.bookmark)).await
     }
 
-    async fn groups(&self, _: &[GroupsFrom], _: u32) -> StoreResult<Vec<Visited>> {
-        self.answer(StoreQuery::Scan, |_| Vec::new()).await
+    async fn groups(&self, from: &[GroupsFrom], limit: u32) -> StoreResult<Vec<Visited>> {
+        self.answer(StoreQuery::Scan, |tables| {
+            let visited: Vec<_> = from.iter().flat_map(|it| tables.groups(it, limit)).collect();
+            tables.n_group_visits += visited.len();
+            visited
+        })
+        .await
     }
 
     async fn claim(
@@ -365,7 +349,7 @@ impl RelayStore for MemoryStore {
         terms: Terms<'_>,
     ) -> StoreResult<(Claim, Ages)> {
         self.answer(StoreQuery::Claim, |tables| {
-            let claim = tables.claim(wanted, &lost_claims, terms.lease);
+            let claim = tables.claim(wanted, &lost_claims, terms);
             let age = |it: &Message| (it.id, tables.rows[&it.id].enqueued_at.elapsed());
             let ages = claim.messages.iter().map(age).collect();
             (claim, ages)

@@ -48,7 +48,7 @@ fn a_destination_gets_three_requests_and_no_claim_until_it_has_accepted_somethin
             send(&mut state, accepted());
         }
         let started = std::iter::from_fn(|| state.next_request(12, Instant::now())).count();
-        assert_eq!((started, state.wants_claim()), (n_requests, has_accepted));
+        assert_eq!((started, state.wants_claim(room())), (n_requests, has_accepted));
     }
 }
 
@@ -56,11 +56,11 @@ fn a_destination_gets_three_requests_and_no_claim_until_it_has_accepted_somethin
 fn a_queue_has_room_for_two_batches_that_wait() {
     let mut state = state();
     push(&mut state, [message(1, None)]);
-    assert!(state.wants_claim());
+    assert!(state.wants_claim(room()));
     push(&mut state, [message(2, None)]);
-    assert!(!state.wants_claim());
+    assert!(!state.wants_claim(room()));
     state.next_request(16, Instant::now()).unwrap();
-    assert!(state.wants_claim());
+    assert!(state.wants_claim(room()));
 }
 
 #[test]

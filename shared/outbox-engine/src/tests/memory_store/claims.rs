@@ -1,0 +1,102 @@
+//! Scans, searches for groups and claims, as the SQL does them.
+
+use std::collections::VecDeque;
+
+use super::*;
+
+/// The ids of a destination's messages, by group. Finished ones are removed from the front only.
+pub(super) type IdsByGroup = BTreeMap<Option<String>, VecDeque<i64>>;
+
+impl Tables {
+    pub(super) fn remove_finished_ids(&mut self) {
+        for groups in self.ids.values_mut() {
+            groups.retain(|_, ids| {
+                while ids.pop_front_if(|id| !self.rows[id].is_unfinished()).is_some() {}
+                !ids.is_empty()
+            });
+        }
+    }
+
+    fn unfinished(&self, to: &str, group: Option<&String>) -> impl Iterator<Item = &MemoryRow> {
+        let ids = self.ids.get(to).and_then(|groups| groups.get(&group.cloned()));
+        ids.into_iter().flatten().map(|id| &self.rows[id]).filter(|row| row.is_unfinished())
+    }
+
+    pub(super) fn due(&self) -> Vec<DueDestination> {
+        let scan = |(name, groups): (&String, &IdsByGroup)| {
+            let has_any = |group| self.unfinished(name, group).next().is_some();
+            let has_ungrouped = has_any(None);
+            let has_groups = groups.keys().flatten().map(Some).any(has_any);
+            let has_suspects = self.unfinished(name, None).any(|it| it.message.lost_claims > 0);
+            let found = DueDestination { has_ungrouped, has_groups, has_suspects, ..due(name) };
+            (has_ungrouped || has_groups).then_some(found)
+        };
+        self.ids.iter().filter(|_| !self.is_bookmark_wrong).filter_map(scan).collect()
+    }
+
+    pub(super) fn groups(&self, from: &GroupsFrom, limit: u32) -> Vec<Visited> {
+        let visit = |group: &String| {
+            let head = self.unfinished(&from.destination, Some(group)).next()?;
+            Some(Visited {
+                destination: from.destination.clone(),
+                message_group: group.clone(),
+                lost_claims: head.is_claimable(&(0..=i32::MAX)).then(|| head.lost_claims()),
+            })
+        };
+        let groups = self.ids[&from.destination].range(Some(from.group.clone())..);
+        groups.filter_map(|(group, _)| visit(group.as_ref()?)).take(limit as usize).collect()
+    }
+
+    pub(super) fn claim(
+        &mut self,
+        wanted: &Wanted,
+        lost_claims: &RangeInclusive<i32>,
+        terms: Terms<'_>,
+    ) -> Claim {
+        let is_claimable = |row: &&MemoryRow| row.is_claimable(lost_claims);
+        let mut ungrouped = Vec::new();
+        for quota in &wanted.ungrouped {
+            let rows = self.unfinished(&quota.destination, None).filter(is_claimable);
+            ungrouped.extend((0..quota.n_messages).zip(rows));
+        }
+        ungrouped.sort_by_key(|(place, row)| (*place, row.message.id));
+        let mut grouped = Vec::new();
+        for quota in &wanted.groups {
+            let rows = self.unfinished(&quota.destination, Some(&quota.message_group));
+            grouped.extend((0..quota.n_messages).zip(rows.take_while(is_claimable)));
+        }
+        grouped.sort_by_key(|(place, _)| *place);
+
+        let has_both = !wanted.ungrouped.is_empty() && !wanted.groups.is_empty();
+        let max_bytes = if has_both { terms.max_bytes / 2 } else { terms.max_bytes };
+        let mut ids = [fitting(&ungrouped, max_bytes), fitting(&grouped, max_bytes)].concat();
+        ids.sort_unstable();
+        let is_cut = ids.len() < ungrouped.len() + grouped.len();
+
+        let token = ClaimToken::new(Uuid::from_u128(self.queries.len() as u128));
+        let until = Instant::now() + terms.lease;
+        let lease = |id| self.rows.get_mut(id).unwrap().lease(token, until);
+        Claim {
+            token,
+            messages: ids.iter().map(lease).collect(),
+            probes: Vec::new(),
+            ends: BTreeMap::new(),
+            is_cut,
+            leased_until: until.into_std(),
+        }
+    }
+}
+
+/// The ids of the first rows that fit, and at least one.
+fn fitting(rows: &[(u32, &MemoryRow)], max_bytes: u64) -> Vec<i64> {
+    let mut ids = Vec::new();
+    let mut n_bytes = 0;
+    for (_, row) in rows {
+        n_bytes += row.message.payload.len() as u64;
+        if n_bytes > max_bytes && !ids.is_empty() {
+            break;
+        }
+        ids.push(row.message.id);
+    }
+    ids
+}
