@@ -56,6 +56,11 @@ impl Times {
         Self { start_until, suspects_at: Some(now + length / 3), ..self }
     }
 
+    /// Moves the end of a turn, but never into the deadline's margin.
+    pub(crate) fn extended_to(self, end: Instant) -> Self {
+        Self { start_until: Some(earlier(end, self.upload_until)), ..self }
+    }
+
     /// Nothing is sent in the margin before the lease's end or the deadline. Its first half is for answers, and the
     /// next quarter for the mark.
     pub(crate) fn cutoff(self, leased_until: Instant) -> Cutoff {

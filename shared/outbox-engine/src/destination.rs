@@ -37,6 +37,8 @@ pub(crate) struct DestinationState {
     pub(crate) has_unordered_groups: bool,
     /// Whether a request may carry several messages of one group.
     pub(crate) batches_groups: bool,
+    /// Whether it has kept a turn from ending (`run/overtime.rs`).
+    pub(crate) is_late: bool,
     /// Claimed messages. The first batch that has an entry ready gets the next request.
     pub(crate) queue: Vec<Batch>,
     pub(crate) breaker: RunBreaker,
@@ -84,6 +86,7 @@ impl DestinationState {
             has_unordered_groups: false,
             queue: Vec::new(),
             batches_groups: false,
+            is_late: false,
             breaker: RunBreaker::with_limit(request_limit.unwrap_or_default()),
             bucket,
             expiry: Expiry::default(),
@@ -148,7 +151,7 @@ impl DestinationState {
     }
 
     fn claimable(&self) -> Option<&DueDestination> {
-        let due = self.due.as_ref().filter(|_| self.expiry.to_check.is_none());
+        let due = self.due.as_ref().filter(|_| self.expiry.to_check.is_none() && !self.is_late);
         due.filter(|due| self.breaker.allows(due.breaker == Breaker::ProbeDue))
     }
 

@@ -4,6 +4,7 @@
 
 mod bookmark;
 mod expire;
+mod overtime;
 pub(crate) mod scan;
 pub(crate) mod suspects;
 
@@ -50,6 +51,7 @@ pub(crate) struct RunLoop<'a, P, S> {
     claims_first_until: Instant,
     /// After a check for expired messages, other work goes first for as long as it took.
     expire_at: Instant,
+    is_in_overtime: bool,
 }
 
 enum Step {
@@ -97,12 +99,13 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             rescan_at: now,
             claims_first_until: now,
             expire_at: now,
+            is_in_overtime: false,
         }
     }
 
     /// Claims until nothing is left or the run is over, then waits for the last marks.
     pub(crate) async fn drain(mut self) -> Result<(), Error> {
-        while !self.is_over() {
+        while !self.is_over() || self.extend_turn().await {
             self.follow_table_check();
             self.doorbell.mute_until(self.pace.busy_until());
             let result = match self.next_step(Instant::now()) {
@@ -141,7 +144,10 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
 
     fn is_over(&self) -> bool {
         let Sender { stop, report, .. } = &self.sender;
-        stop.is_cancelled() || report.own_fault.is_some() || self.times.is_too_late_to_claim()
+        stop.is_cancelled()
+            || report.own_fault.is_some()
+            || self.times.is_too_late_to_claim()
+            || self.has_overtime_ended()
     }
 
     fn next_step(&mut self, now: Instant) -> Step {

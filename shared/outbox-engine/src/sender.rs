@@ -49,7 +49,7 @@ pub(crate) struct Sender<'a, P, S> {
     pub(crate) checked: Option<Checked>,
     pub(crate) stop: &'a CancellationToken,
     calls: &'a Calls<P, S>,
-    times: Times,
+    pub(crate) times: Times,
     running: FuturesUnordered<BoxFuture<'a, CallEnd>>,
     claims: HashMap<ClaimToken, OpenClaim>,
     /// Destinations whose queue is not empty. The first gets the next request.

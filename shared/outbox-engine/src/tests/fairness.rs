@@ -4,8 +4,11 @@ mod simulation;
 
 use fastrand::Rng;
 use outbox::RunPolicy;
+use tokio_util::sync::CancellationToken;
 
+use super::rig::{CALL_LIMIT, GOOD, HANGS, Rig};
 use super::*;
+use crate::cutoff::Times;
 use simulation::{Commit, DESTINATIONS, Host, Simulation};
 
 const HOSTS: [Host; 4] = [Host::Polling, Host::WithDoorbell, Host::TwoRelays, Host::Turns];
@@ -29,11 +32,11 @@ async fn longest_wait(host: Host, commits: impl IntoIterator<Item = Commit>) -> 
 }
 
 /// A few imports of different sizes, and single messages between them.
-fn random_traffic(rng: &mut Rng, destinations: &[&'static str]) -> Vec<Commit> {
+fn random_traffic(rng: &mut Rng) -> Vec<Commit> {
     let mut commits = Vec::new();
     let n_imports = rng.usize(2..=20);
     for number in 0..n_imports + 60 {
-        let to = *rng.choice(destinations).unwrap();
+        let to = rng.choice(DESTINATIONS).unwrap();
         let (payload_bytes, most) = match rng.u32(..10) {
             0 => (LARGE_PAYLOAD, 100),
             1 => (4_000, 300),
@@ -61,12 +64,20 @@ async fn in_random_traffic_no_sendable_message_waits_long_while_requests_are_unu
     let mut too_long = Vec::new();
     for (seed, host) in (0..n_seeds).zip(HOSTS.into_iter().cycle()) {
         fastrand::seed(seed);
-        // A turn ends with its slowest request, and only then can the next one start.
-        let destinations = if host == Host::Turns { &DESTINATIONS[..2] } else { &DESTINATIONS };
-        let commits = random_traffic(&mut Rng::with_seed(seed), destinations);
-        let (n_trips, which) = longest_wait(host, commits).await;
+        let rng = &mut Rng::with_seed(seed);
+        let policy = RunPolicy {
+            batch_size: rng.choice([50, 500, 500]).unwrap(),
+            concurrency: rng.choice([16, 64, 64]).unwrap(),
+            claim_bytes: rng.choice([CLAIM_BYTES / 8, CLAIM_BYTES]).unwrap(),
+            ..RunPolicy::default()
+        };
+        let simulation =
+            Simulation::run(host, policy.clone(), random_traffic(rng), 4 * SECOND).await;
+        let (n_trips, which) = simulation.longest_needless_wait();
         if n_trips > 15 {
-            too_long.push(format!("seed {seed}, {host:?}: {n_trips} round trips for {which}"));
+            too_long.push(format!(
+                "seed {seed}, {host:?}: {n_trips} round trips for {which}, {policy:?}"
+            ));
         }
     }
     assert!(too_long.is_empty(), "{too_long:#?}");
@@ -96,10 +107,30 @@ async fn busy_groups_with_large_payloads_leave_memory_for_other_groups_and_desti
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_without_groups_hides_no_other_destination() {
-    let backlog = Commit { group: None, ..commit(0, "slow-standard", "", 3_000) };
-    let (n_trips, which) = longest_wait(Host::Polling, quiet_group("fifo").chain([backlog])).await;
-    assert!(n_trips <= 15, "{n_trips} round trips for {which}");
+async fn a_slow_destinations_backlog_delays_no_other_destination() {
+    for host in HOSTS {
+        let backlog = Commit { group: None, ..commit(0, "slow-standard", "", 2_000) };
+        let (n_trips, which) = longest_wait(host, quiet_group("fifo").chain([backlog])).await;
+        assert!(n_trips <= 15, "{host:?}: {n_trips} round trips for {which}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_serves_other_destinations_while_a_request_hangs_and_ends_with_that_request() {
+    let rig = Rig::default();
+    rig.enqueue("a", HANGS);
+    let started = Instant::now();
+    let times = Times::new(started, Some(started + 40 * SECOND), &rig.policy);
+    let engine = rig.engine(&CancellationToken::new());
+    let produce = async {
+        tokio::time::sleep(5 * SECOND).await;
+        [rig.enqueue("a", GOOD), rig.enqueue("b", GOOD)]
+    };
+    let turn = engine.run_within(times.of_turn(started, SECOND), &rig.stop);
+    let (turn, [late, other]) = tokio::join!(turn, produce);
+    assert!(rig.sent_at(other)[0] < started + 6 * SECOND);
+    assert!(rig.sent_at(late).is_empty() && !turn.report.counts.drained);
+    assert!(started.elapsed() < CALL_LIMIT + SECOND);
 }
 
 #[tokio::test(start_paused = true)]

@@ -213,7 +213,7 @@ impl Simulation {
         }
         let is_spare = |it: &InFlight| {
             it.all < self.policy.concurrency
-                && it.own < RunBreaker::FIRST_LIMIT
+                && it.own < RunBreaker::FIRST_LIMIT.min(self.policy.concurrency * 3 / 4)
                 && it.own_bytes < self.policy.claim_bytes / 8
         };
         (0..timeline.len()).filter(|&ms| is_spare(&timeline[ms])).collect()
