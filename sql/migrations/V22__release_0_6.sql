@@ -321,7 +321,14 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
-GRANT EXECUTE ON FUNCTION outbox.due_groups TO outbox_relay, outbox_admin;
+-- A relay's login may have grants of its own instead of the role.
+FOR statement IN
+    SELECT format('GRANT EXECUTE ON FUNCTION %s TO %s', 'outbox.due_groups'::regproc, a.grantee::regrole)
+    FROM pg_catalog.pg_proc AS f CROSS JOIN aclexplode(f.proacl) AS a
+    WHERE f.pronamespace = outbox_schema AND f.proname = 'group_heads' AND a.grantee <> 0
+LOOP
+    EXECUTE statement;
+END LOOP;
 
 -- begin sql/upgrade/readers.sql
 -- Gives readers what was added after the first release, so that their queries and dumps keep working. None of it shows a payload to a

@@ -23,6 +23,8 @@ pub(crate) struct Times {
     pub(crate) query_until: Option<Instant>,
     /// A turn checks for suspects at this time, because it is over before an ordinary run would.
     pub(crate) suspects_at: Option<Instant>,
+    /// The end of a turn without its extensions.
+    pub(crate) turn_end: Option<Instant>,
     /// See [`Cutoff::upload`].
     upload_until: Option<Instant>,
     /// See [`Cutoff::end`].
@@ -44,6 +46,7 @@ impl Times {
             claim_until: before_deadline(margin / 2),
             query_until: before_deadline(margin / 4),
             suspects_at: None,
+            turn_end: None,
             upload_until: before_deadline(margin),
             end: before_deadline(margin / 8),
             lease_margin: (policy.lease / 10).min(LONGEST_LEASE_MARGIN),
@@ -53,7 +56,7 @@ impl Times {
     /// Starts nothing after `length`. Uploads, requests and marks that are under way then still have until the deadline.
     pub(crate) fn of_turn(self, now: Instant, length: Duration) -> Self {
         let start_until = Some(earlier(now + length, self.start_until));
-        Self { start_until, suspects_at: Some(now + length / 3), ..self }
+        Self { start_until, turn_end: start_until, suspects_at: Some(now + length / 3), ..self }
     }
 
     /// Moves the end of a turn, but never into the deadline's margin.

@@ -159,7 +159,7 @@ impl DestinationState {
     /// the destination may be hanging.
     fn takes_batch(&self, room: Room) -> bool {
         !self.breaker.is_at_limit()
-            && self.queue.iter().filter(|batch| batch.awaits_first_turn()).count() < 2
+            && self.queue.iter().filter(|batch| batch.is_in_first_pass()).count() < 2
             && room.admits(&self.queue)
     }
 
@@ -216,7 +216,7 @@ impl DestinationState {
         let (place, entries) = open.find_map(|(place, it)| Some((place, it.next_request(now)?)))?;
         let batch = &self.queue[place];
         let request = OutgoingRequest { token: batch.token, until: batch.cutoff.answer, entries };
-        if batch.is_between_turns() {
+        if batch.is_between_passes() {
             self.queue[place..].rotate_left(1);
         }
         self.breaker.request_started();

@@ -3,11 +3,11 @@
 //!
 //! The run's queues share one room, which is counted both in messages and in bytes.
 //!
-//! - A claim takes at most half of the free room.
-//! - A destination *claims ahead*, which means behind a group's first message, only while it holds
-//!   no more than is free. Its busy groups then divide one batch among them.
-//! - Beyond that it claims only sendable messages, while it holds no more of those than is free.
-//!   Messages that wait behind their group don't count, so they never shut another group out.
+//! - A claim takes at most half of the free room, but at least one message.
+//! - A destination may *claim ahead*, which means behind a group's first message, while it holds
+//!   no more than is free. The more of its groups are busy, the less each of them gets.
+//! - If it holds more, it claims only messages that can be sent at once. It stops when those alone
+//!   exceed the free room. So messages that wait behind their group never shut another group out.
 //!
 //! A message leaves the room when its request ends, without waiting for the rest of its claim.
 

@@ -51,7 +51,6 @@ pub(crate) struct RunLoop<'a, P, S> {
     claims_first_until: Instant,
     /// After a check for expired messages, other work goes first for as long as it took.
     expire_at: Instant,
-    is_in_overtime: bool,
 }
 
 enum Step {
@@ -99,7 +98,6 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             rescan_at: now,
             claims_first_until: now,
             expire_at: now,
-            is_in_overtime: false,
         }
     }
 
@@ -144,10 +142,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
 
     fn is_over(&self) -> bool {
         let Sender { stop, report, .. } = &self.sender;
-        stop.is_cancelled()
-            || report.own_fault.is_some()
-            || self.times.is_too_late_to_claim()
-            || self.has_overtime_ended()
+        stop.is_cancelled() || report.own_fault.is_some() || self.times.is_too_late_to_claim()
     }
 
     fn next_step(&mut self, now: Instant) -> Step {
@@ -193,7 +188,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             return Step::Suspects;
         }
         self.retries.succeeded();
-        let is_any_blocked = self.sender.destinations.any(|it| !it.breaker.allows(false));
+        let is_any_blocked =
+            self.sender.destinations.any(|it| it.is_late || !it.breaker.allows(false));
         self.sender.report.counts.drained =
             is_finished && !is_any_blocked && self.bookmark.hides_nothing();
         match self.pace.next(situation, now) {

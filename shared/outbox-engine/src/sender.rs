@@ -5,12 +5,13 @@
 
 mod open_claim;
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
+use indexmap::IndexMap;
 use outbox::{ClaimToken, Entry, Failure, Mark, Message, Outcome};
 use outbox_publish::{Publish, watch_retries};
 use outbox_store::Claim;
@@ -31,7 +32,7 @@ use crate::room::Room;
 use crate::store::RelayStore;
 use crate::table_check::Checked;
 
-use open_claim::{FreedGroups, OpenClaim};
+use open_claim::{FreedGroups, MARK_WITHIN, OpenClaim};
 
 /// A run stops claiming while the marks of this many batches are unwritten. A crash would send
 /// those messages again.
@@ -51,7 +52,7 @@ pub(crate) struct Sender<'a, P, S> {
     calls: &'a Calls<P, S>,
     pub(crate) times: Times,
     running: FuturesUnordered<BoxFuture<'a, CallEnd>>,
-    claims: HashMap<ClaimToken, OpenClaim>,
+    claims: IndexMap<ClaimToken, OpenClaim>,
     /// Destinations whose queue is not empty. The first gets the next request.
     rotation: VecDeque<usize>,
     n_requests: usize,
@@ -59,6 +60,8 @@ pub(crate) struct Sender<'a, P, S> {
     /// When `start_calls` last ran, or `None` once it has seen the stop.
     sending_at: Option<Instant>,
     mark_started_at: Instant,
+    /// The claim that is writing a part of its marks, and since when.
+    partial_mark: Option<(ClaimToken, Instant)>,
     breakers_are_due: bool,
 }
 
@@ -105,12 +108,13 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             times,
             stop,
             running: FuturesUnordered::new(),
-            claims: HashMap::new(),
+            claims: IndexMap::new(),
             rotation: VecDeque::new(),
             n_requests: 0,
             n_request_bytes: 0,
             sending_at: Some(Instant::now()),
             mark_started_at: Instant::now(),
+            partial_mark: None,
             breakers_are_due: false,
         }
     }
@@ -237,8 +241,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
     /// Waits for one event, a timer or the stop, then starts what has become possible. Dropping it loses nothing.
     pub(crate) async fn advance(&mut self, until: Option<Instant>) {
-        let timers = self.claims.values().filter_map(|claim| claim.next_timer(self.sending_at));
-        let wake_at = timers.chain(until).min();
+        let timers = self.claims.values().filter_map(|claim| claim.release_at(self.sending_at));
+        let wake_at = timers.chain(self.next_partial_mark().map(|(_, at)| at)).chain(until).min();
         let timer = tokio::time::sleep_until(wake_at.unwrap_or_else(Instant::now));
         tokio::select! {
             biased;
@@ -276,6 +280,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 self.collect(to, token, Vec::from_iter(mark));
             }
             CallEnd::Marked { token, freed, written: WrittenMarks { tally, error } } => {
+                self.partial_mark.take_if(|(writing, _)| *writing == token);
                 self.report.add(tally);
                 (self.calls.observer)(RunProgress::Marked(tally));
                 if let Some(error) = error {
@@ -286,7 +291,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 }
                 if let Some((n_dispatched, took)) = self.claim(token).written(tally) {
                     self.batch_size.dispatched(n_dispatched, took);
-                    self.claims.remove(&token);
+                    self.claims.shift_remove(&token);
                     self.is_scan_stale = true;
                 }
             }
@@ -378,11 +383,23 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         });
     }
 
+    /// Which claim writes a part of its marks next, and when. They go one at a time unless a write is
+    /// stuck, because many long claims would otherwise keep all connections busy.
+    fn next_partial_mark(&self) -> Option<(ClaimToken, Instant)> {
+        let waiting = self.claims.iter().filter_map(|(&token, it)| Some((token, it.write_at()?)));
+        let (token, at) = waiting.min_by_key(|&(_, at)| at)?;
+        Some((token, self.partial_mark.map_or(at, |(_, since)| at.max(since + MARK_WITHIN))))
+    }
+
     fn start_marks(&mut self) {
         let store = &self.calls.store;
         let now = Instant::now();
+        let overdue = self.next_partial_mark().filter(|&(_, at)| now >= at).map(|(token, _)| token);
+        if let Some(token) = overdue {
+            self.partial_mark = Some((token, now));
+        }
         for (&token, claim) in &mut self.claims {
-            let Some(marks) = claim.take_due_marks(now) else { continue };
+            let Some(marks) = claim.take_due_marks(overdue == Some(token)) else { continue };
             let cutoff = claim.cutoff;
             let freed = std::mem::take(&mut claim.freed);
             let unused_probes = std::mem::take(&mut claim.unused_probes);

@@ -70,6 +70,16 @@ async fn every_free_group_is_found_page_by_page_however_many_messages_are_due() 
 }
 
 #[tokio::test]
+async fn an_upgrade_lets_a_role_with_grants_of_its_own_go_on_searching() {
+    let db = crate::upgrade::at_version(21).await;
+    db.run("GRANT EXECUTE ON FUNCTION outbox.group_heads TO pg_monitor").await;
+    outbox_store::migrate(&mut db.connect().await, &outbox_store::Schema::default()).await.unwrap();
+    let may_search =
+        "SELECT has_function_privilege('pg_monitor', 'outbox.due_groups'::regproc, 'EXECUTE')";
+    assert!(db.value::<bool>(may_search).await);
+}
+
+#[tokio::test]
 async fn the_next_wake_is_for_the_first_reminder_or_an_earlier_retry() {
     for group in [OWN_GROUP, "NULL"] {
         let db = with_reminders(6_000, group).await;

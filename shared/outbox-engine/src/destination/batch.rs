@@ -26,9 +26,9 @@ pub(crate) struct Batch {
     pub(crate) n_calls: usize,
     /// The entries in the packer and in those calls.
     held: Amount,
-    /// Batches take turns. In its turn, a batch sends the entries that were ready when it began.
-    n_left_in_turn: usize,
-    has_had_turn: bool,
+    /// In one pass, a batch sends the entries that were ready at its start. Then the next batch goes.
+    n_left_in_pass: usize,
+    has_made_pass: bool,
     /// Whether it probes an open breaker and has no result yet.
     pub(crate) is_probe: bool,
     pub(crate) has_groups: bool,
@@ -68,8 +68,8 @@ impl Batch {
             packer,
             deadlines,
             n_calls: 0,
-            n_left_in_turn: 0,
-            has_had_turn: false,
+            n_left_in_pass: 0,
+            has_made_pass: false,
             is_probe: false,
             has_groups,
             busy_groups: Vec::new(),
@@ -87,22 +87,22 @@ impl Batch {
     pub(crate) fn next_request(&mut self, now: Instant) -> Option<Vec<Entry>> {
         let n_ready = self.packer_at(now).n_ready();
         let entries = self.packer.next_request()?;
-        if self.is_between_turns() {
-            self.n_left_in_turn = n_ready;
+        if self.is_between_passes() {
+            self.n_left_in_pass = n_ready;
         }
-        self.n_left_in_turn = self.n_left_in_turn.saturating_sub(n_ready - self.packer.n_ready());
-        self.has_had_turn |= self.is_between_turns();
+        self.n_left_in_pass = self.n_left_in_pass.saturating_sub(n_ready - self.packer.n_ready());
+        self.has_made_pass |= self.is_between_passes();
         self.n_calls += 1;
         Some(entries)
     }
 
-    pub(crate) fn is_between_turns(&self) -> bool {
-        self.n_left_in_turn == 0
+    pub(crate) fn is_between_passes(&self) -> bool {
+        self.n_left_in_pass == 0
     }
 
     /// Whether messages that were sendable at its claim still wait for a request.
-    pub(crate) fn awaits_first_turn(&self) -> bool {
-        !self.has_had_turn && self.packer.is_ready()
+    pub(crate) fn is_in_first_pass(&self) -> bool {
+        !self.has_made_pass && self.packer.is_ready()
     }
 
     /// Ends a request or an upload that carried this much.

@@ -30,7 +30,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(1);
 /// sent for each of them, which takes as many round trips unless all requests are in use.
 const SENT_PER_BUSY_GROUP: usize = 4;
 
-/// It waits no longer than this for each, because their requests may hang.
+/// Their requests may hang, so the search also starts after this long for each busy group.
 const PAUSE_PER_BUSY_GROUP: Duration = Duration::from_millis(2);
 
 /// Each group in a claim costs about as much as a message. So a backlog is claimed this deep, as
@@ -48,7 +48,7 @@ pub(crate) struct Groups {
     pub(crate) position: String,
     /// The free groups that a search has found. Their order is random, so that several relays
     /// don't compete for the same ones.
-    found: HashSet<String>,
+    found: IndexSet<String>,
     /// The busy groups that are free, in the order in which they became so. None is in `found`.
     busy: IndexSet<String>,
     /// Groups whose first message is a suspect, with its lost claims.
@@ -81,7 +81,7 @@ impl Groups {
     /// This run has marked messages of groups. A search that passed those groups while they were leased is out of date.
     pub(crate) fn freed(&mut self, busy_groups: Vec<String>) {
         for group in busy_groups {
-            self.found.remove(&group);
+            self.found.swap_remove(&group);
             self.busy.insert(group);
         }
         self.wants_search = true;
@@ -128,7 +128,7 @@ impl Groups {
         self.position.clone()
     }
 
-    pub(crate) fn found(&mut self, page: Vec<Visited>, limit: u32, now: Instant) {
+    pub(crate) fn found(&mut self, mut page: Vec<Visited>, limit: u32, now: Instant) {
         self.searched_at = Some(now);
         self.n_sent_since_search = 0;
         let is_full = page.len() == limit as usize;
@@ -136,6 +136,7 @@ impl Groups {
         let end = page.iter().map(|visited| &visited.message_group).max().filter(|_| is_full);
         // This is the next possible name, because text in Postgres has no U+0000.
         self.position = end.map(|end| format!("{end}\u{1}")).unwrap_or_default();
+        fastrand::shuffle(&mut page);
         for Visited { message_group, lost_claims, .. } in page {
             self.n_visited += 1;
             self.has_found |= lost_claims.is_some();
@@ -173,9 +174,9 @@ impl Groups {
 
     /// A claim has taken these groups, or found that they are not free.
     pub(crate) fn claimed(&mut self, quotas: &[GroupQuota]) {
-        let names = quotas.iter().map(|quota| &quota.message_group);
-        let busy: HashSet<_> = names.filter(|&name| !self.found.remove(name)).collect();
-        self.busy.retain(|name| !busy.contains(name));
+        let names: HashSet<_> = quotas.iter().map(|quota| &quota.message_group).collect();
+        self.found.retain(|name| !names.contains(name));
+        self.busy.retain(|name| !names.contains(name));
     }
 
     pub(crate) fn suspects(&mut self, destination: &str, at: &Level, most: u32) -> Vec<GroupQuota> {

@@ -1,7 +1,8 @@
-//! A source's turn can't end before its requests have, and its next turn starts only then. So one
-//! slow destination would hold up the source's others. Instead, they go on sending meanwhile.
+//! A source's turn can't end before its requests have, and its next turn starts only then. One slow
+//! destination would hold up all others of that source. So the turn is extended while it waits.
 //!
-//! A destination that is late claims no more in this turn, so the turn does end.
+//! A destination is *late* if it keeps the turn from ending, and it claims nothing then. Once the
+//! requests from before the first extension have ended, it stays late, so that the turn does end.
 
 use std::time::Duration;
 
@@ -15,37 +16,33 @@ use crate::store::RelayStore;
 /// A destination is late if its requests last this long after the time to start them has ended.
 const LATE_AFTER: Duration = Duration::from_millis(100);
 
-/// Each extension is short, because it can outlast the late requests.
-const EXTENSION: Duration = Duration::from_millis(250);
+/// An extension is short, because it can outlast the late requests. But it has time for a few queries.
+const SHORTEST_EXTENSION: Duration = Duration::from_millis(250);
+const QUERIES_PER_EXTENSION: u32 = 8;
 
 impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     /// Extends a turn whose time is up, if it must wait anyway. Returns whether it did.
     pub(super) async fn extend_turn(&mut self) -> bool {
-        if self.times.extended_to(Instant::now() + EXTENSION).is_too_late_to_claim() {
+        let has_several_destinations = self.calls.destinations.iter().count() > 1;
+        let Some(turn_end) = self.times.turn_end.filter(|_| has_several_destinations) else {
             return false;
-        }
+        };
         let only_late_ones_send = |sender: &Sender<'_, P, S>| {
             sender.destinations.all.iter().all(|it| it.is_late || it.queue.is_empty())
         };
         self.sender.work_until(only_late_ones_send, Some(Instant::now() + LATE_AFTER)).await;
 
         let all = &mut self.sender.destinations.all;
-        for destination in all.iter_mut() {
-            destination.is_late |= !destination.queue.is_empty();
-        }
-        let n_late = all.iter().filter(|it| it.is_late).count();
-        if n_late == 0 || n_late == self.calls.destinations.iter().count() {
+        let Some(oldest) = all.iter().flat_map(|it| &it.queue).map(|it| it.cutoff.send).min()
+        else {
             return false;
+        };
+        for it in all {
+            it.is_late = !it.queue.is_empty() || (it.is_late && oldest > turn_end);
         }
-        self.is_in_overtime = true;
-        self.times = self.times.extended_to(Instant::now() + EXTENSION);
+        let extension = SHORTEST_EXTENSION.max(self.scan_took * QUERIES_PER_EXTENSION);
+        self.times = self.times.extended_to(Instant::now() + extension);
         self.sender.times = self.times;
         !self.is_over()
-    }
-
-    /// Whether an extended turn has no late request left to wait for.
-    pub(super) fn has_overtime_ended(&self) -> bool {
-        self.is_in_overtime
-            && !self.sender.destinations.any(|it| it.is_late && !it.queue.is_empty())
     }
 }

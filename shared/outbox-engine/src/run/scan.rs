@@ -121,7 +121,9 @@ impl LastScan {
 }
 
 pub(crate) fn time_to_rescan(scan_took: Duration) -> Duration {
-    (scan_took * 10).clamp(RESCAN, SLOWEST_RESCAN)
+    // Scans take a tenth of the time, or a quarter if they would be over a second apart.
+    let pause = Duration::from_secs(1).clamp(scan_took * 4, scan_took * 10);
+    pause.clamp(RESCAN, SLOWEST_RESCAN)
 }
 
 /// A probe must be made only once, so a scan that calls for one never counts as the same.

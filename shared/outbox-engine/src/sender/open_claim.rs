@@ -11,7 +11,7 @@ use crate::cutoff::{Cutoff, earlier};
 use crate::destination::Batch;
 
 /// How long a mark waits for the other marks of its claim.
-const MARK_WITHIN: Duration = Duration::from_millis(250);
+pub(super) const MARK_WITHIN: Duration = Duration::from_millis(250);
 
 /// The same for the mark that frees a group, whose next message may be waiting for it.
 const FREE_GROUP_WITHIN: Duration = Duration::from_millis(100);
@@ -84,11 +84,15 @@ impl OpenClaim {
         }
     }
 
+    /// When the marks that it has should be written, even if others are still missing.
+    pub(super) fn write_at(&self) -> Option<Instant> {
+        self.write_at.filter(|_| self.n_writing == 0)
+    }
+
     /// The marks to write now: when every message has one, or the first has waited long enough. One write runs at a time.
-    pub(super) fn take_due_marks(&mut self, now: Instant) -> Option<Vec<(i64, Mark)>> {
-        let has_waited = now >= self.write_at?;
+    pub(super) fn take_due_marks(&mut self, has_waited: bool) -> Option<Vec<(i64, Mark)>> {
         let is_complete = self.marks.len() >= self.n_unmarked;
-        if self.n_writing > 0 || !(has_waited || is_complete) {
+        if self.write_at().is_none() || !(has_waited || is_complete) {
             return None;
         }
         self.n_writing = self.marks.len();
@@ -103,10 +107,8 @@ impl OpenClaim {
         (self.n_unmarked == 0).then(|| (self.n_dispatched, self.opened_at.elapsed()))
     }
 
-    /// When marks are due, or unsent messages must be released.
-    pub(super) fn next_timer(&self, sending_at: Option<Instant>) -> Option<Instant> {
-        let release_at = sending_at.filter(|&at| at < self.cutoff.send).map(|_| self.cutoff.send);
-        let write_at = self.write_at.filter(|_| self.n_writing == 0);
-        write_at.into_iter().chain(release_at).min()
+    /// When unsent messages must be released.
+    pub(super) fn release_at(&self, sending_at: Option<Instant>) -> Option<Instant> {
+        sending_at.filter(|&at| at < self.cutoff.send).map(|_| self.cutoff.send)
     }
 }

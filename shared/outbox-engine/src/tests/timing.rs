@@ -24,7 +24,7 @@ fn nothing_is_sent_in_the_margin_before_the_end_of_the_lease_or_the_deadline() {
 
 #[test]
 fn slow_scans_are_spaced_out_up_to_four_seconds() {
-    for (took_ms, pause_ms) in [(1, 200), (200, 2_000), (20_000, 4_000)] {
+    for (took_ms, pause_ms) in [(1, 200), (50, 500), (200, 1_000), (500, 2_000), (20_000, 4_000)] {
         assert_eq!(time_to_rescan(Duration::from_millis(took_ms)).as_millis(), pause_ms);
     }
 }
