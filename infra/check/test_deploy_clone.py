@@ -111,5 +111,5 @@ class Clone(Case):
     def test_a_plain_python_names_the_tools_too(self) -> None:
         command = [sys.executable, "-S", INFRA / "deploy", "--database", "shop-db"]
         done = subprocess.run(command, env={"PATH": str(self.folder / "lib")}, capture_output=True, text=True)
-        self.assertRegex(done.stdout, "(?s)rustup.rs.*target add.*C compiler.*boto3.*Install uv.*uv run --script")
+        self.assertRegex(done.stdout + done.stderr, "(?s)rustup.rs.*target add.*C compiler.*boto3.*Install uv.*uv run --script")
         self.assertEqual(done.returncode, 1)

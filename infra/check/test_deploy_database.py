@@ -349,7 +349,7 @@ class Saving(Case):
         for name in ("DatabaseHost", "DatabaseName", "Schema"):
             self.config.write_text(f'[default.deploy.parameters.parameter_overrides]\n{name} = "staging"')
             self.stops(AGREED, f"is set up for the {name}", f"{self.config} sets {name}")
-        self.deploys(f"{AGREED} {SET} Schema=staging")
+        self.assertIn("MOVE the relay", self.deploys(f"{AGREED} {SET} Schema=staging"))
 
     def test_the_file_of_a_deleted_stack_is_named(self) -> None:
         self.deploys()

@@ -2,11 +2,11 @@
 
 import argparse
 import re
-import shlex
 import shutil
 import sys
 from importlib.util import find_spec
 from pathlib import Path
+from typing import NoReturn
 
 from . import clone, url, with_sam
 from .common import HERE, Error, read_text
@@ -42,8 +42,7 @@ def main() -> None:
 
             from_database.deploy(arguments)
         else:
-            section("Missing on this machine", missing_without_boto3(arguments))
-            raise Error("nothing was changed. --database needs what is listed above")
+            stop_for_packages(arguments)
     except (Error, OSError) as error:
         sys.stdout.flush()
         sys.exit(f"deploy: {error}")
@@ -51,12 +50,12 @@ def main() -> None:
         sys.exit(130)
 
 
-def missing_without_boto3(arguments: argparse.Namespace) -> list[str]:
-    run = "Run" if shutil.which("uv") else "Install uv (https://docs.astral.sh/uv/), then run"
-    packages = f"The Python packages boto3 and tomlkit, which uv fetches.\n{run}: uv run --script {shlex.quote(sys.argv[0])} ..."
-    template = read_text(HERE / "template.yaml")
-    values = template_defaults(template) | read_words(arguments.parameter_overrides)
-    return [*([] if is_release(template) else clone.missing_tools(values["Architecture"])), packages]
+def stop_for_packages(arguments: argparse.Namespace) -> NoReturn:
+    if not is_release(template := read_text(HERE / "template.yaml")):
+        values = template_defaults(template) | read_words(arguments.parameter_overrides)
+        section("Missing on this machine", clone.missing_tools(values["Architecture"]))
+    uv = "uv" if shutil.which("uv") else "Install uv (https://docs.astral.sh/uv/), which"
+    raise Error(f"--database needs the Python packages boto3 and tomlkit. {uv} fetches them: uv run --script {sys.argv[0]} ...")
 
 
 def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:

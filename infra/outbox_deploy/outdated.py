@@ -6,7 +6,7 @@ from pathlib import Path
 
 from .common import Error
 from .destinations import GRANTS, read_destinations
-from .plan import Plan, overrides
+from .plan import PLACE, Plan, overrides
 from .terminal import agrees
 
 
@@ -25,7 +25,7 @@ def hint(plan: Plan, path: Path) -> str:
 
 
 def check_place(plan: Plan) -> None:
-    for name in ("DatabaseHost", "DatabaseName", "Schema"):
+    for name in PLACE:
         if plan.stack.is_live and plan[name] and name in differences(plan):
             raise Error(
                 f"the stack {plan.stack.name} is set up for the {name} {plan.deployed[name]}, not {plan[name]}. For a second stack, pass "

@@ -12,6 +12,9 @@ from .setup import Setup
 from .stack import Stack
 from .template import expanded
 
+# These say which outbox a stack serves.
+PLACE = ("DatabaseHost", "DatabaseName", "Schema")
+
 
 @dataclass
 class Plan:

@@ -23,7 +23,8 @@ def look_up(plan: Plan, database: Database) -> Peer | None:
             plan.stop(f"{plan.aws.region} has no RDS Proxy at {host}", f"Correct it, or {bypass(database)}")
             return None
     if proxy or ".proxy-" in host:
-        plan.is_behind_proxy = True
+        # Aurora never pauses behind a proxy.
+        plan.is_behind_proxy, plan.pausing_provider = True, ""
         plan.fill("MigrationDatabaseHost", database.host)
     else:
         check_iam(plan, database)

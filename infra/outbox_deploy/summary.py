@@ -3,7 +3,7 @@
 from . import price
 from .common import split
 from .destinations import target_arns
-from .plan import Plan
+from .plan import PLACE, Plan
 from .terminal import section
 
 
@@ -28,6 +28,8 @@ def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
                 lines.append(f"{name}: {old or '(empty)'} -> {'(new)' if name in plan.pending else value or '(empty)'}")
         before, after = (target_arns(one.get("Destinations", ""), plan.aws.region) for one in (plan.stack.parameters, values))
         lines += [f"REMOVE the destination {name}, whose messages will then wait" for name in before if after and name not in after]
+        if any(plan.deployed[name] != values[name] for name in PLACE):
+            lines.append("MOVE the relay. If that is another outbox, the old one's messages will wait. A second stack needs --stack-name")
         if plan.deployed["WakeUp"] == "true" != values["WakeUp"]:
             lines.append("REMOVE the wake queue. Producers that still send wakes will log warnings")
     elif plan.stack.found:
