@@ -52,6 +52,6 @@ Triggers:
   message_inserted_late: A lower id can be inserted after the bookmark has passed it. It notes such a message, and does nothing without a bookmark.
   message_marked: The part of `message_updated` that checks `dispatched_at`. It is separate so that a mark has only a short condition to parse.
   message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.
-  message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules.
+  message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules. It wakes a sleeping relay for a message that is redriven or brought forward.
   message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.
   run_names_place: Earlier purges record their archive only in a run, which is deleted after a week. It keeps the archive in `outbox.place`.

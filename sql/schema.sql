@@ -1364,6 +1364,8 @@ COMMENT ON FUNCTION outbox.refuse_row IS 'Raises the error that a constraint wit
 CREATE OR REPLACE FUNCTION outbox.complete_message() RETURNS trigger
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    ring text;
 BEGIN
     IF NEW.message_id IS NULL OR NEW.message_id = '00000000-0000-0000-0000-000000000000' THEN
         -- UUID version 7 (RFC 9562). The time in 4,096ths of a millisecond has 15 hex digits, and the version goes before the last
@@ -1407,6 +1409,11 @@ BEGIN
         RETURN NEW;
     ELSIF pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer) THEN
         RETURN NEW;
+    END IF;
+    -- A setting lists this transaction's latest rings, one in each line. The rollback of a savepoint undoes a ring and its line together.
+    ring := E'\n' || TG_RELID::text || CASE WHEN NEW.message_group IS NULL THEN ' ungrouped ' ELSE ' grouped ' END || NEW.destination || E'\n';
+    IF strpos(current_setting('outbox_locks.rings', true), ring) > 0 THEN
+        RETURN NEW;
     ELSIF has_function_privilege('pg_try_advisory_xact_lock(integer, integer)'::regprocedure, 'EXECUTE')
           AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
     THEN
@@ -1414,6 +1421,9 @@ BEGIN
         IF pg_try_advisory_xact_lock(715200003, TG_RELID::integer) THEN
             PERFORM pg_notify('outbox_doorbell_' || TG_RELID,
                               CASE WHEN NEW.message_group IS NULL THEN 'ungrouped ' ELSE 'grouped ' END || NEW.destination);
+            IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
+                PERFORM set_config('outbox_locks.rings', left(concat(ring, current_setting('outbox_locks.rings', true)), 4000), true);
+            END IF;
         END IF;
     END IF;
     RETURN NEW;
@@ -1456,6 +1466,16 @@ BEGIN
        AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
     THEN
         PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '') WHERE NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer);
+    -- So does a message that is rescheduled to an earlier time. Producers do that, so it takes the locks of complete_message.
+    ELSIF OLD.available_at > greatest(NEW.available_at, now())
+          AND has_function_privilege('pg_try_advisory_xact_lock_shared(integer, integer)'::regprocedure, 'EXECUTE')
+          AND has_function_privilege('pg_try_advisory_xact_lock(integer, integer)'::regprocedure, 'EXECUTE')
+          AND has_function_privilege('pg_notify(text, text)'::regprocedure, 'EXECUTE')
+    THEN
+        IF NOT pg_try_advisory_xact_lock_shared(715200001, TG_RELID::integer) THEN
+            PERFORM pg_try_advisory_xact_lock_shared(715200002, TG_RELID::integer);
+            PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '') WHERE pg_try_advisory_xact_lock(715200003, TG_RELID::integer);
+        END IF;
     END IF;
     -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
@@ -1468,15 +1488,16 @@ COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that 
 
 -- AFTER, because Postgres locks every updated row for a BEFORE trigger, and writes that lock to the WAL.
 --
--- These three fire when a message dies, is redriven or breaks a rule. Postgres parses a trigger's condition again for each statement that
--- sets one of its columns. So the long condition lists no column that a claim or a successful mark sets. The price is that they miss
--- a column which only another BEFORE trigger changes. The audit and the bookmark don't rely on them.
+-- These three fire when a message dies, is redriven, is brought forward or breaks a rule. Postgres parses a trigger's condition again for
+-- each statement that sets one of its columns. So the long condition lists no column that a claim or a successful mark sets. The price is
+-- that they miss a column which only another BEFORE trigger changes. The audit and the bookmark don't rely on them.
 CREATE OR REPLACE TRIGGER message_updated
     AFTER UPDATE OF message_id, created_at, destination, message_group, message_type, headers, payload, first_failed_at,
-                    dead_at, dead_reason, holds_group ON outbox.message FOR EACH ROW
+                    available_at, dead_at, dead_reason, holds_group ON outbox.message FOR EACH ROW
     WHEN (num_nulls(OLD.dead_at, NEW.dead_at, NEW.dead_reason) <> ALL ('{0, 3}')
           OR NEW.dispatched_at IS NOT NULL AND NEW.dead_at IS NOT NULL
           OR NEW.holds_group AND (NEW.dead_at IS NULL OR NEW.message_group IS NULL)
+          OR OLD.available_at > greatest(NEW.available_at, now())
           OR NEW.payload IS NULL
           OR NEW.message_id = '00000000-0000-0000-0000-000000000000'
           OR NEW.destination = '' OR char_length(NEW.destination) > 128
