@@ -216,3 +216,23 @@ async fn a_program_holds_two_connections_at_most() {
     assert_eq!(error.code(), "database_busy");
     assert!(error.to_string().contains("in use"), "{error}");
 }
+
+/// Gateways refuse with codes of their own. Postgres does so for a bad startup option.
+#[tokio::test]
+async fn a_refusal_with_an_unknown_code_shows_the_servers_reason() {
+    let db = Database::empty().await;
+    let url = format!("{}?options=-c%20work_mem%3D1parsec", db.url());
+    let explained = failure(&url, &[]).await.to_string();
+    assert!(explained.contains("1parsec") && explained.contains("Valid units"), "{explained}");
+    let of_store = db.store_as(&url).is_idle().await.unwrap_err().to_string();
+    assert!(of_store.contains("1parsec"), "{of_store}");
+}
+
+#[tokio::test]
+async fn a_url_that_asks_for_the_writer_reports_a_read_only_database_as_such() {
+    let db = Database::empty().await;
+    db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;
+    let url = format!("{}?target_session_attrs=read-write", db.url());
+    assert!(failure(&url, &[]).await.to_string().contains("read-only"));
+    assert!(db.store_as(&url).is_idle().await.unwrap_err().is_read_only());
+}

@@ -5,7 +5,7 @@ mod relays;
 use std::future::poll_fn;
 
 use outbox_runtime::{Program, Settings};
-use outbox_store::{Listener, Ring, Schema, Store};
+use outbox_store::{Listener, Outlook, Ring, Schema, Store};
 use outbox_tests::{Database, eventually};
 use tokio::sync::mpsc;
 use tokio_postgres::{AsyncMessage, Client, NoTls};
@@ -68,7 +68,7 @@ async fn producers_ring_only_while_a_relay_sleeps() {
     assert_eq!(heard(&db, &mut listener).await, [ring("orders", false)]);
     listener.disarm().await.unwrap();
     db.run(ENQUEUE).await;
-    assert_eq!(heard(&db, &mut listener).await, []);
+    assert_eq!(heard(&db, &mut listener).await, [Ring::Disarmed]);
 }
 
 #[tokio::test]
@@ -128,12 +128,57 @@ async fn a_savepoint_that_is_rolled_back_takes_its_ring_and_its_locks_with_it() 
 }
 
 #[tokio::test]
+async fn a_destination_rings_again_after_a_rollback_and_in_the_next_transaction() {
+    let db = Database::fresh().await;
+    let mut listener = asleep(&db).await;
+    let longer_name = ENQUEUE.replace("orders", "orders2");
+    let producer = db.connect().await;
+    for _ in 0..2 {
+        let work = format!(
+            "BEGIN; {longer_name}; SAVEPOINT s; {ENQUEUE}; ROLLBACK TO s; {ENQUEUE}; {ENQUEUE}"
+        );
+        producer.batch_execute(&work).await.unwrap();
+        let rings = producer.query_one("SHOW outbox_locks.rings", &[]).await.unwrap();
+        assert_eq!(rings.get::<_, &str>(0).matches("orders").count(), 2, "none is repeated");
+        producer.batch_execute("COMMIT").await.unwrap();
+        assert_eq!(
+            heard(&db, &mut listener).await,
+            [ring("orders2", false), ring("orders", false)]
+        );
+    }
+    db.insert(1_000, "'tenant-' || i % 500", "NULL").await;
+    assert_eq!(heard(&db, &mut listener).await.len(), 500);
+}
+
+#[tokio::test]
+async fn a_relay_may_doze_until_a_message_is_nearly_due_or_is_brought_forward() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    assert_eq!(store.outlook().await.unwrap(), Outlook::Idle);
+    db.run("SELECT outbox.enqueue(name, 't', '1', available_at => now() + '1 day') FROM unnest('{a, b, c}'::text[]) AS name").await;
+    let mut listener = asleep(&db).await;
+    for (change, n_rings, outlook) in [
+        ("SELECT outbox.reschedule(2, now() + '2 days')", 0, Outlook::Later),
+        ("SELECT outbox.reschedule(2, now() + '2.5 seconds')", 1, Outlook::MayHaveWork),
+        ("SELECT outbox.cancel(2)", 0, Outlook::Later),
+        ("UPDATE outbox.message SET first_failed_at = now() WHERE id = 3", 0, Outlook::MayHaveWork),
+        ("UPDATE outbox.message SET available_at = NULL", 1, Outlook::MayHaveWork),
+    ] {
+        assert!(listener.arm().await.unwrap());
+        db.run(change).await;
+        assert_eq!(heard(&db, &mut listener).await, vec![Ring::Anything; n_rings], "{change}");
+        assert_eq!(store.outlook().await.unwrap(), outlook, "{change}");
+    }
+}
+
+#[tokio::test]
 async fn all_relays_of_an_outbox_hear_a_ring_and_one_takes_over_from_another() {
     let db = Database::fresh().await;
     let (first, mut second) = (asleep(&db).await, asleep(&db).await);
     db.run(ENQUEUE).await;
     assert_eq!(heard(&db, &mut second).await, [ring("orders", false)]);
-    first.disarm().await.unwrap();
+    first.close().await;
+    assert_eq!(second.rings().await.unwrap(), [Ring::Disarmed]);
     assert!(second.arm().await.unwrap());
     db.run(ENQUEUE).await;
     assert_eq!(heard(&db, &mut second).await, [ring("orders", false)]);
@@ -206,6 +251,7 @@ async fn a_database_that_denies_the_doorbells_functions_still_takes_enqueues_and
         ("pg_try_advisory_xact_lock_shared(integer, integer)", false),
         ("pg_try_advisory_xact_lock(integer, integer)", false),
         ("pg_notify(text, text)", true),
+        ("set_config(text, text, boolean)", true),
     ];
     for (function, may_relay_listen) in denied {
         let db = Database::fresh().await;

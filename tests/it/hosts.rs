@@ -25,6 +25,7 @@ mod catalogue;
 mod database;
 mod host;
 mod released;
+mod renewal;
 mod scene;
 mod sending;
 mod signals;

@@ -190,10 +190,12 @@ async fn a_migration_goes_through_a_pooler_on_request_but_only_in_session_mode()
         let unasked = String::from_utf8(outbox(&url, &["migrate"]).await.stderr).unwrap();
         assert!(unasked.contains("OUTBOX_MIGRATION_SESSION_POOLER=true"), "{unasked}");
 
-        let mut command = program("outbox");
-        command.env("OUTBOX_DATABASE_URL", &url).env("OUTBOX_MIGRATION_SESSION_POOLER", "true");
-        let output = command.arg("migrate").output().await.unwrap();
-        assert_eq!(output.status.code(), Some(code), "{mode}: {output:?}");
+        for setting in ["OUTBOX_SESSION_POOLER", "OUTBOX_MIGRATION_SESSION_POOLER"] {
+            let mut command = program("outbox");
+            command.env("OUTBOX_DATABASE_URL", &url).env(setting, "true");
+            let output = command.arg("migrate").output().await.unwrap();
+            assert_eq!(output.status.code(), Some(code), "{mode}, {setting}: {output:?}");
+        }
         let is_installed: bool = db.value("SELECT to_regnamespace('outbox') IS NOT NULL").await;
         assert_eq!(is_installed, code == 0);
     }

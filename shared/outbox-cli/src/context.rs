@@ -88,7 +88,10 @@ impl Context {
     /// The store; nothing is connected yet.
     pub(crate) fn store(&self) -> Result<Store, Failure> {
         let store = outbox_runtime::store(&self.settings.database, self.schema.clone())?;
-        Ok(store.for_source(self.listed.clone()).with_run_interval(run_interval()))
+        Ok(store
+            .with_doorbell_setting(self.settings.relay.has_doorbell)
+            .for_source(self.listed.clone())
+            .with_run_interval(run_interval()))
     }
 
     /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,8 +14,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::store::{Listen, RelayStore, StoreResult};
 
-/// A session is replaced this often, so that it follows the host name. Until it has, messages wait for a poll.
-const LIFETIME: Duration = Duration::from_mins(1);
+/// A session is replaced this often, so that it follows the host name. Until it has, messages wait
+/// for a poll. A run of the service or the template ends sooner, and so needs only one.
+const LIFETIME: Duration = Duration::from_secs(65);
 
 /// The server ends a session that is idle for five seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
@@ -108,36 +110,69 @@ impl DoorbellWatch {
     ) -> Infallible {
         // Opening needs a query on the pool. Beside the first scan, that would cost a second connection.
         self.is_awaited.notified().await;
-        let mut was_lost = false;
+        let (mut open_in, mut was_lost) = (Duration::ZERO, false);
         loop {
-            let pause = match store.open_doorbell().await {
-                Ok(Some(opened)) => {
-                    if was_lost {
+            // The old session listens until its successor is open. Opening is never cut short,
+            // because an abandoned query would cost the pool a connection.
+            let opened = match self.listen_until(session, sleep(open_in)).await {
+                Ok(()) => {
+                    let mut opening = pin!(store.open_doorbell());
+                    match self.listen_until(session, &mut opening).await {
+                        Ok(opened) => opened,
+                        Err(_) => opening.await,
+                    }
+                }
+                Err(lost) => Err(lost),
+            };
+            open_in = if opened.is_ok() { LIFETIME } else { PAUSE_AFTER_FAILURE };
+            match opened {
+                Ok(successor) => {
+                    if std::mem::take(&mut was_lost) && successor.is_some() {
                         tracing::info!("the doorbell is on again");
                     }
-                    self.listen(session.insert(opened)).await.map(|()| Duration::ZERO)
+                    self.replace(session, successor).await;
                 }
-                Ok(None) => Ok(LIFETIME),
-                Err(error) => Err(error),
-            };
-            self.hear(Hearing::Nobody);
-            if let Some(session) = session.take() {
-                session.close().await;
+                Err(error) if session.is_none() => {
+                    was_lost = true;
+                    let (code, error) = (error.code(), error.to_string());
+                    tracing::info!(
+                        error.r#type = code,
+                        error,
+                        "lost the doorbell, polling for now"
+                    );
+                }
+                Err(_) => {} // The pool reports that sign-ins fail.
             }
-            was_lost = pause.is_err();
-            let pause = pause.unwrap_or_else(|error| {
-                tracing::info!(error.r#type = error.code(), "lost the doorbell, polling for now");
-                PAUSE_AFTER_FAILURE
-            });
-            sleep(pause).await;
         }
     }
 
-    /// Listens for one [`LIFETIME`]. The doorbell is armed again after each ring, which shows whether other producers stayed silent.
-    async fn listen(&self, session: &mut impl Listen) -> StoreResult<()> {
-        let end = Instant::now() + LIFETIME;
+    /// Listens until `end`, if there is a session. If the session fails first, it is closed.
+    async fn listen_until<T>(
+        &self,
+        session: &mut Option<impl Listen>,
+        end: impl Future<Output = T>,
+    ) -> StoreResult<T> {
+        let Some(open) = session else { return Ok(end.await) };
+        let Err(error) = tokio::select! {
+            biased;
+            ended = end => return Ok(ended),
+            failed = self.listen(open) => failed,
+        };
+        self.replace(session, None).await;
+        Err(error)
+    }
+
+    async fn replace<L: Listen>(&self, session: &mut Option<L>, successor: Option<L>) {
+        self.hear(Hearing::Nobody);
+        if let Some(old) = std::mem::replace(session, successor) {
+            old.close().await;
+        }
+    }
+
+    /// The doorbell is armed again after each ring, which shows whether producers stayed silent.
+    async fn listen(&self, session: &mut impl Listen) -> StoreResult<Infallible> {
         let mut pause = FIRST_PAUSE;
-        while Instant::now() < end {
+        loop {
             let now = Instant::now();
             let muted_until = self.state().muted_until.filter(|&until| now < until);
             if let Some(until) = muted_until {
@@ -155,13 +190,15 @@ impl DoorbellWatch {
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }
         }
-        Ok(())
     }
 
     /// Returns whether it rang in time.
     async fn wait_for_ring(&self, session: &mut impl Listen, until: Instant) -> StoreResult<bool> {
         let Ok(rings) = timeout_at(until, session.rings()).await else { return Ok(false) };
-        let rings = rings?;
+        let mut rings = BTreeSet::from_iter(rings?);
+        if rings.remove(&Ring::Disarmed) {
+            self.hear(Hearing::Some);
+        }
         self.state().rings.extend(rings);
         self.changed.notify_one();
         Ok(Instant::now() < until)

@@ -90,7 +90,8 @@ pub(crate) struct Pace {
     found_at: Option<Instant>,
 }
 
-/// Whether the last scan found any unfinished message.
+/// Whether the last scan found any unfinished message. One that is scheduled for over three seconds
+/// later doesn't count (`unfinished.sql`), because the doze ends well before then.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Table {
     NotEmpty,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
     Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom,
-    Listener, Marks, Ring, Store, TableCheck, Tally, Terms, Visited, Wanted,
+    Listener, Marks, Outlook, Ring, Store, TableCheck, Tally, Terms, Visited, Wanted,
 };
 use uuid::Uuid;
 
@@ -39,7 +39,7 @@ pub(crate) trait RelayStore: Send + Sync {
 
     fn is_woken(&self) -> bool;
 
-    fn is_idle(&self) -> impl Future<Output = StoreResult<bool>> + Send;
+    fn outlook(&self) -> impl Future<Output = StoreResult<Outlook>> + Send;
 
     fn scan(&self) -> impl Future<Output = StoreResult<(Vec<DueDestination>, Bookmark)>> + Send;
 
@@ -147,7 +147,7 @@ impl RelayStore for Store {
         drop_bookmark() -> bool;
         check_table() -> TableCheck;
         check_part_of_table(first_id: i64) -> TableCheck;
-        is_idle() -> bool;
+        outlook() -> Outlook;
         scan() -> (Vec<DueDestination>, Bookmark);
         groups(from: &[GroupsFrom], n_groups: u32) -> Vec<Visited>;
         expire(max_ages: &[(String, Duration)], candidates: Candidates<'_>) -> Vec<(i64, String)>;

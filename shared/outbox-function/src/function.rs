@@ -3,10 +3,11 @@
 //! It fails only for what concerns all sources. One source among many that fails is logged, counted as unvisited, and tried again.
 
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 use std::time::Instant;
 
 use outbox_advice::Failure;
-use outbox_engine::FullReport;
+use outbox_engine::{FullReport, RunProgress};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{self, SourceRole, Sources, wake_queue};
 use outbox_runtime::{FunctionMetrics, Program, SdkConfig, Settings, claimed_by, new_stack};
@@ -14,6 +15,7 @@ use outbox_sources::scheduler::{Limits, WakeRetries};
 use outbox_sources::{Catalogue, Driver, MOST_NAMED, TroubledSource, Visitor, about_source};
 use outbox_wake::WakeQueue;
 use serde::Serialize;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::bodies::Received;
@@ -81,6 +83,13 @@ impl RelayFunction {
             claimed_by(Program::Relay),
         );
         visitor.probe = probe::destination(&destinations)?;
+        let has_found_work = watch::Sender::new(false);
+        let found = has_found_work.clone();
+        visitor.observer = Arc::new(move |progress| {
+            if matches!(progress, RunProgress::Scanned([_, ..])) {
+                found.send_replace(true);
+            }
+        });
         Ok(Self {
             instance: Instance {
                 catalogue,
@@ -90,6 +99,7 @@ impl RelayFunction {
                     .and_then(|it| ExtraRelays::new(aws, it, visitor.destination_names())),
                 visitor,
                 wake_sender,
+                has_found_work,
                 policy,
                 stop,
             },
@@ -187,9 +197,18 @@ impl RelayFunction {
             let passed_on = Box::pin(visits.pass_on_early_wakes()).await;
             result = result.and(passed_on).and_then(|()| self.check_wakes(event));
         }
-        result.inspect_err(|it| {
+        visits.finish_sign_in().await;
+        result.and_then(|()| self.check_renewal(event)).inspect_err(|it| {
             tracing::error!(error.r#type = it.code, error = it.message, "run failed");
         })
+    }
+
+    /// Fails the timer's invocations after their work, so that the alarm fires.
+    fn check_renewal(&self, event: &RelayEvent) -> Result<(), Failure> {
+        let store = self.catalogue().single_store().filter(|_| event.wakes.is_empty());
+        let Some(unrenewed) = store.and_then(|it| it.long_unrenewed()) else { return Ok(()) };
+        Err(Failure::new(unrenewed.code, unrenewed.reason)
+            .and("the relay still sends over its old connections, but would miss a switchover"))
     }
 
     /// A failed send is no error if failing the invocation would not help. The timer takes over then.

@@ -57,3 +57,6 @@ pub(crate) const MAX_DELIVERIES_FOR_A_SEND: u32 = 3;
 
 /// From this delivery on, even a failed invocation passes its early wakes on.
 pub(crate) const NEAR_FAILURE_QUEUE: u32 = 12;
+
+/// How long a thawed run waits for a new connection before it uses its old ones.
+pub(crate) const WAIT_FOR_RENEWAL: Duration = Duration::from_secs(2);

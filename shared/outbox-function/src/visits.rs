@@ -14,6 +14,7 @@ use outbox_sources::{
     Visitor, about_source,
 };
 use outbox_store::Store;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::bodies::{Body, Received};
@@ -21,7 +22,7 @@ use crate::event::{DelayedWake, OwnWake};
 use crate::extra_relays::ExtraRelays;
 use crate::limits::{
     CONNECT_DIVISOR, MOST_POSTPONEMENTS, SHORTEST_VISIT, SLICE, SLICES_APART, SWEEP_TIME,
-    TIME_TO_FINISH,
+    TIME_TO_FINISH, WAIT_FOR_RENEWAL,
 };
 use crate::rules;
 use crate::wake_sender::{WakeSender, now_ms};
@@ -37,6 +38,8 @@ pub(crate) struct Instance {
     pub(crate) visitor: Visitor<AwsPublisher>,
     pub(crate) wake_sender: Option<WakeSender>,
     pub(crate) extra_relays: Option<ExtraRelays>,
+    /// Set when a scan finds due messages.
+    pub(crate) has_found_work: watch::Sender<bool>,
     pub(crate) policy: RunPolicy,
     pub(crate) stop: CancellationToken,
 }
@@ -63,6 +66,7 @@ impl<'a> Visits<'a> {
         deadline: Instant,
     ) -> Self {
         instance.driver.restart();
+        instance.has_found_work.send_replace(false);
         if let Some(wake_sender) = &instance.wake_sender {
             wake_sender.error.take();
         }
@@ -82,6 +86,7 @@ impl<'a> Visits<'a> {
     /// Visits all sources, or only the one named. If the list can't be read, it visits those of the last list and then fails.
     pub(crate) async fn sweep(&self, only: Option<&str>) -> Result<(), Failure> {
         let Instance { catalogue, driver, visitor, extra_relays, stop, .. } = self.instance;
+        self.renew_connections().await;
         let read = catalogue.read_for_sweep().await;
         self.use_latest_list();
         let mut names = driver.with(|scheduler, now| scheduler.sweep_order(now));
@@ -93,19 +98,25 @@ impl<'a> Visits<'a> {
             }
             _ => 0,
         };
+        let ended = CancellationToken::new();
+        let run = async {
+            self.run(names, now_ms() + valid_for.as_secs() * 1_000).await;
+            ended.cancel();
+        };
         let beside = Box::pin(async {
             if let Some(extra_relays) = extra_relays {
                 extra_relays.start(n_extra, self.deadline, stop).await;
             }
-            _ = tokio::time::timeout(self.time_left(), self.test_wake_queue()).await;
+            _ = tokio::time::timeout(self.time_left(), self.test_wake_queue(&ended)).await;
         });
-        tokio::join!(self.run(names, now_ms() + valid_for.as_secs() * 1_000), beside);
+        tokio::join!(run, beside);
         read
     }
 
     /// Serves the wakes and the slices that the invocation has received.
     pub(crate) async fn serve(&self) -> Result<(), Failure> {
         let Instance { catalogue, driver, .. } = self.instance;
+        self.renew_connections().await;
         let listing = catalogue.recent(self.received.due()).await?;
         self.use_latest_list();
         for (name, wakes) in self.received.wakes.iter().filter(|(_, wakes)| wakes.needs_run) {
@@ -157,6 +168,23 @@ impl<'a> Visits<'a> {
         tokio::time::timeout(self.time_left(), pass_on).await.map_err(too_late)?
     }
 
+    /// Most of a short invocation's time is left to its run.
+    async fn renew_connections(&self) {
+        let Instance { catalogue, policy, .. } = self.instance;
+        if let Some(store) = catalogue.single_store() {
+            let time_to_send = self.time_left().saturating_sub(policy.deadline_margin);
+            store.renew_connections(WAIT_FOR_RENEWAL.min(time_to_send / 4)).await;
+        }
+    }
+
+    /// A freeze would break a sign-in off, so a slow one would never succeed.
+    pub(crate) async fn finish_sign_in(&self) {
+        let Instance { catalogue, stop, .. } = self.instance;
+        if let Some(store) = catalogue.single_store() {
+            stop.run_until_cancelled(store.finish_sign_in(self.time_left())).await;
+        }
+    }
+
     fn use_latest_list(&self) {
         let Instance { catalogue, driver, listing, .. } = self.instance;
         let latest = catalogue.last();
@@ -186,15 +214,26 @@ impl<'a> Visits<'a> {
     }
 
     /// Runs beside the timer's visits. A single outbox also gets a wake in case its run dies, since no message would come back.
-    async fn test_wake_queue(&self) {
+    async fn test_wake_queue(&self, ended: &CancellationToken) {
         if let Some(wake_sender) = self.instance.wake_sender.as_ref().filter(|_| self.is_timer)
             && wake_sender.send(&OwnWake::Probe {}, Duration::ZERO).await
             && self.instance.catalogue.is_single()
-            && self.plan_without_visit(wake_sender, UNNAMED, None).await.is_err()
+            && !self.plan_beside_run(wake_sender, ended).await
         {
             // The run reports the failing database. This wake tries again before the next timer.
             wake_sender.send(&OwnWake::Delayed(DelayedWake::default()), MINUTE).await;
         }
+    }
+
+    /// Plans a wake once the run has found messages, so that an idle run needs only one connection.
+    /// Returns whether the next wake is planned, here or by the run's own end.
+    async fn plan_beside_run(&self, wake_sender: &WakeSender, ended: &CancellationToken) -> bool {
+        let mut has_found_work = self.instance.has_found_work.subscribe();
+        ended.run_until_cancelled(has_found_work.wait_for(|it| *it)).await;
+        let has_succeeded = self.totals.borrow().n_visits > 0;
+        let has_work = *has_found_work.borrow();
+        has_succeeded
+            || (has_work && self.plan_without_visit(wake_sender, UNNAMED, None).await.is_ok())
     }
 
     /// Sends an outbox's next wake. `lost` is the key of one that is no longer on its way.

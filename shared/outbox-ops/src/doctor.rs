@@ -8,6 +8,7 @@ mod commit_order;
 mod delivery;
 #[cfg(feature = "destinations")]
 mod destinations;
+mod doorbell;
 mod finding;
 mod login;
 mod plans;
@@ -99,6 +100,7 @@ impl Doctor {
         let version = or_finding(version, &mut findings)?;
         let mut backlog = Vec::new();
         let mut allowed_bytes = None;
+        let mut doorbell = None;
         if version.is_some() {
             findings.push(server::outbox_is_there());
         }
@@ -124,6 +126,7 @@ impl Doctor {
                         )
                     }));
                     findings.extend(delivery::judge(&Box::pin(status::causes(store)).await));
+                    doorbell = or_finding(store.doorbell_state().await, &mut findings)?;
                 }
                 if role == Login::Relay {
                     allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;
@@ -139,7 +142,9 @@ impl Doctor {
         }
         findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
         findings.extend(checkup::judge(&store.checkup().await?, schema, role));
-        findings.push(server::judge_pooler(&store.is_pooled().await));
+        let is_pooled = store.is_pooled().await;
+        findings.push(server::judge_pooler(&is_pooled, store.expects_session_pooler()));
+        findings.extend(doorbell.map(|it| doorbell::judge(&it, matches!(is_pooled, Ok(true)))));
         Ok(Examined { role: role.into(), findings, backlog, allowed_bytes })
     }
 }

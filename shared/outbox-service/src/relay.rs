@@ -314,7 +314,8 @@ impl Host for ServiceHost {
             if has_failed {
                 metrics.forget_backlog();
             }
-            metrics.run_ended(has_failed);
+            let unrenewed = catalogue.single_store().and_then(|it| it.long_unrenewed());
+            metrics.run_ended(has_failed || unrenewed.is_some());
             visited
         } else {
             self.visit_until(&outbox, visit, &self.stop).await

@@ -91,12 +91,15 @@ impl Catalogue {
     ) -> Result<Self, Failure> {
         let database = settings.database.clone();
         let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
-        let store = if settings.relay.has_doorbell && role == SourceRole::Relay && listed.is_none()
-        {
-            outbox_runtime::store_with_doorbell(&database, schema.clone())?
-        } else {
-            outbox_runtime::store(&database, schema.clone())?
+        let has_doorbell = settings.relay.has_doorbell;
+        let open = match role {
+            SourceRole::Relay if has_doorbell && listed.is_none() => {
+                outbox_runtime::store_with_doorbell
+            }
+            SourceRole::Relay => outbox_runtime::relay_store,
+            _ => outbox_runtime::store,
         };
+        let store = open(&database, schema.clone())?.with_doorbell_setting(has_doorbell);
         let kept = Some(store.for_source(listed.clone()));
         let (source, resembles) = (SourceEntry::default(), Resembles::default());
         let outbox = Arc::new(Outbox { source, database, schema, listed, resembles, kept });

@@ -107,9 +107,8 @@ impl Connections {
 
     /// An idle pool of that database, or else a new one. A new one replaces any idle pool of its server.
     async fn pool_for(&self, database: &Database, server: String) -> Result<Pool, Failure> {
-        if let Some(pool) =
-            self.take_idle(|it| it.n_uses < USES_OF_A_POOL && it.database.is_same(database))
-        {
+        let is_usable = |it: &Pool| it.n_uses < USES_OF_A_POOL && !it.connections.is_old();
+        if let Some(pool) = self.take_idle(|it| is_usable(it) && it.database.is_same(database)) {
             return Ok(pool);
         }
         if let Some(other) = self.take_idle(|it| it.server == server) {

@@ -1,11 +1,14 @@
 //! Runs statements on a pooled connection, with a time limit and with plans that don't depend on
 //! statistics.
 
-pub(crate) mod direct;
+mod direct;
 mod kept;
+pub(crate) mod lender;
 pub(crate) mod lent;
+pub mod probe;
 mod route;
 pub(crate) mod session;
+mod session_pooler;
 mod signature;
 mod whole_bounds;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use deadpool_postgres::PoolError;
 use outbox_producer::sql::describe;
 use thiserror::Error;
 use tokio_postgres::error::SqlState;
@@ -15,10 +16,10 @@ const UNCHECKED_SOURCE: &str = "OB011";
 pub enum Error {
     /// Could not get a connection: the server is down, refuses the login, or has no free slot.
     /// Nothing was done.
-    #[error("no connection to the database: {source}")]
+    #[error("no connection to the database{}", of_pool(source))]
     Connection {
         /// The pool's error. It contains no password.
-        source: deadpool_postgres::PoolError,
+        source: PoolError,
     },
     /// The server returned an error, or the connection was lost. After a lost connection, the
     /// statement may have succeeded.
@@ -80,8 +81,8 @@ impl Error {
     pub fn code(&self) -> &str {
         match self {
             Self::Connection { source } => match source {
-                deadpool_postgres::PoolError::Backend(error) => state_of(error, "connection"),
-                deadpool_postgres::PoolError::Timeout(_) => "timeout",
+                PoolError::Backend(error) => state_of(error, "connection"),
+                PoolError::Timeout(_) => "timeout",
                 _ => "connection",
             },
             Self::Database(error) if refusal(error).is_some() => "wrong_source",
@@ -184,7 +185,11 @@ impl Error {
     /// Whether the server has become a replica, or is set to read-only.
     #[doc(hidden)]
     pub fn is_read_only(&self) -> bool {
-        matches!(self, Self::Database(error) if error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION))
+        match self {
+            Self::Database(error) => error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION),
+            Self::Connection { source: PoolError::Backend(error) } => found_no_writer(error),
+            _ => false,
+        }
     }
 
     /// Whether the connection must not be used again: it is lost, or leads to a server that can't serve us.
@@ -197,6 +202,22 @@ impl Error {
             },
             _ => false,
         }
+    }
+}
+
+/// Whether the driver left a read-only server because of `target_session_attrs=read-write`. It has
+/// no code for that.
+#[doc(hidden)]
+pub fn found_no_writer(error: &tokio_postgres::Error) -> bool {
+    let cause = std::error::Error::source(error);
+    cause.is_some_and(|cause| cause.to_string() == "database does not allow writes")
+}
+
+/// The pool's own text has only "db error" for a server's refusal.
+fn of_pool(error: &PoolError) -> String {
+    match error {
+        PoolError::Backend(error) if error.code().is_some() => format!(":{}", describe(error)),
+        _ => format!(": {error}"),
     }
 }
 

@@ -43,8 +43,14 @@ mod store;
 mod time_limits;
 
 #[doc(hidden)]
+pub use connection::lender::{Lender, Unrenewed};
+#[doc(hidden)]
 pub use connection::lent::Cancel;
+#[doc(hidden)]
+pub use connection::probe;
 pub use error::Error;
+#[doc(hidden)]
+pub use error::found_no_writer;
 #[doc(hidden)]
 pub use identity::history::{Identity, PlacesInS3};
 #[doc(hidden)]
@@ -54,6 +60,8 @@ pub use operator::PROBE_DESTINATION;
 pub use operator::audit::AuditedOperation;
 pub use operator::bench::{Bench, BenchServer, LeftOver, Written};
 pub use operator::doctor::checkup::Fact;
+#[doc(hidden)]
+pub use operator::doctor::doorbell::DoorbellState;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
@@ -92,6 +100,8 @@ pub use relay::groups::{GroupsFrom, Visited};
 pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
 pub use relay::run::{EndedRun, Function, LastRun, LastRuns};
+#[doc(hidden)]
+pub use relay::unfinished::Outlook;
 pub use relay::wake::NextWake;
 #[allow(deprecated, reason = "it is released")]
 pub use released::local_breaker::LocalBreaker;

@@ -12,7 +12,7 @@ pub(crate) mod mark;
 pub(crate) mod not_sent;
 pub(crate) mod run;
 mod targets;
-mod unfinished;
+pub(crate) mod unfinished;
 pub(crate) mod unordered;
 pub(crate) mod wake;
 

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use deadpool_postgres::Pool;
 
+use crate::connection::lender::Lender;
 use crate::connection::lent::Canceller;
 use crate::connection::session::Sessions;
 use crate::error::Error;
@@ -43,6 +44,10 @@ pub struct Store {
     pub(crate) canceller: Option<Canceller>,
     /// See [`Store::with_doorbell`].
     pub(crate) doorbell: Option<Arc<Doorbell>>,
+    /// See [`Store::with_doorbell_setting`].
+    pub(crate) is_doorbell_wanted: bool,
+    /// See [`Store::borrowing_from`].
+    pub(crate) lender: Option<Arc<dyn Lender>>,
 }
 
 impl Store {
@@ -62,6 +67,8 @@ impl Store {
             unordered: Arc::default(),
             canceller: None,
             doorbell: None,
+            is_doorbell_wanted: true,
+            lender: None,
         }
     }
 
@@ -79,6 +86,7 @@ impl Store {
         Self {
             sessions: Arc::clone(&self.sessions),
             owns_pool: self.owns_pool,
+            lender: self.lender.clone(),
             ..Self::new(self.pool.clone(), schema)
         }
     }
@@ -116,7 +124,7 @@ impl Store {
         if self.query(sql!("takes_writes.sql")).await? {
             return Ok(());
         }
-        self.pool.retain(|_, _| false);
+        self.close_idle();
         Err(Error::ReadOnly)
     }
 

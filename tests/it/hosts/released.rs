@@ -117,3 +117,15 @@ async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
         assert!(count(step) <= most, "more than {most} of {step}: {steps:?}");
     }
 }
+
+check!(an_idle_timer_run_with_wakes_needs_one_connection: function_with_one);
+async fn an_idle_timer_run_with_wakes_needs_one_connection(scene: &Scene) {
+    let wakes = Queue::standard().await;
+    let host = scene.start(scene.command_with_wakes(&wakes)).await;
+    host.tick().await;
+    scene.proxy.record();
+    host.tick().await;
+    let mut steps = scene.proxy.steps();
+    steps.retain(|it| ["connect", "due", "unfinished", "record_run"].contains(&&**it));
+    assert_eq!(steps, ["due", "record_run", "unfinished"]);
+}

@@ -1,12 +1,14 @@
 //! A session keeps the plans of a round, and they stay right however the table grows.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use outbox::ClaimToken;
 use outbox_runtime::{Program, Settings, pool};
 use outbox_store::queries::{BEGIN_GUARDED, KEEP_PLANS};
-use outbox_store::{GroupQuota, Schema, Store, Wanted};
+use outbox_store::{EndedRun, Function, GroupQuota, Schema, Store, Wanted};
 use outbox_tests::Database;
+use serde_json::json;
 use uuid::Uuid;
 
 use super::{guarded_for_the_relay, indexes_in, named_indexes, walks_the_primary_key};
@@ -133,6 +135,10 @@ async fn the_settings_of_kept_statements_reach_no_other_statement() {
             assert_eq!(session_has_them().await, is_own_pool);
         };
         claim_often().await;
+        let (function, duration, report) = (Function::Relay, Duration::ZERO, &json!({}));
+        let run = EndedRun { function, run_by: "test", duration, error_code: None, report };
+        assert!(store.record_run(&run).await.unwrap());
+        assert_eq!(session_has_them().await, is_own_pool, "the next run needs them too");
         store.check_takes_writes().await.unwrap();
         assert!(!session_has_them().await);
         claim_often().await;

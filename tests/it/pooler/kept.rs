@@ -19,6 +19,13 @@ fn store(url: &str) -> Store {
     outbox_runtime::store(&settings.database, Schema::default()).unwrap()
 }
 
+/// A relay's store with `OUTBOX_SESSION_POOLER`.
+fn store_expecting_sessions(url: &str) -> Store {
+    let vars = [("OUTBOX_DATABASE_URL", url), ("OUTBOX_SESSION_POOLER", "true")];
+    let settings = Settings::from_vars(Program::Purge, vars).unwrap();
+    outbox_runtime::store_with_doorbell(&settings.database, Schema::default()).unwrap()
+}
+
 async fn connect(url: &str) -> Client {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await.unwrap();
     tokio::spawn(connection);
@@ -112,5 +119,38 @@ async fn a_pooler_that_stops_tracking_gets_no_wrong_statement_run_and_fails_no_r
         }
         rounds(&db, &store).await;
     }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM public.trace").await, 0);
+}
+
+#[tokio::test]
+async fn a_declared_session_pooler_gets_the_doorbell_and_keeps_plans_and_settings() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_with(&[&url], "pool_mode = session").await;
+    let store = store_expecting_sessions(&pgbouncer.url(&url));
+    let mut listener = store.open_doorbell().await.unwrap().unwrap();
+    assert!(listener.arm().await.unwrap());
+    rounds(&db, &store).await;
+    assert_eq!(listener.rings().await.unwrap().len(), 1);
+    let committed = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'COMMIT'";
+    assert_eq!(db.value::<i64>(committed).await, 0, "a claim is its own transaction");
+    assert!(store.query::<i64>((USES_OF_THE_CLAIM, &[])).await.unwrap() > 0);
+}
+
+#[tokio::test]
+async fn a_transaction_pooler_that_is_declared_wrongly_gets_no_wrong_statement_and_no_setting() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_with(&[&url], ONE_SESSION).await;
+    let store = store_expecting_sessions(&pgbouncer.url(&url));
+    let other = connect(&pgbouncer.url(&url)).await;
+    rounds(&db, &store).await;
+    assert!(store.open_doorbell().await.unwrap().is_none());
+    assert_eq!(number(&other, "SELECT count(*) FROM pg_settings WHERE source = 'session' AND name <> 'application_name'").await, 0);
+
+    other.batch_execute("DEALLOCATE ALL").await.unwrap();
+    take_the_names(&db, &other, 0).await;
+    rounds(&db, &store).await;
+    rounds(&db, &store_expecting_sessions(&pgbouncer.url(&url))).await;
     assert_eq!(db.value::<i64>("SELECT count(*) FROM public.trace").await, 0);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use outbox_publish::Publish;
-use outbox_store::{Bookmark, Breaker, DueDestination, Ring};
+use outbox_store::{Bookmark, Breaker, DueDestination, Outlook, Ring};
 use tokio::time::Instant;
 
 use super::RunLoop;
@@ -70,13 +70,16 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         let started = Instant::now();
         let last = self.last_scan.take();
         self.sender.is_scan_stale = false;
-        let due = self.query_due(last.as_ref().filter(|_| may_be_empty)).await?;
+        let outlook = self.query_outlook(last.as_ref().filter(|_| may_be_empty)).await?;
+        self.sender.report.is_idle = outlook == Outlook::Idle;
+        let is_empty = outlook != Outlook::MayHaveWork;
+        let due = if is_empty { Vec::new() } else { self.query_due().await? };
         (self.calls.observer)(RunProgress::Scanned(&due));
         let now = Instant::now();
         self.start_at = None;
         self.scan_took = now - started;
         self.rescan_at = now + time_to_rescan(self.scan_took);
-        self.pace.scanned(self.sender.report.is_idle, now);
+        self.pace.scanned(is_empty, now);
         let is_steady = last.is_some_and(|last| is_same_work(&last.due, &due));
         self.follow(LastScan { due, started, is_steady });
         Ok(())
@@ -90,17 +93,20 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     }
 
     /// Tries a cheaper query first if the outbox is probably empty.
-    async fn query_due(&mut self, last: Option<&LastScan>) -> Result<Vec<DueDestination>, Error> {
-        let store = &self.calls.store;
+    async fn query_outlook(&mut self, last: Option<&LastScan>) -> Result<Outlook, Error> {
         let may_be_done = self.sender.is_idle() && Instant::now() >= self.times.linger_until;
         let may_be_idle = self.bookmark.state == Bookmark::Unneeded
             && last.is_some_and(|last| last.due.is_empty() || may_be_done);
-        self.sender.report.is_idle = may_be_idle && self.query(store.is_idle()).await?;
-        if self.sender.report.is_idle {
-            return Ok(Vec::new());
+        if may_be_idle {
+            self.query(self.calls.store.outlook()).await
+        } else {
+            Ok(Outlook::MayHaveWork)
         }
+    }
+
+    async fn query_due(&mut self) -> Result<Vec<DueDestination>, Error> {
         let started = Instant::now();
-        let (due, bookmark) = self.query(store.scan()).await?;
+        let (due, bookmark) = self.query(self.calls.store.scan()).await?;
         self.bookmark.scanned(bookmark, started.elapsed());
         Ok(due)
     }

@@ -132,8 +132,8 @@ async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_session_is_replaced_each_minute_and_after_a_loss_and_ends_with_the_run() {
-    let (rig, doorbell) = lingering(70);
+async fn the_session_is_replaced_when_it_is_old_and_after_a_loss_and_ends_with_the_run() {
+    let (rig, doorbell) = lingering(75);
     let waits = beside(&rig, async {
         doorbell.state().session = None;
         traffic(&rig, 10, 4).await
@@ -150,4 +150,37 @@ async fn a_run_that_does_not_linger_opens_no_session() {
     rig.enqueue("a", GOOD);
     assert_eq!(rig.run().await.report.counts.dispatched, 1);
     assert_eq!(doorbell.state().n_sessions, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_for_tomorrow_causes_no_further_poll_but_still_needs_a_wake() {
+    let (rig, _) = lingering(21);
+    rig.store.tables().has_message_for_tomorrow = true;
+    beside(&rig, async {}).await;
+    assert!((24..=26).contains(&rig.store.n_queries(StoreQuery::Scan)));
+    assert!(!rig.store.tables().runs[0].0.is_idle);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_session_stays_while_no_successor_can_be_opened() {
+    let (rig, doorbell) = lingering(100);
+    let waits = beside(&rig, async {
+        doorbell.state().refuses_sessions = true;
+        traffic(&rig, 1, 90).await
+    })
+    .await;
+    assert!(waits[89] <= 3 * MILLISECOND, "{waits:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_committed_while_another_relay_hands_the_doorbell_over_is_sent_at_once() {
+    let (mut rig, doorbell) = lingering(30);
+    rig.policy.poll = 60 * SECOND;
+    let (id, committed_at) = beside(&rig, async {
+        doorbell.ring(Ring::Disarmed);
+        doorbell.state().is_armed = false;
+        (rig.enqueue("a", GOOD), Instant::now())
+    })
+    .await;
+    assert!(rig.sent_at(id)[0] <= committed_at + 5 * MILLISECOND);
 }

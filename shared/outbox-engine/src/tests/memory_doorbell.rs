@@ -13,6 +13,7 @@ use crate::store::{Listen, StoreResult};
 pub(super) struct MemoryDoorbell(Arc<Mutex<BellState>>);
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent switches for tests")]
 pub(super) struct BellState {
     /// Set while a session is open. Taking it cuts the session.
     pub(super) session: Option<UnboundedSender<Ring>>,
@@ -21,6 +22,7 @@ pub(super) struct BellState {
     pub(super) has_open_producer: bool,
     /// While it is set, nobody rings and the relay can't know it.
     pub(super) loses_rings: bool,
+    pub(super) refuses_sessions: bool,
     pub(super) n_sessions: usize,
     pub(super) n_armings: usize,
 }
@@ -35,11 +37,14 @@ impl MemoryDoorbell {
         self.0.lock().unwrap()
     }
 
-    pub(super) fn open(&self) -> MemoryListener {
+    pub(super) fn open(&self) -> StoreResult<MemoryListener> {
+        if self.state().refuses_sessions {
+            return Err(Error::Timeout(ROUND_TRIP));
+        }
         let (session, rings) = mpsc::unbounded_channel();
         self.state().session = Some(session);
         self.state().n_sessions += 1;
-        MemoryListener { doorbell: self.clone(), rings }
+        Ok(MemoryListener { doorbell: self.clone(), rings })
     }
 
     pub(super) fn ring(&self, ring: Ring) {
@@ -72,8 +77,9 @@ impl Listen for MemoryListener {
 
     async fn close(self) {
         sleep(ROUND_TRIP).await;
+        drop(self.rings);
         let mut state = self.doorbell.state();
-        state.session = None;
+        state.session.take_if(|it| it.is_closed());
         state.is_armed = false;
     }
 }

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Ring,
-    TableCheck, Tally, Terms, Visited, Wanted,
+    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Outlook,
+    Ring, TableCheck, Tally, Terms, Visited, Wanted,
 };
 
 use super::memory_doorbell::{MemoryDoorbell, MemoryListener};
@@ -81,6 +81,7 @@ pub(super) struct MemoryRow {
 type Script = Box<dyn FnMut(StoreQuery) -> Option<Fault> + Send>;
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent switches for tests")]
 pub(super) struct Tables {
     pub(super) rows: BTreeMap<i64, MemoryRow>,
     ids: BTreeMap<String, claims::IdsByGroup>,
@@ -96,6 +97,7 @@ pub(super) struct Tables {
     pub(super) scans_are_quick: bool,
     pub(super) check_takes: Duration,
     pub(super) is_woken: bool,
+    pub(super) has_message_for_tomorrow: bool,
     /// `None` as behind a pooler.
     pub(super) doorbell: Option<MemoryDoorbell>,
     script: Option<Script>,
@@ -274,7 +276,7 @@ impl RelayStore for MemoryStore {
 
     async fn open_doorbell(&self) -> StoreResult<Option<MemoryListener>> {
         tokio::time::sleep(ROUND_TRIP).await;
-        Ok(self.tables().doorbell.as_ref().map(MemoryDoorbell::open))
+        self.tables().doorbell.as_ref().map(MemoryDoorbell::open).transpose()
     }
 
     async fn check_version(&self) -> StoreResult<()> {
@@ -321,10 +323,17 @@ impl RelayStore for MemoryStore {
         self.tables().is_woken
     }
 
-    async fn is_idle(&self) -> StoreResult<bool> {
+    async fn outlook(&self) -> StoreResult<Outlook> {
         self.answer(StoreQuery::Scan, |tables| {
-            tables.bookmark == Bookmark::Unneeded
-                && !tables.rows.values().any(MemoryRow::is_unfinished)
+            if tables.bookmark != Bookmark::Unneeded
+                || tables.rows.values().any(MemoryRow::is_unfinished)
+            {
+                Outlook::MayHaveWork
+            } else if tables.has_message_for_tomorrow {
+                Outlook::Later
+            } else {
+                Outlook::Idle
+            }
         })
         .await
     }

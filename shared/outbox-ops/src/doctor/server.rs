@@ -85,24 +85,27 @@ pub(super) fn judge_copy(repairs: &Repairs, role: Login) -> Vec<Finding> {
 
 /// Reports whether there is a transaction pooler. The test needs a second connection, which the
 /// login may not get.
-pub(super) fn judge_pooler(is_pooled: &Result<bool, Error>) -> Finding {
+pub(super) fn judge_pooler(is_pooled: &Result<bool, Error>, expects_sessions: bool) -> Finding {
     match is_pooled {
+        Ok(true) if expects_sessions => Finding::problem(
+            "pooler",
+            "OUTBOX_SESSION_POOLER is true, but this is a transaction pooler, or it has no second \
+             session free. Remove the setting (the parameter SessionPooler), or use the port for \
+             session mode with a large enough pool",
+        ),
         Ok(true) => Finding::ok(
             "pooler",
             "connected through a transaction pooler; only `outbox migrate` and `outbox bench` \
              need a direct connection",
         ),
         Ok(false) => Finding::ok("pooler", "no transaction pooler detected"),
-        Err(error) => {
-            let code = error.code();
-            Finding::note(
-                "pooler",
-                format!(
-                    "could not open a second connection ({code}), and the functions need two. \
+        Err(error) => Finding::note(
+            "pooler",
+            format!(
+                "could not open a second connection ({error}), and the functions need two. \
                      Raise the login's CONNECTION LIMIT, or the server's max_connections"
-                ),
-            )
-        }
+            ),
+        ),
     }
 }
 

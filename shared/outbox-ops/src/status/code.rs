@@ -22,6 +22,7 @@ pub(crate) enum Code {
     UnknownDestination,
     GroupsHeld,
     DueTooLong,
+    ConnectionsNotRenewed,
     TableUnchecked,
     IdsCached,
     Dead,

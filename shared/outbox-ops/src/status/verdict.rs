@@ -126,6 +126,7 @@ fn names_ten_unknown(run: &LastRun) -> bool {
 /// Returns the problems, the worst first.
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut problems = database::problems(facts);
+    problems.extend(runs::connections_not_renewed(facts));
     problems.extend(producers::problems(facts, limit));
     problems.extend(runs::purge_failed(facts));
     problems.extend(destinations::problems(facts, limit));

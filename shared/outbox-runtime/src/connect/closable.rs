@@ -5,6 +5,7 @@
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
 use deadpool_postgres::{Connect, Pool};
 use outbox_store::{Cancel, Schema, Store};
@@ -13,8 +14,9 @@ use tokio_postgres::Config;
 use tokio_postgres::types::Type;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::connect::database::{CLOSE_WITHIN, Connector, OpenResult, pool_on};
+use crate::connect::database::{CLOSE_WITHIN, Connector, OpenResult, check_before_use, pool_on};
 use crate::connect::error::Error;
+use crate::connect::lifetime::{LIFETIME, is_within};
 use crate::connect::{credentials, tls};
 use crate::settings::{Database, Security};
 
@@ -31,6 +33,7 @@ pub struct ClosablePool {
     /// The stores of all schemas are made from this one, so they share what is known about the connections.
     first: Store,
     cancel: Cancel,
+    made_at: SystemTime,
     tasks: Tasks,
 }
 
@@ -50,8 +53,14 @@ impl Connectors {
         let connector = Connector::with_tls(database, self.credentials.of(database), tls);
         let tasks = Tasks::default();
         let cancel = connector.cancel();
-        let pool = pool_on(database, Tracked { connector, tasks: tasks.clone() });
-        Ok(ClosablePool { first: Store::new(pool.clone(), Schema::default()), pool, cancel, tasks })
+        let pool = pool_on(
+            database,
+            Tracked { connector, tasks: tasks.clone() },
+            check_before_use(database, None),
+        );
+        let first = Store::new(pool.clone(), Schema::default())
+            .behind_session_pooler(database.is_session_pooler);
+        Ok(ClosablePool { pool, first, cancel, made_at: SystemTime::now(), tasks })
     }
 
     fn tls(&mut self, security: &Security) -> Result<MakeRustlsConnect, Error> {
@@ -68,6 +77,11 @@ impl ClosablePool {
     /// The outbox in that schema, on this pool.
     pub fn store(&self, schema: Schema) -> Store {
         self.first.neighbour(schema).cancelling_with(Arc::clone(&self.cancel))
+    }
+
+    /// Whether further work needs a new pool, because the host name may have moved.
+    pub fn is_old(&self) -> bool {
+        !is_within(self.made_at, LIFETIME)
     }
 
     /// Makes sure that the pool has a connection.

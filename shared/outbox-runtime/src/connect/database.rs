@@ -5,15 +5,15 @@
 //! whatever the network does. Only a database that pauses gets longer, so that it can resume.
 
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use deadpool_postgres::{
     ClientWrapper, Connect, Hook, HookError, Manager, ManagerConfig, Metrics, Pool, QueueMode,
     RecyclingMethod, Runtime,
 };
+use outbox_store::probe::is_alive;
 use outbox_store::{Cancel, Schema, Store};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
@@ -28,12 +28,12 @@ use crate::connect::credentials::{self, Asked, Credentials, Login};
 use crate::connect::error::Error;
 use crate::connect::explain::{explain_failure, may_be_resuming, refuses_login};
 use crate::connect::idle::Idle;
-use crate::connect::lifetime::Lifetime;
+use crate::connect::lifetime::{Lifetime, Supplier};
 use crate::connect::tls;
 use crate::settings::{CONNECTIONS, Database};
 
-/// How long a connection may take to prove that it is alive before it is replaced.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long sending a cancel request may take.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for a connection while all of them are in use.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +51,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// the server or a firewall may have closed it, and that must not cost a run. A busy connection is
 /// not probed, because that would double the round trips of each claim and mark.
 ///
-/// Connections are replaced after 30 seconds, so that they follow the host name to another database.
+/// Connections are replaced after 30 seconds, so that they follow the host name to another
+/// database. They stay in use while no new one can be opened.
 ///
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
@@ -64,55 +65,72 @@ pub fn pool(database: &Database) -> Result<Pool, Error> {
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Result<Pool, Error> {
-    Ok(pool_on(database, Connector::new(database, credentials)?))
+    Ok(renewing_pool(database, Connector::new(database, credentials)?))
 }
 
 /// The outbox in that schema, on a new [`pool`]. It cancels the statements that time out.
 pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
-    Ok(store_on(database, schema, Connector::new(database, credentials::of(database))?))
-}
-
-pub(super) fn store_on(database: &Database, schema: Schema, connector: Connector) -> Store {
+    let connector = Connector::new(database, credentials::of(database))?;
     let cancel = connector.cancel();
-    Store::new(pool_on(database, connector), schema).owning_its_pool().cancelling_with(cancel)
+    Ok(store_on(database, schema, renewing_pool(database, connector), cancel))
 }
 
-pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static) -> Pool {
-    let without_probe = ManagerConfig { recycling_method: RecyclingMethod::Fast };
-    let manager = Manager::from_connect(database.connection.clone(), connector, without_probe);
-    let idle = Arc::new(Idle::new(database.idle_timeout));
-    let lifetime = Arc::new(Lifetime::default());
-    let of_new = Arc::clone(&lifetime);
-    let note_opening = Hook::sync_fn(move |_, _| {
-        of_new.opened(SystemTime::now());
-        Ok(())
-    });
-    let check_before_use = Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
-        let needs_probe = idle.needs_probe(metrics);
-        let is_old =
-            lifetime.has_expired(metrics.created, std::time::Instant::now(), SystemTime::now());
-        let has_expired = is_old || (needs_probe && idle.has_expired(metrics));
+pub(super) fn store_on(database: &Database, schema: Schema, pool: Pool, cancel: Cancel) -> Store {
+    let store = Store::new(pool, schema).behind_session_pooler(database.is_session_pooler);
+    store.owning_its_pool().cancelling_with(cancel)
+}
+
+fn renewing_pool(database: &Database, connector: Connector) -> Pool {
+    let lifetime = Lifetime::new(database, connector);
+    let check = check_before_use(database, Some(Arc::clone(&lifetime)));
+    let pool = pool_on(database, Supplier(Arc::clone(&lifetime)), check);
+    lifetime.attach(&pool);
+    pool
+}
+
+/// Refuses a connection that is dead, or that has a successor.
+pub(super) fn check_before_use(database: &Database, lifetime: Option<Arc<Lifetime>>) -> Hook {
+    let idle = Idle::new(database.idle_timeout);
+    Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
+        let was_idle = idle.needs_probe(metrics);
+        let is_closed = client.is_closed() || (was_idle && idle.has_expired(metrics));
+        let lifetime = lifetime.clone();
         Box::pin(async move {
-            if has_expired {
-                return Err(HookError::message("open or idle for too long"));
+            if is_closed {
+                return Err(HookError::message("closed"));
             }
-            if needs_probe {
-                let answer = tokio::time::timeout(PROBE_TIMEOUT, client.simple_query("")).await;
-                answer.map_err(|_| HookError::message("no answer"))?.map_err(HookError::Backend)?;
+            if let Some(lifetime) = lifetime {
+                lifetime.renew_if_due();
+                if was_idle {
+                    lifetime.settled().await;
+                }
+                if lifetime.has_retired(metrics) {
+                    return Err(HookError::message("replaced"));
+                }
+            }
+            if was_idle && !is_alive(client).await {
+                return Err(HookError::message("no answer"));
             }
             Ok(())
         })
-    });
-    // Both connections may be waiting for the database to resume.
-    let resuming = database.idle_timeout.map_or(Duration::ZERO, |_| database.connect_timeout);
+    })
+}
+
+/// Both connections may be waiting for the database to resume.
+pub(super) fn wait_timeout(database: &Database) -> Duration {
+    WAIT_TIMEOUT + database.idle_timeout.map_or(Duration::ZERO, |_| database.connect_timeout)
+}
+
+pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static, check: Hook) -> Pool {
+    let without_probe = ManagerConfig { recycling_method: RecyclingMethod::Fast };
+    let manager = Manager::from_connect(database.connection.clone(), connector, without_probe);
     // The connector sets the time limit for opening one, because it knows which step hung.
     Pool::builder(manager)
         .max_size(CONNECTIONS)
         // The one used last is the one most likely alive.
         .queue_mode(QueueMode::Lifo)
-        .post_create(note_opening)
-        .pre_recycle(check_before_use)
-        .wait_timeout(Some(WAIT_TIMEOUT + resuming))
+        .pre_recycle(check)
+        .wait_timeout(Some(wait_timeout(database)))
         .runtime(Runtime::Tokio1)
         .build()
         .expect("a runtime is given, and that is all a pool demands")
@@ -140,7 +158,7 @@ pub async fn cancel_statement(database: &Database, token: &CancelToken) {
 }
 
 async fn send_cancel(token: CancelToken, tls: MakeRustlsConnect) {
-    _ = tokio::time::timeout(PROBE_TIMEOUT, token.cancel_query(tls)).await;
+    _ = tokio::time::timeout(CANCEL_TIMEOUT, token.cancel_query(tls)).await;
 }
 
 /// Adds `NAME=VALUE` to the settings that a session starts with.
@@ -175,25 +193,31 @@ pub(super) struct Connector {
 
 pub(super) type OpenResult = Result<(Client, JoinHandle<()>), tokio_postgres::Error>;
 
-impl Connect for Connector {
-    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = OpenResult> + Send + '_>> {
-        let config = config.clone();
-        Box::pin(async move {
-            let (client, task) = self.open_for_pool(&config).await?;
-            Ok((client, with_time_to_close(task)))
-        })
+/// A connection that gets [`CLOSE_WITHIN`] to close when it is dropped.
+pub(super) struct Opened {
+    pub(super) client: Client,
+    in_use: oneshot::Sender<()>,
+}
+
+impl From<(Client, JoinHandle<()>)> for Opened {
+    fn from((client, task): (Client, JoinHandle<()>)) -> Self {
+        let (in_use, dropped) = oneshot::channel();
+        tokio::spawn(async move {
+            _ = dropped.await;
+            tokio::time::sleep(CLOSE_WITHIN).await;
+            task.abort();
+        });
+        Self { client, in_use }
     }
 }
 
-/// The pool aborts the task of a connection that it drops, and the server would log each as lost. So the pool gets a stand-in.
-fn with_time_to_close(task: JoinHandle<()>) -> JoinHandle<()> {
-    let (mut stand_in, aborted) = oneshot::channel::<()>();
-    tokio::spawn(async move {
-        _ = aborted.await;
-        tokio::time::sleep(CLOSE_WITHIN).await;
-        task.abort();
-    });
-    tokio::spawn(async move { stand_in.closed().await })
+impl Opened {
+    /// The pool aborts the task of a connection that it drops, and the server would log each as
+    /// lost. So the pool gets a stand-in.
+    pub(super) fn for_pool(self) -> (Client, JoinHandle<()>) {
+        let Self { client, mut in_use } = self;
+        (client, tokio::spawn(async move { in_use.closed().await }))
+    }
 }
 
 impl Connector {

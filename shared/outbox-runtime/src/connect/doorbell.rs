@@ -5,16 +5,18 @@ use std::sync::Arc;
 use outbox_store::{Schema, Store};
 
 use crate::connect::credentials;
-use crate::connect::database::{Connector, store_on};
+use crate::connect::database::Connector;
 use crate::connect::error::Error;
+use crate::connect::lender::relay_store_on;
 use crate::connect::tls;
 use crate::settings::Database;
 
-/// Like [`store`](crate::store), with a doorbell. A relay opens its connection only while it lingers.
+/// Like [`relay_store`](crate::relay_store), with a doorbell. That connects only while the relay
+/// lingers.
 pub fn store_with_doorbell(database: &Database, schema: Schema) -> Result<Store, Error> {
     let (credentials, tls) = (credentials::of(database), tls::connector(&database.security)?);
     let of_pool = Connector::with_tls(database, Arc::clone(&credentials), tls.clone());
-    let store = store_on(database, schema, of_pool);
+    let store = relay_store_on(database, schema, of_pool);
     let database = database.clone();
     Ok(store.with_doorbell(Arc::new(move |payloads| {
         let connector = Connector::with_tls(&database, Arc::clone(&credentials), tls.clone());

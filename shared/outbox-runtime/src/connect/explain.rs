@@ -12,6 +12,9 @@ use crate::connect::error::Error;
 use crate::connect::refusal;
 use crate::settings::{Database, Security};
 
+const USE_THE_PRIMARY: &str =
+    "connect to the primary instead of a replica, or wait for the failover to end";
+
 /// Explains a connection problem, if the error or any of its sources is one from the driver or the
 /// pool. `None` if the database was reached and the statement itself failed.
 pub fn explain(database: &Database, error: &(dyn StdError + 'static)) -> Option<Error> {
@@ -28,7 +31,32 @@ pub fn explain(database: &Database, error: &(dyn StdError + 'static)) -> Option<
 
 /// The same for a connection that could not be opened, which is always about the connection.
 pub(crate) fn explain_failure(database: &Database, error: &tokio_postgres::Error) -> Error {
-    of_driver(database, error).unwrap_or_else(|| unreachable(database, with_sources(error)))
+    of_driver(database, error).unwrap_or_else(|| {
+        unreachable(database, error.as_db_error().map_or_else(|| with_sources(error), refused))
+    })
+}
+
+/// A refusal with a code that we don't know, such as a gateway's. No statement has run yet, so its
+/// detail quotes no row.
+fn refused(answer: &DbError) -> String {
+    let said = [answer.message()].into_iter().chain(answer.detail()).chain(answer.hint());
+    let (said, code) = (said.collect::<Vec<_>>().join("; "), answer.code().code());
+    format!("the server refused the connection: {said} (SQLSTATE {code})")
+}
+
+/// A sign-in succeeded, but its first query got no answer.
+pub(super) fn no_session(database: &Database) -> Error {
+    let problem = "a new connection answers no query; behind a pooler, raise its pool size";
+    busy(database, problem.to_owned())
+}
+
+/// Whether the login's own `CONNECTION LIMIT` is reached. The limits of the database and the server
+/// have the same code, and the message depends on the server's language.
+pub(super) fn is_login_limit(error: &tokio_postgres::Error) -> bool {
+    error.as_db_error().is_some_and(|answer| {
+        *answer.code() == SqlState::TOO_MANY_CONNECTIONS
+            && answer.routine() == Some("InitializeSessionUserId")
+    })
 }
 
 /// Explains one of our own errors that the driver has carried.
@@ -58,7 +86,7 @@ fn of_pool(database: &Database, error: &PoolError) -> Option<Error> {
             Some(busy(database, "all connections in this program's pool are in use".to_owned()))
         }
         PoolError::Closed => Some(busy(database, "this program is shutting down".to_owned())),
-        // The driver's own error is the source, and the next one of the chain.
+        PoolError::Backend(error) => Some(explain_failure(database, error)),
         _ => None,
     }
 }
@@ -69,6 +97,9 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
     }
     if error.is_closed() {
         return Some(unreachable(database, "the connection was lost".to_owned()));
+    }
+    if outbox_store::found_no_writer(error) {
+        return Some(busy(database, format!("it is read-only; {USE_THE_PRIMARY}")));
     }
     let cause = error.source()?;
     if let Some(failure) = cause.downcast_ref::<Unopened>() {
@@ -119,12 +150,7 @@ fn of_answer(database: &Database, answer: &DbError) -> Option<Error> {
     } else if state.code().starts_with("57P") || state.code().starts_with("53") {
         busy(database, said)
     } else if *state == SqlState::READ_ONLY_SQL_TRANSACTION {
-        busy(
-            database,
-            format!(
-                "{said}; connect to the primary instead of a replica, or wait for the failover to end"
-            ),
-        )
+        busy(database, format!("{said}; {USE_THE_PRIMARY}"))
     } else if state.code().starts_with("08") {
         unreachable(database, said)
     } else {

@@ -5,10 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::Metrics;
-
-/// A connection that was used within this time counts as alive. No firewall or pooler closes one
-/// sooner.
-const TRUSTED_FOR: Duration = Duration::from_secs(1);
+use outbox_store::probe::TRUSTED_FOR;
 
 /// When the pool was used last, by the clock that goes on while a function is frozen.
 #[derive(Debug, Default)]

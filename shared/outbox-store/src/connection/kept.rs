@@ -6,6 +6,7 @@
 //! | --- | --- | --- |
 //! | Direct, in the store's own pool | prepared | set for the session, until another kind of statement comes |
 //! | Direct, in an application's pool | prepared | set for each transaction |
+//! | A pooler in session mode | prepared, with a signature | as for direct, once the mode is confirmed |
 //! | A pooler that tracks statements | prepared, with a signature | set for each transaction |
 //! | Any other pooler | planned each time | set for each transaction |
 
@@ -14,7 +15,9 @@ use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
 use tokio_postgres::error::{Severity, SqlState};
 
+use super::probe::Probe;
 use super::route::Route;
+use super::session_pooler::SessionPooler;
 use super::{IfAbandoned, Lent, Param, run_then, signature, within_time};
 use crate::error::Error;
 use crate::queries::{BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
@@ -30,7 +33,28 @@ impl Store {
         statements: [(&str, &[Param<'_>]); N],
     ) -> Result<[Vec<Row>; N], Error> {
         let rows = self.kept_all(&statements, IfAbandoned::Cancel).await?;
-        Ok(rows.try_into().unwrap_or_else(|_| unreachable!("as many answers as statements")))
+        Ok(one_each(rows))
+    }
+
+    /// Like [`Store::kept`], for statements that only read. They share the round trip of an idle
+    /// connection's probe, because they can be repeated if it fails.
+    pub(crate) async fn polled<const N: usize>(
+        &self,
+        statements: [(&str, &[Param<'_>]); N],
+    ) -> Result<[Vec<Row>; N], Error> {
+        loop {
+            let mut connection = Lent::unprobed(self, IfAbandoned::Cancel).await?;
+            let probe =
+                OptionFuture::from(connection.needs_probe().then(|| Probe::send(&connection)))
+                    .await;
+            let is_alive = OptionFuture::from(probe.map(Probe::gets_answer));
+            let probed = is_alive.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
+            let answer = within_time(Box::pin(self.run_kept(&mut connection, &statements)));
+            match future::try_join(probed, answer.map(Ok)).await {
+                Ok(((), answer)) => return connection.give_back(answer).map(one_each),
+                Err(()) => connection.close(),
+            }
+        }
     }
 
     /// Like [`Store::kept`], for a number of statements that is known only at run time.
@@ -41,9 +65,6 @@ impl Store {
     ) -> Result<Vec<Vec<Row>>, Error> {
         let mut connection = Lent::of(self, if_abandoned).await?;
         let answer = within_time(Box::pin(self.run_kept(&mut connection, statements))).await;
-        if connection.statement_cache.size() > MOST_KEPT {
-            connection.statement_cache.clear();
-        }
         connection.give_back(answer)
     }
 
@@ -52,20 +73,25 @@ impl Store {
         connection: &mut Lent<'_>,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
+        if connection.statement_cache.size() > MOST_KEPT {
+            connection.statement_cache.clear();
+        }
         if connection.session.is_busy && connection.session.route.is_none() {
             connection.session.route = Some(Route::of(connection, &self.sessions).await?);
         }
-        let Some(route @ (Route::Direct | Route::TrackingPooler)) = connection.session.route else {
+        let Some(route) = connection.session.route.filter(|it| *it != Route::OtherPooler) else {
             return self.plan_and_run(connection, statements).await;
         };
-        if route == Route::Direct && self.owns_pool && !connection.session.has_settings {
+        let has_own_session =
+            route == Route::Direct || self.sessions.session_pooler() == SessionPooler::Confirmed;
+        if has_own_session && self.owns_pool && !connection.session.has_settings {
             connection.batch_execute(SESSION_SETTINGS).await?;
             connection.session.has_settings = true;
         }
         match self.prepare_and_run(connection, statements).await {
             Err(error) if is_about_the_name(&error) => {
                 connection.statement_cache.clear();
-                if route == Route::TrackingPooler {
+                if route != Route::Direct {
                     connection.session.route = Some(Route::OtherPooler);
                 }
                 self.plan_and_run(connection, statements).await
@@ -120,6 +146,10 @@ impl Store {
         opened.transpose()?;
         rows
     }
+}
+
+fn one_each<const N: usize>(answers: Vec<Vec<Row>>) -> [Vec<Row>; N] {
+    answers.try_into().unwrap_or_else(|_| unreachable!("as many answers as statements"))
 }
 
 /// Whether the statements may succeed without their names. The transaction was rolled back then.

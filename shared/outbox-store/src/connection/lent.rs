@@ -6,7 +6,7 @@
 use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use deadpool_postgres::{ClientWrapper, Object};
 use futures_util::future::{self, BoxFuture};
@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::CancelToken;
 
 use super::ANSWER_WITHIN;
+use super::probe::{TRUSTED_FOR, is_alive};
 use super::session::Session;
 use crate::error::Error;
 use crate::store::Store;
@@ -71,22 +72,45 @@ pub(super) struct Lent<'a> {
 
 impl<'a> Lent<'a> {
     pub(super) async fn of(store: &'a Store, if_abandoned: IfAbandoned) -> Result<Self, Error> {
-        let object = store.pool.get().await.map_err(|source| Error::Connection { source })?;
+        loop {
+            let connection = Self::unprobed(store, if_abandoned).await?;
+            if !connection.needs_probe() || is_alive(&connection).await {
+                return Ok(connection);
+            }
+            connection.close();
+        }
+    }
+
+    pub(super) async fn unprobed(
+        store: &'a Store,
+        if_abandoned: IfAbandoned,
+    ) -> Result<Self, Error> {
+        let object = store.borrow().await?;
         let session = store.sessions.load(&object);
         Ok(Self { object: Some(object), session, store, if_abandoned, since: Instant::now() })
     }
 
+    /// Without a lender, probing is the pool's job.
+    pub(super) fn needs_probe(&self) -> bool {
+        let is_recent = |at: SystemTime| at.elapsed().is_ok_and(|idle| idle <= TRUSTED_FOR);
+        self.store.lender.is_some() && !self.session.used_at.is_none_or(is_recent)
+    }
+
+    pub(super) fn close(mut self) {
+        drop(self.object.take().map(Object::take));
+    }
+
     /// Returns the connection to its pool, or closes it if it must not be used again.
     pub(super) fn give_back<T>(mut self, answer: Result<T, Error>) -> Result<T, Error> {
+        self.session.used_at = Some(SystemTime::now());
         self.store.sessions.save(&self, self.session);
         match &answer {
             Err(Error::Timeout(_)) => {} // The statement is abandoned, which `drop` handles.
             Err(error) if error.condemns_connection() => drop(self.object.take().map(Object::take)),
             _ => drop(self.object.take()),
         }
-        // After a failover, the idle connections lead to the same server as this one. They pass every probe, and each would cost a run.
         if answer.as_ref().is_err_and(Error::is_read_only) {
-            self.store.pool.retain(|_, _| false);
+            self.store.close_idle();
         }
         answer
     }
@@ -102,7 +126,11 @@ impl Deref for Lent<'_> {
 
 impl Drop for Lent<'_> {
     fn drop(&mut self) {
-        let Some(client) = self.object.take().map(Object::take) else { return };
+        let abandoned = self.object.take().map(Object::take);
+        if let Some(lender) = &self.store.lender {
+            lender.returned();
+        }
+        let Some(client) = abandoned else { return };
         let (false, Ok(runtime)) = (client.is_closed(), Handle::try_current()) else { return };
         let Some(Canceller { cancel, under_way }) = self.store.canceller.clone() else {
             // The connection stays open for a while, because a server may give up a statement whose client is gone.

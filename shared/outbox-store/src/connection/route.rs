@@ -5,6 +5,7 @@ use tokio_postgres::Client;
 
 use super::direct::is_direct;
 use super::session::Sessions;
+use super::session_pooler::SessionPooler;
 use crate::error::Error;
 use crate::queries::BEGIN_GUARDED;
 
@@ -14,6 +15,8 @@ const IS_RENAMED: &str = include_str!("is_renamed.sql");
 pub(super) enum Route {
     /// The connection has one session of the server to itself.
     Direct,
+    /// The user says that it has, behind a pooler or gateway.
+    SessionPooler,
     /// A pooler remembers each client's statements, and prepares them in whichever session it lends out.
     TrackingPooler,
     /// A statement's name may be unknown to the next session, or mean another client's statement there.
@@ -24,6 +27,9 @@ impl Route {
     pub(super) async fn of(client: &Client, sessions: &Sessions) -> Result<Self, Error> {
         if is_direct(client).await? {
             return Ok(Self::Direct);
+        }
+        if matches!(sessions.session_pooler(), SessionPooler::Declared | SessionPooler::Confirmed) {
+            return Ok(Self::SessionPooler);
         }
         if !sessions.may_test_pooler() {
             return Ok(Self::OtherPooler);

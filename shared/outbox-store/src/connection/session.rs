@@ -1,11 +1,12 @@
 //! What the stores of a pool remember about each of its connections.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::{Object, StatementCache};
 
 use super::route::Route;
+use super::session_pooler::SessionPooler;
 
 /// A connection keeps plans once it was used this often. One that serves a single short run would never use them again.
 const USES_BEFORE_KEEPING: usize = 10;
@@ -22,6 +23,8 @@ pub(super) struct Session {
     pub(super) route: Option<Route>,
     /// Whether the settings of kept statements are in force for the whole session.
     pub(super) has_settings: bool,
+    /// By the wall clock, because the monotonic one may stand still in a frozen function.
+    pub(super) used_at: Option<SystemTime>,
 }
 
 #[derive(Default)]
@@ -33,6 +36,7 @@ struct Known {
     /// Whether the connections that closed last were used often. A pool replaces its connections twice a minute.
     were_busy: bool,
     pooler_failed_at: Option<Instant>,
+    session_pooler: SessionPooler,
 }
 
 struct Connection {
@@ -71,6 +75,14 @@ impl Sessions {
 
     pub(super) fn note_failed_pooler_test(&self) {
         self.known().pooler_failed_at = Some(Instant::now());
+    }
+
+    pub(super) fn session_pooler(&self) -> SessionPooler {
+        self.known().session_pooler
+    }
+
+    pub(super) fn set_session_pooler(&self, session_pooler: SessionPooler) {
+        self.known().session_pooler = session_pooler;
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {

@@ -139,6 +139,12 @@
         columns: &["aspect", "name", "value"],
     },
     Query {
+        name: "doorbell_armed",
+        sql: include_str!("../operator/doctor/doorbell_armed.sql"),
+        params: &[],
+        columns: &["is_armed"],
+    },
+    Query {
         name: "examine",
         sql: include_str!("../operator/doctor/examine.sql"),
         params: &[],
@@ -400,7 +406,7 @@
         name: "doorbell_arm",
         sql: include_str!("../relay/doorbell_arm.sql"),
         params: &[Type::OID],
-        columns: &["hears_everybody"],
+        columns: &["holds_lock", "hears_everybody"],
     },
     Query {
         name: "doorbell_disarm",
@@ -580,7 +586,7 @@
         name: "unfinished",
         sql: include_str!("../relay/unfinished.sql"),
         params: &[Type::BOOL],
-        columns: &["any_unfinished", "is_in_use", "dead_entries", "extra_pages"],
+        columns: &["any_unfinished", "any_due_soon", "is_in_use", "dead_entries", "extra_pages"],
     },
     Query {
         name: "unfinished_destinations",

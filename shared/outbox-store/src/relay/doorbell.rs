@@ -14,6 +14,9 @@
 //! A producer that shares the first lock keeps the relay from falling asleep. One that misses the third is silent, but overlaps with
 //! one that rings. If it is still open after that ring, the second lock shows it. If it has ended, the answer to the ring finds its
 //! messages of the same destination. Its others wait for a poll, as they do after a ring that is lost or rolled back.
+//!
+//! Only one relay can hold the first lock, and the others rely on it. So a relay that frees it rings
+//! once, and another takes it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,11 +29,13 @@ use tokio::time::timeout;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row, Statement};
 
-use crate::connection::direct::is_direct;
 use crate::error::Error;
 use crate::store::Store;
 
-const OBSTACLE: &str = include_str!("doorbell_obstacle.sql");
+pub(crate) const OBSTACLE: &str = include_str!("doorbell_obstacle.sql");
+
+/// The payload of [`Ring::Disarmed`]. Older relays take it for [`Ring::Anything`].
+const DISARMED: &str = "disarmed";
 
 /// The server ends the session of a frozen or cut-off relay, which frees its lock and its place in the queue of notifications.
 /// The second setting is for a session that is stuck in writing to the relay.
@@ -69,6 +74,8 @@ pub enum Ring {
     },
     /// Anything may be due.
     Anything,
+    /// Producers have stopped ringing, until a relay arms the doorbell again.
+    Disarmed,
 }
 
 /// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] within every five seconds, or the server ends it.
@@ -78,6 +85,7 @@ pub struct Listener {
     table: u32,
     arm: Statement,
     disarm: String,
+    holds_lock: AtomicBool,
     payloads: UnboundedReceiver<String>,
 }
 
@@ -115,13 +123,27 @@ impl Store {
         let (sender, payloads) = mpsc::unbounded_channel();
         let (client, task) = (doorbell.connect)(sender).await?;
         let session = Session { client, task: Task(task) };
-        let Some((table, arm)) = in_time(self.listen(doorbell, &session.client)).await? else {
+        let listening = if self.has_own_session(&session.client).await? {
+            in_time(self.listen(doorbell, &session.client)).await?
+        } else {
+            doorbell.has_met_pooler.store(true, Ordering::Relaxed);
+            doorbell.log(Some("the connection leads through a pooler"));
+            None
+        };
+        let Some((table, arm)) = listening else {
             session.close().await;
             return Ok(None);
         };
         doorbell.log(None);
         let disarm = self.schema.statement(include_str!("doorbell_disarm.sql"));
-        Ok(Some(Listener { session, table, arm, disarm, payloads }))
+        Ok(Some(Listener {
+            session,
+            table,
+            arm,
+            disarm,
+            holds_lock: AtomicBool::new(false),
+            payloads,
+        }))
     }
 }
 
@@ -132,11 +154,6 @@ impl Store {
         doorbell: &Doorbell,
         client: &Client,
     ) -> Result<Option<(u32, Statement)>, Error> {
-        if !is_direct(client).await? {
-            doorbell.has_met_pooler.store(true, Ordering::Relaxed);
-            doorbell.log(Some("the connection leads through a pooler"));
-            return Ok(None);
-        }
         let rows = client.query_typed(&self.schema.statement(OBSTACLE), &[]).await?;
         let Some(table) = doorbell.table_unless_obstacle(&rows) else { return Ok(None) };
         client.batch_execute(&format!("{SETTINGS}; LISTEN outbox_doorbell_{table}")).await?;
@@ -178,12 +195,19 @@ impl Listener {
     pub async fn arm(&self) -> Result<bool, Error> {
         let row =
             in_time(async { Ok(self.session.client.query_one(&self.arm, &[&self.table]).await?) });
-        Ok(row.await?.get("hears_everybody"))
+        let row = row.await?;
+        self.holds_lock.store(row.get("holds_lock"), Ordering::Relaxed);
+        Ok(row.get("hears_everybody"))
     }
 
     /// Lets producers stop ringing, unless another relay sleeps.
     pub async fn disarm(&self) -> Result<(), Error> {
-        in_time(async { Ok(self.session.client.batch_execute(&self.disarm).await?) }).await
+        let sql = if self.holds_lock.swap(false, Ordering::Relaxed) {
+            &format!("{}; NOTIFY outbox_doorbell_{}, '{DISARMED}'", self.disarm, self.table)
+        } else {
+            &self.disarm
+        };
+        in_time(async { Ok(self.session.client.batch_execute(sql).await?) }).await
     }
 
     /// Waits for a ring, and returns all that have arrived. Dropping it loses none.
@@ -201,6 +225,7 @@ impl Listener {
 
     /// Ends the session, and returns when its socket is closed.
     pub async fn close(self) {
+        _ = timeout(CLOSE_WITHIN, self.disarm()).await;
         self.session.close().await;
     }
 }
@@ -225,6 +250,7 @@ impl Ring {
             Some((kind @ ("grouped" | "ungrouped"), destination)) => {
                 Self::Message { destination: destination.to_owned(), has_group: kind == "grouped" }
             }
+            None if payload == DISARMED => Self::Disarmed,
             _ => Self::Anything,
         }
     }

@@ -100,7 +100,7 @@ impl Store {
         // The flag stays cleared if this scan times out, because it may need a bookmark that another relay has started.
         let scanner =
             self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
-        let [_, rows, state] = scanner.kept([NEEDS_WRITER, DUE, STATE]).await?;
+        let [_, rows, state] = scanner.polled([NEEDS_WRITER, DUE, STATE]).await?;
         let bookmark = Bookmark::of(&state);
         self.has_no_bookmark.store(bookmark == Bookmark::Unneeded, Ordering::Relaxed);
         Ok((Vec::from_rows(rows), bookmark))

@@ -84,6 +84,9 @@ struct ExtendedReport<'a, R> {
     interval_seconds: Option<u64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     woken: bool,
+    /// Why the relay could not renew its connections.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    renewal_error: Option<&'static str>,
     #[serde(flatten)]
     figures: StoredFigures<'a>,
 }
@@ -147,13 +150,15 @@ impl Store {
             report: run.report,
             interval_seconds: interval.map(|interval| interval.as_secs()),
             woken: self.is_woken.load(Ordering::Relaxed),
+            renewal_error: self.unrenewed().map(|it| it.code),
             figures: StoredFigures::beside(run.report, figures),
         });
         let duration_ms = connection::milliseconds(run.duration);
         let function = run.function.name();
         let record =
             sql!("record_run.sql", function, run.run_by, duration_ms, run.error_code, report);
-        within(WRITTEN_WITHIN, self.guarded(record)).await
+        let [rows] = within(WRITTEN_WITHIN, self.kept([record])).await?;
+        Ok(rows[0].get("recorded"))
     }
 
     /// Looks up the latest run of the relay and of the purge.

@@ -16,6 +16,18 @@ use crate::store::Store;
 const EVEN_IF_SLOW: bool = true;
 const ONLY_IF_QUICK: bool = false;
 
+/// What a relay can expect if nothing more is enqueued.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outlook {
+    /// No message is unfinished, and no bookmark is in use or wanted.
+    Idle,
+    /// The same, except for messages that are scheduled for over three seconds from now.
+    Later,
+    /// Only a scan can tell.
+    MayHaveWork,
+}
+
 impl Store {
     /// Returns whether the table has any message that is neither dispatched nor dead. It is slow during a long transaction.
     pub async fn has_unfinished(&self) -> Result<bool, Error> {
@@ -28,8 +40,14 @@ impl Store {
     /// It fails on a read-only database.
     #[doc(hidden)]
     pub async fn is_idle(&self) -> Result<bool, Error> {
-        let [_, rows] = self.kept([NEEDS_WRITER, sql!("unfinished.sql", ONLY_IF_QUICK)]).await?;
-        Ok(is_idle(&rows))
+        Ok(self.outlook().await? == Outlook::Idle)
+    }
+
+    /// Like [`Store::is_idle`], but it also recognises an outbox whose messages are all for later.
+    #[doc(hidden)]
+    pub async fn outlook(&self) -> Result<Outlook, Error> {
+        let [_, rows] = self.polled([NEEDS_WRITER, sql!("unfinished.sql", ONLY_IF_QUICK)]).await?;
+        Ok(Outlook::of(&rows))
     }
 
     /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the version, and waits only briefly for a lock.
@@ -40,7 +58,7 @@ impl Store {
             Ok(rows) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
-                Ok(is_idle(&rows))
+                Ok(Outlook::of(&rows) == Outlook::Idle)
             }
             Err(error) if error.is_cancelled() => Ok(false), // A run must start the bookmark.
             Err(error) => Err(error),
@@ -58,7 +76,12 @@ impl Store {
     }
 }
 
-fn is_idle(rows: &[Row]) -> bool {
-    let any_unfinished: Option<bool> = rows[0].get("any_unfinished");
-    any_unfinished == Some(false) && Bookmark::of(rows) == Bookmark::Unneeded
+impl Outlook {
+    fn of(rows: &[Row]) -> Self {
+        match (Bookmark::of(rows), rows[0].get("any_unfinished"), rows[0].get("any_due_soon")) {
+            (Bookmark::Unneeded, Some(false), _) => Self::Idle,
+            (Bookmark::Unneeded, _, Some(false)) => Self::Later,
+            _ => Self::MayHaveWork,
+        }
+    }
 }

@@ -50,6 +50,6 @@ impl Store {
 
     /// Records a wake. Call it after sending: a crash in between then costs an extra wake, not a missing one.
     pub async fn wake_sent(&self, wake: NextWake) -> Result<(), Error> {
-        self.guarded(sql!("wake_sent.sql", wake.key)).await
+        self.kept([sql!("wake_sent.sql", wake.key)]).await.map(drop)
     }
 }

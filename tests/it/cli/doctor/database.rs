@@ -253,3 +253,27 @@ async fn a_transaction_pooler_on_the_way_is_told_and_no_problem() {
         assert!(ended.stdout.contains(said), "{}", ended.output);
     }
 }
+
+#[tokio::test]
+async fn it_says_why_the_doorbell_is_off_and_reports_a_wrongly_declared_pooler() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_admin").await;
+    let shared = PgBouncer::start(&[&url]).await;
+    let own = PgBouncer::start_with(&[&url], "pool_mode = session").await;
+    let says = async |url: &str, setting: Option<(&str, &str)>, said: &str, code: i32| {
+        let mut doctor = command(url, &["doctor", "--output", "ndjson"]);
+        doctor.envs(setting);
+        let ended = Process::start(doctor).ended().await;
+        assert!(ended.code == Some(code) && ended.stdout.contains(said), "{}", ended.output);
+    };
+    let declared = Some(("OUTBOX_SESSION_POOLER", "true"));
+    says(&url, Some(("OUTBOX_DOORBELL", "false")), "off, because OUTBOX_DOORBELL", 0).await;
+    says(&shared.url(&url), None, "off, because a transaction pooler", 0).await;
+    says(&shared.url(&url), declared, "OUTBOX_SESSION_POOLER is true, but", 1).await;
+    says(&own.url(&url), None, "set OUTBOX_SESSION_POOLER=true", 0).await;
+    says(&own.url(&url), declared, "on with these settings", 0).await;
+    db.run("REVOKE EXECUTE ON FUNCTION pg_advisory_unlock_all FROM PUBLIC").await;
+    says(&url, None, "off, because this login may not take advisory locks", 0).await;
+    db.run("SELECT pg_advisory_lock(715200001, 'outbox.message'::regclass::oid::integer)").await;
+    says(&url, None, "on: a relay is listening", 0).await;
+}

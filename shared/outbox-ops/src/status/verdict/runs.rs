@@ -64,6 +64,16 @@ pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem 
         .advise(format!("check {check}, or {}", send_now()))
 }
 
+pub(super) fn connections_not_renewed(facts: &Facts) -> Option<Problem> {
+    let code = facts.last_runs.relay.as_ref()?.report["renewal_error"].as_str()?;
+    let text = format!(
+        "the relay can't open new connections ({code}). It sends over its old ones, but would miss \
+         a switchover and could not restart"
+    );
+    let problem = Problem::new(Warning, Code::ConnectionsNotRenewed, "Relay can't reconnect", text);
+    Some(problem.advise("search the relay's log for \"could not renew\""))
+}
+
 pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let last = facts.last_runs.purge.as_ref()?;
     let code = last.error_code.as_ref()?;

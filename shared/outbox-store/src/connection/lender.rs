@@ -1,0 +1,101 @@
+//! Where a relay's store gets its connections. `outbox-runtime/src/connect/lifetime.rs` has the
+//! rule for their life.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use deadpool_postgres::{Object, PoolError};
+use futures_util::future::BoxFuture;
+
+use crate::error::Error;
+use crate::store::Store;
+
+/// Runs count as failed after this long without a renewal. After a switchover, no other alarm would
+/// fire, because the old database has no backlog.
+const ALARM_AFTER: Duration = Duration::from_mins(5);
+
+/// Lends the connections of a store's pool, and signs in in the background.
+#[doc(hidden)]
+pub trait Lender: Send + Sync {
+    /// A connection, which the store must probe if it has been idle.
+    fn lend(&self) -> BoxFuture<'_, Result<Object, PoolError>>;
+
+    /// The store has returned a connection to the pool, or has closed it.
+    fn returned(&self);
+
+    /// Closes the connection that the pool has not taken yet, if there is one.
+    fn close_spare(&self);
+
+    /// Starts to replace the connections if they are old.
+    fn renew_if_due(&self);
+
+    /// Waits until no sign-in is under way.
+    fn settled(&self) -> BoxFuture<'_, ()>;
+
+    /// Set while old connections are in use because no new one can be opened.
+    fn unrenewed(&self) -> Option<Unrenewed>;
+}
+
+/// Why a pool could not replace its connections.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Unrenewed {
+    /// The time of the first failure.
+    pub since: SystemTime,
+    /// The code of the last one.
+    pub code: &'static str,
+    /// Its explanation.
+    pub reason: String,
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Takes the pool's connections through this lender.
+    #[must_use]
+    pub fn borrowing_from(self, lender: Arc<dyn Lender>) -> Self {
+        Self { lender: Some(lender), ..self }
+    }
+
+    /// Replaces the connections if they are old, and waits up to that long. Call it after a freeze.
+    pub async fn renew_connections(&self, within: Duration) {
+        if let Some(lender) = &self.lender {
+            lender.renew_if_due();
+        }
+        self.finish_sign_in(within).await;
+    }
+
+    /// Waits up to that long for a sign-in that is under way. Call it before a freeze.
+    pub async fn finish_sign_in(&self, within: Duration) {
+        if let Some(lender) = &self.lender {
+            _ = tokio::time::timeout(within, lender.settled()).await;
+        }
+    }
+
+    /// Set if renewals have failed for so long that an alarm should fire.
+    pub fn long_unrenewed(&self) -> Option<Unrenewed> {
+        self.unrenewed().filter(|it| it.since.elapsed().is_ok_and(|age| age >= ALARM_AFTER))
+    }
+}
+
+impl Store {
+    pub(crate) fn unrenewed(&self) -> Option<Unrenewed> {
+        self.lender.as_ref()?.unrenewed()
+    }
+
+    pub(super) async fn borrow(&self) -> Result<Object, Error> {
+        let object = match &self.lender {
+            Some(lender) => lender.lend().await,
+            None => self.pool.get().await,
+        };
+        object.map_err(|source| Error::Connection { source })
+    }
+
+    /// After a failover, idle connections lead to the old server. They pass every probe, and each
+    /// would cost a run.
+    pub(crate) fn close_idle(&self) {
+        self.pool.retain(|_, _| false);
+        if let Some(lender) = &self.lender {
+            lender.close_spare();
+        }
+    }
+}
