@@ -10,7 +10,7 @@
 //! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
 //! `canceller.rs` the cancels, `faults.rs` the faults, `wakes.rs` the wake queue, `catalogue.rs` the sources; `log.rs` writes the history.
 //! `bookmark.rs` makes the bookmark come and go, and `damage.rs` damages that of another outbox. `support.rs` replays and erases.
-//! `probes.rs` asks `status` and `/readyz`. `switchover.rs`, `staging.rs` and `freeze.rs` are trials beside a round.
+//! `probes.rs` asks `status` and `/readyz`. `switchover.rs`, `refusals.rs`, `staging.rs` and `freeze.rs` are trials beside a round.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
 
@@ -31,6 +31,7 @@ mod operator;
 mod outbox;
 mod probes;
 mod producer;
+mod refusals;
 mod relays;
 mod round;
 mod staging;
@@ -92,7 +93,8 @@ struct Args {
     /// Run only a round with sources. Without this, a campaign has one from 200 seconds on.
     #[arg(long, conflicts_with = "stack")]
     sources: bool,
-    /// Also try switchovers, staging copies and freezes, which takes over a minute. Without this, a campaign does from 120 seconds on.
+    /// Also try switchovers, refused sessions, staging copies and freezes, which takes over a minute.
+    /// Without this, a campaign does from 120 seconds on.
     #[arg(long)]
     trials: bool,
     /// Who takes the messages.
@@ -356,13 +358,15 @@ async fn run(world: &Arc<World>, args: &Args, round: Round, began: Instant) -> a
     Ok(())
 }
 
-/// Each round has switchovers, and the first has the staging copies and the freezes.
+/// Each round has switchovers, and the first has the other trials.
 fn start_trials(world: &Arc<World>, args: &Args, round: Round) -> JoinSet<()> {
     let mut trials = JoinSet::new();
     if args.has_trials() {
         let switchovers = switchover::run(Arc::clone(world));
         trials.spawn(Arc::clone(world).try_beside("switchovers", switchovers));
         if round == args.rounds()[0] {
+            let spells = refusals::run(Arc::clone(world));
+            trials.spawn(Arc::clone(world).try_beside("refused sessions", spells));
             let copies = staging::run(Arc::clone(world));
             trials.spawn(Arc::clone(world).try_beside("staging copies", copies));
             trials.spawn(Arc::clone(world).try_beside("freezes", freeze::run()));

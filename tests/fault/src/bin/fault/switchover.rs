@@ -23,9 +23,9 @@ use crate::probes::{BETWEEN_STATUSES, ask_readyz, ask_status};
 use crate::world::World;
 
 /// The schemas of the two outboxes, and their names in the history.
-const SERVICE: &str = "of_service";
-const FUNCTION: &str = "of_function";
-const OUTBOXES: [&str; 2] = [SERVICE, FUNCTION];
+pub(crate) const SERVICE: &str = "of_service";
+pub(crate) const FUNCTION: &str = "of_function";
+pub(crate) const OUTBOXES: [&str; 2] = [SERVICE, FUNCTION];
 
 /// The name leads to the read-only database for longer than the checker lets `/readyz` pass.
 const NAME_LAGS_BY: Duration = Duration::from_secs(25);
@@ -213,7 +213,7 @@ impl Trials<'_> {
     }
 }
 
-async fn invoke_every_second(function: &Function) {
+pub(crate) async fn invoke_every_second(function: &Function) {
     loop {
         function.try_invoke(&json!({}), Duration::from_mins(1)).await;
         sleep(Duration::from_secs(1)).await;
@@ -232,14 +232,14 @@ async fn promote(old: &Client, standby: &Client) -> anyhow::Result<()> {
 }
 
 /// Returns the message id.
-async fn enqueue(client: &Client, schema: &str) -> anyhow::Result<String> {
+pub(crate) async fn enqueue(client: &Client, schema: &str) -> anyhow::Result<String> {
     let id = uuid::Uuid::new_v4().to_string();
     let sql = format!("SELECT {schema}.enqueue('orders', 't', '1', message_id => '{id}')");
     client.batch_execute(&sql).await?;
     Ok(id)
 }
 
-async fn is_sent(client: &Client, schema: &str, id: &str) -> anyhow::Result<bool> {
+pub(crate) async fn is_sent(client: &Client, schema: &str, id: &str) -> anyhow::Result<bool> {
     let sql =
         format!("SELECT dispatched_at IS NOT NULL FROM {schema}.message WHERE message_id = '{id}'");
     Ok(client.query_one(&sql, &[]).await?.get(0))
