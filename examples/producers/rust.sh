@@ -20,11 +20,11 @@ build_rust() {
 
 # The tests of the crates' feature sqlx. With --package, the dependencies would get other features and compile again.
 test_sqlx() {
-    PATH=$(realpath "$target/debug"):$PATH cargo_in_copy test --quiet --test drivers && cargo_in_copy test --quiet --doc --exclude shop
+    PATH=$(realpath "${target:?}/debug"):$PATH cargo_in_copy test --quiet --test drivers && cargo_in_copy test --quiet --doc --exclude shop
 }
 
 cargo_in_copy() {
-    RUSTC_WRAPPER=$built/rust/rustc-wrapper CARGO_TARGET_DIR=${target:?} CHECKOUT=$checkout \
+    RUSTC_WRAPPER=$built/rust/rustc-wrapper CARGO_TARGET_DIR=$target CHECKOUT=$checkout \
         cargo "$@" --workspace --manifest-path "$built/rust/Cargo.toml"
 }
 

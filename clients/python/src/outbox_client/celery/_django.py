@@ -10,6 +10,7 @@ from typing import Any
 from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
+from django.utils.connection import ConnectionProxy
 
 from .._adapters import sync_adapter_for
 from .._adapters.base import has_failed
@@ -60,7 +61,7 @@ def _write(connection: BaseDatabaseWrapper, task: Task) -> None:
         raise CannotJoin(f"OUTBOX_SCHEMA or OUTBOX_SOURCE raised {type(error).__name__}") from None
     task.write(outbox, connection)
     if not task.is_published:
-        at_end(connections[connection.alias], partial(_report, task.origin))
+        at_end(connections[connection.alias] if isinstance(connection, ConnectionProxy) else connection, partial(_report, task.origin))
 
 
 def _report(origin: Origin, outcome: Outcome) -> None:
