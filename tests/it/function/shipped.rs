@@ -71,7 +71,7 @@ async fn the_functions_migrate_send_and_archive_over_tls() {
     let received = queue.received(25).await;
     let mut bodies: Vec<u32> = received.iter().map(|it| it.body.parse().unwrap()).collect();
     bodies.sort_unstable();
-    assert_eq!(bodies, Vec::from_iter(1..=25));
+    assert_eq!(bodies, (1..=25).collect::<Vec<_>>());
 
     assert_eq!(run("purge", &settings, json!({})).await["purged"], 25);
     assert_eq!(bucket.objects().await.values().flatten().count(), 25);
