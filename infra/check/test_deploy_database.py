@@ -349,7 +349,24 @@ class Saving(Case):
         for name in ("DatabaseHost", "DatabaseName", "Schema"):
             self.config.write_text(f'[default.deploy.parameters.parameter_overrides]\n{name} = "staging"')
             self.stops(AGREED, f"is set up for the {name}", f"{self.config} sets {name}")
-        self.assertIn("MOVE the relay", self.deploys(f"{AGREED} {SET} Schema=staging"))
+        self.assertIn("MOVE the relay", self.deploys(f"{AGREED} --stack-name outbox {SET} Schema=staging"))
+
+    def test_the_command_for_a_second_database_does_not_move_the_stack(self) -> None:
+        self.deploys()
+        for place in ("DatabaseName=staging", "DatabaseHost=staging.example.com"):
+            second = f"{FOUR.replace(QUEUE, arn('sqs', 'invoices'))} {SET} {place}"
+            self.stops(f"{second} --yes", "would move the stack", "--stack-name outbox")
+            self.stops(second, "Move the stack outbox", typed="\ny\n")
+
+    def test_an_older_file_removes_no_target_of_a_destinations_file_unasked(self) -> None:
+        self.deploys()
+        again = "--database shop-db --yes"
+        self.deploys(f"{again} {SET} Destinations= DestinationsFile=/opt/d.json Layers={self.layer('d.json', '{}')}")
+        older = self.config.read_text()
+        self.deploys(f"{again} {SET} QueueArns={QUEUE},{arn('sqs', 'invoices')}")
+        self.config.write_text(older)
+        self.stops(again, f"QueueArns in {self.config} lacks {arn('sqs', 'invoices')}")
+        self.deploys(f"{again} {SET} QueueArns={QUEUE}")
 
     def test_the_file_of_a_deleted_stack_is_named(self) -> None:
         self.deploys()

@@ -53,6 +53,8 @@ class Switching(Case):
     def test_one_deploy_switches_between_any_two(self) -> None:
         self.deploys(f'{AGREED} {SET} Schedule="rate(5 minutes)" AlarmPeriodSeconds=900')
         self.stops(f"{FOUR} --setup fast", "has no dashboard", "Metrics=all")
+        self.deploys(f'{AGREED} --setup cheapest {SET} Schedule="rate(5 minutes)"')
+        self.has(AlarmPeriodSeconds="900")
         for name in ("fast", "cheapest", "pausing", "fast", "pausing", "cheapest", "fast"):
             had_wakes = self.parameters()["WakeUp"] == "true"
             self.assertEqual("REMOVE the wake queue" in self.deploys(f"{AGREED} --setup {name}"), had_wakes)

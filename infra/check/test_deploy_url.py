@@ -65,8 +65,12 @@ class Urls(Case):
     def test_on_neon_the_plan_prices_staying_awake_and_recommends_pausing(self) -> None:
         asked = ON_NEON.removesuffix("--yes")
         self.stops(f"{asked} --setup fast", "costs $19.3", "end on day 17", "$1.20  secrets")
-        self.assertNotIn("end on day", self.deploys(asked, typed="\ny\n").partition("Which setup?")[2])
+        plan = self.deploys(asked, typed="\ny\n").partition("Which setup?")[2]
+        self.assertRegex(plan, r"(?s)While idle.*\$2\.\d\d.*every five minutes.*day 17")
         self.has(DatabasePauses="true")
+
+    def test_the_offer_says_that_supabase_does_not_pause(self) -> None:
+        self.stops(f"{ON_SUPABASE.removesuffix('--yes')} {self.with_ca}", "saves nothing on Supabase", "[fast]", typed="")
 
     def test_an_existing_stack_is_offered_the_session_pooler_once(self) -> None:
         asked = ON_NEON.removesuffix("--yes")

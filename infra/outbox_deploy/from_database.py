@@ -33,12 +33,12 @@ from . import (
 from .aws import Aws, Denied
 from .common import HERE, Error, merge, read_text, split
 from .config import read_words
-from .destinations import grants
+from .destinations import grants, target_arns
 from .environment import broken_rules, size_problem
 from .outbox import Failed
 from .outbox import find as find_outbox
 from .parameters import check_parameters
-from .plan import Plan
+from .plan import PLACE, Plan
 from .saved import Saved, add_options, kept
 from .settings import problems
 from .stack import BEFORE_MIGRATION, UNFINISHED, Stack
@@ -203,11 +203,29 @@ def settle_parameters(plan: Plan, arguments: argparse.Namespace, path: Path) -> 
         if parameter != "Sources" and (expected := value_problem(parameter, value)):
             raise Error(f"{parameter} must be {expected}")
     outdated.check_destinations(plan, path)
+    outdated.check_permissions(plan, path)
     if arguments.setup:
         plan.parameters |= offer.parameters_for(plan, arguments.setup)
     check_parameters(plan.parameters, plan.defaults, plan.stack.name)
     outdated.check_place(plan)
+    if plan.stack.is_live and not arguments.stack_name:
+        confirm_move(plan)
     return grants(plan.parameters, plan.aws.region)
+
+
+def confirm_move(plan: Plan) -> None:
+    """The command for a second database may have these parameters anyway, so they alone don't show that this stack is meant."""
+    changed = [name for name in PLACE if name in plan.by_hand and plan[name] != plan.deployed[name]]
+    before, after = (target_arns(values["Destinations"], plan.aws.region) for values in (plan.deployed, plan.values))
+    # Another host with the same targets is a proxy, or a restored copy.
+    if not changed or (changed == ["DatabaseHost"] and before == after):
+        return
+    name, move = plan.stack.name, f"from the {changed[-1]} {plan.deployed[changed[-1]]} to {plan[changed[-1]]}"
+    if not (plan.may_ask and agrees(f"Move the stack {name} {move}?")):
+        raise Error(
+            f"this would move the stack {name} {move}. For a second stack, pass --stack-name and --config-env. "
+            f"To move this one, add --stack-name {name}"
+        )
 
 
 def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:

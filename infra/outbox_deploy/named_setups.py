@@ -44,9 +44,6 @@ def switch(name: str, values: dict[str, str], defaults: dict[str, str], chosen_m
     # A long sweep of sources continues through the wake queue.
     if values["Sources"] and values["WakeUp"] == "true":
         wanted["WakeUp"] = "true"
-    # A period for the old schedule would make the alarms ring falsely, or late.
-    if wanted["Schedule"] != values["Schedule"]:
-        wanted["AlarmPeriodSeconds"] = defaults["AlarmPeriodSeconds"]
     wanted["MemorySize"] = str(max(int((values | wanted)["MemorySize"]), chosen_mb, needed_mb(values)))
     return {parameter: value for parameter, value in wanted.items() if value != values[parameter]}
 

@@ -9,6 +9,9 @@ from .plan import Plan
 def parameters_for(plan: Plan, name: str) -> dict[str, str]:
     """--parameter-overrides wins over a setup."""
     changes = switch(name, plan.values, plan.defaults, chosen_mb(plan))
+    # A period for the old schedule would make the alarms ring falsely, or late.
+    if "Schedule" in changes and "Schedule" not in plan.by_hand:
+        changes["AlarmPeriodSeconds"] = plan.defaults["AlarmPeriodSeconds"]
     return {parameter: value for parameter, value in changes.items() if parameter not in plan.by_hand}
 
 
@@ -61,7 +64,7 @@ def limits(model: StackModel) -> list[str]:
     if model.linger_seconds and model.values["Doorbell"] == "true":
         lines.append("Commits that enqueue use NOTIFY, and can wait for others that do. Doorbell=false turns that off")
     if model.values["DatabasePauses"] == "true":
-        lines.append("Your application must send a wake after each commit, or messages wait for the timer (docs/deploy.md)")
+        lines.append("Your application must send a wake after each commit, or messages wait for the timer (docs/guides/wake-ups.md)")
     return lines
 
 

@@ -2,9 +2,10 @@
 
 import json
 import shlex
+from fnmatch import fnmatchcase
 from pathlib import Path
 
-from .common import Error
+from .common import Error, split
 from .destinations import GRANTS, read_destinations
 from .plan import PLACE, Plan, overrides
 from .terminal import agrees
@@ -21,7 +22,7 @@ def hint(plan: Plan, path: Path) -> str:
     if not (names := ", ".join(differences(plan))):
         return ""
     state = "has other values" if plan.stack.is_live else "is not deployed"
-    return f"\n{path} sets {names}, and the stack {plan.stack.name} {state}. If that file is outdated, delete it or those lines"
+    return f"\n{path} sets {names}, and the stack {plan.stack.name} {state}. If those lines are outdated, delete them"
 
 
 def check_place(plan: Plan) -> None:
@@ -31,6 +32,16 @@ def check_place(plan: Plan) -> None:
                 f"the stack {plan.stack.name} is set up for the {name} {plan.deployed[name]}, not {plan[name]}. For a second stack, pass "
                 f"--stack-name and --config-env. Otherwise confirm the value that you want with {overrides(name)}"
             )
+
+
+def check_permissions(plan: Plan, path: Path) -> None:
+    """With DestinationsFile, only the permissions show that a destination would go."""
+    for name in GRANTS.values():
+        lost = [arn for arn in split(plan.deployed[name]) if not any(fnmatchcase(arn, kept) for kept in split(plan[name]))]
+        if lost and plan["DestinationsFile"] and name in plan.from_file and name not in plan.by_hand:
+            cause = f"{name} in {path} lacks {', '.join(lost)}, which the stack may send to"
+            if not (plan.may_ask and agrees(f"{cause}. Remove that from the stack?")):
+                plan.stop(cause, f"To keep that, delete {name} and Layers from the file. To remove it, pass {overrides(name)}")
 
 
 def check_destinations(plan: Plan, path: Path) -> None:

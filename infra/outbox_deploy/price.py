@@ -4,6 +4,7 @@ import math
 
 from .cost_model import HOUR, MONTH, PRICES, USUAL_RATE, StackModel, interval
 from .plan import Plan
+from .providers import is_supabase
 
 
 def show(plan: Plan) -> None:
@@ -51,16 +52,19 @@ def left_out(plan: Plan) -> list[str]:
 
 def of_database(plan: Plan, model: StackModel) -> list[str]:
     """What the stack adds to the bill of a database that would otherwise pause."""
+    lets_pause = model.values["DatabasePauses"] == "true"
+    if lets_pause and is_supabase(plan["DatabaseHost"]):
+        return ["DatabasePauses saves nothing on Supabase. It pauses only unused free projects, and no connection resumes them"]
     if not (provider := plan.pausing_provider):
         return []
-    prices, hours = PRICES["pausing"][provider], model.awake_hours()
-    unit_hours = hours * prices["smallest_units"]
-    cost = f"At its smallest size, that costs ${unit_hours * prices['unit_hour']:.2f} a month"
-    if model.values["DatabasePauses"] == "true":
-        lines = [f"The timers keep {provider} awake for {hours:.0f} hours. {cost}"]
+    prices = PRICES["pausing"][provider]
+    hour = prices["smallest_units"] * prices["unit_hour"]
+    awake = f"keeps {provider} from scaling to zero. At its smallest size, that costs ${MONTH / HOUR * hour:.2f} a month"
+    if lets_pause:
+        idle = f"While idle, the timers wake {provider} for ${model.awake_hours() * hour:.2f} a month"
+        lines = [idle, f"A message every five minutes {awake}"]
     else:
-        lines = [f"The relay keeps {provider} from scaling to zero. {cost}. --setup pausing avoids most of it"]
-    if 0 < prices["free_unit_hours"] < unit_hours:
-        day = math.ceil(prices["free_unit_hours"] / unit_hours * MONTH / HOUR / 24)
-        lines.append(f"A free plan's compute hours end on day {day}. {provider} then suspends the database, for your application too")
+        lines = [f"The relay {awake}. See --setup pausing"]
+    if day := math.ceil(prices["free_unit_hours"] / prices["smallest_units"] / 24):
+        lines.append(f"A free plan's compute hours then end on day {day}, and {provider} suspends the database, for your application too")
     return lines

@@ -47,8 +47,6 @@ def check(plan: Plan, url: Url) -> None:
         plan.pausing_provider = "Neon"
     if not is_supabase(url.host):
         return
-    if plan["DatabasePauses"] == "true":
-        plan.notes.append("DatabasePauses saves nothing on Supabase. It pauses only unused free projects, and no connection resumes them")
     if not plan["DatabaseCaFile"]:
         cure = "Download the certificate in the dashboard, under Database Settings and SSL Configuration. Then pass --ca-file FILE"
         plan.stop("Supabase has its own certificate authority", cure)

@@ -23,6 +23,8 @@ def show_findings(plan: Plan) -> None:
 def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
     if plan.stack.is_live:
         lines = [f"Update the stack {plan.stack.name}, with the code and the template of this release"]
+        if values == plan.stack.parameters and not plan.has_new_template():
+            lines = [f"Update the stack {plan.stack.name}, if its code, tags or role have changed"]
         for name, value in values.items():
             if value != (old := plan.stack.parameters.get(name, plan.defaults[name])):
                 lines.append(f"{name}: {old or '(empty)'} -> {'(new)' if name in plan.pending else value or '(empty)'}")
