@@ -39,10 +39,8 @@ async fn main() -> anyhow::Result<()> {
     let receivers =
         destinations_error.clone().map(ReceiverCheck::with_settings_error).unwrap_or_default();
     logs::init(&settings.logs, logs::Stream::Stdout);
-    let pool = outbox_runtime::pool(&settings.database)?;
     let schema = Schema::new(&settings.schema)?;
-    let store = Store::new(pool, schema.clone())
-        .behind_session_pooler(settings.database.is_session_pooler());
+    let store = outbox_runtime::store(&settings.database, schema.clone())?;
     let queue = match wake_queue() {
         Some(url) => Some(WakeQueue::new(&outbox_runtime::aws_config().await, url)),
         None => None,

@@ -94,6 +94,12 @@ impl Context {
             .with_run_interval(run_interval()))
     }
 
+    /// The same for a relay, which keeps its connections until it has new ones.
+    pub(crate) fn relay_store(&self) -> Result<Store, Failure> {
+        let store = outbox_runtime::relay_store(&self.settings.database, self.schema.clone())?;
+        Ok(store.for_source(self.listed.clone()).with_run_interval(run_interval()))
+    }
+
     /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.
     pub(crate) fn catalogue(&self, role: SourceRole) -> Option<Catalogue> {
         let sources = Sources::from_env().filter(|_| self.source.is_none())?;

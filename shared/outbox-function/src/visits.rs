@@ -49,6 +49,8 @@ pub(crate) struct Visits<'a> {
     received: &'a Received,
     is_timer: bool,
     deadline: Instant,
+    /// Whether the run started before its new connection was ready.
+    started_on_old: Cell<bool>,
     pub(crate) started: Instant,
     pub(crate) totals: RefCell<Totals>,
     /// Sources of a sweep that came too late for a visit.
@@ -75,6 +77,7 @@ impl<'a> Visits<'a> {
             received,
             is_timer,
             deadline,
+            started_on_old: Cell::default(),
             started: Instant::now(),
             totals: RefCell::default(),
             late: RefCell::default(),
@@ -168,20 +171,31 @@ impl<'a> Visits<'a> {
         tokio::time::timeout(self.time_left(), pass_on).await.map_err(too_late)?
     }
 
-    /// Most of a short invocation's time is left to its run.
+    /// Most of a short invocation's time is left to its run. While sign-ins fail, no wake waits.
     async fn renew_connections(&self) {
         let Instance { catalogue, policy, .. } = self.instance;
-        if let Some(store) = catalogue.single_store() {
-            let time_to_send = self.time_left().saturating_sub(policy.deadline_margin);
-            store.renew_connections(WAIT_FOR_RENEWAL.min(time_to_send / 4)).await;
-        }
+        let Some(store) = catalogue.single_store() else { return };
+        let wait = if self.is_timer || store.unrenewed().is_none() {
+            WAIT_FOR_RENEWAL.min(self.time_left().saturating_sub(policy.deadline_margin) / 4)
+        } else {
+            Duration::ZERO
+        };
+        self.started_on_old.set(!store.renew_connections(wait).await);
     }
 
-    /// A freeze would break a sign-in off, so a slow one would never succeed.
+    /// A freeze would break a sign-in off, so a slow one would never succeed. If it came too late
+    /// for the run, a wake follows, because it may lead to another database.
     pub(crate) async fn finish_sign_in(&self) {
-        let Instance { catalogue, stop, .. } = self.instance;
-        if let Some(store) = catalogue.single_store() {
-            stop.run_until_cancelled(store.finish_sign_in(self.time_left())).await;
+        let Instance { catalogue, wake_sender, stop, .. } = self.instance;
+        let Some(store) = catalogue.single_store() else { return };
+        let has_ended = stop.run_until_cancelled(store.finish_sign_in(self.time_left())).await;
+        let is_renewed = has_ended == Some(true) && store.unrenewed().is_none();
+        if let Some(wake_sender) =
+            wake_sender.as_ref().filter(|_| is_renewed && self.started_on_old.get())
+        {
+            let wake = OwnWake::Delayed(DelayedWake::default());
+            _ = tokio::time::timeout(self.time_left(), wake_sender.send(&wake, Duration::ZERO))
+                .await;
         }
     }
 

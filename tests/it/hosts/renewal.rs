@@ -1,14 +1,14 @@
 //! A relay keeps its connections until it has new ones.
 
 use outbox_tests::proxy::Side;
-use outbox_tests::{ClockShift, Database, eventually};
+use outbox_tests::{ClockShift, Database, Function, Queue, eventually};
 use serde_json::json;
 use url::Url;
 
 use super::host::Host;
 use super::scene::Scene;
 use crate::cli::outbox;
-use crate::function::{MINUTE, SESSIONS};
+use crate::function::{MINUTE, SESSIONS, set_up};
 
 /// A relay that has sent a message, with a login that limits apply to.
 struct Running {
@@ -130,11 +130,12 @@ async fn the_first_run_after_a_freeze_follows_the_name(scene: &Scene) {
 check!(connections_that_go_silent_in_a_short_freeze_cost_no_run: function_with_one);
 async fn connections_that_go_silent_in_a_short_freeze_cost_no_run(scene: &Scene) {
     let Running { host, clock, .. } = running(scene).await;
+    sends(scene, &host, 100).await; // Only a busy connection sends its probe with the scan.
     scene.proxy.silence();
     clock.skip(2);
     sends(scene, &host, 1).await;
     assert!(!host.stop().await.contains("WARN"));
-    scene.proxy.cut();
+    scene.db.run(&format!("SELECT pg_terminate_backend(pid) {SESSIONS}")).await;
 }
 
 check!(status_reports_a_failed_renewal_and_the_alarm_follows: function_with_one);
@@ -157,4 +158,39 @@ async fn status_reports_a_failed_renewal_and_the_alarm_follows(scene: &Scene) {
     clock.skip(5);
     run().await.unwrap();
     assert_eq!(status().await.code, Some(0));
+}
+
+check!(a_sign_in_that_is_too_late_for_its_run_sends_a_wake: function_with_one);
+async fn a_sign_in_that_is_too_late_for_its_run_sends_a_wake(scene: &Scene) {
+    let (green, wakes, clock) = tokio::join!(scene.twin(), Queue::standard(), ClockShift::build());
+    let mut command = scene.command_with_wakes(&wakes);
+    clock.shift(&mut command, 0);
+    let host = scene.start(command).await;
+    host.wake(&["wake"]).await;
+    scene.proxy.swap_database(scene.db.name(), green.name());
+    green.pending(1).await;
+    let sign_in = scene.proxy.trap("connect", 1, Side::Answer);
+    clock.skip(30);
+    tokio::join!(host.wake(&["wake"]), async {
+        let n_runs = || host.process().output().matches("run finished").count();
+        eventually("a run on the old database", async || (n_runs() == 2).then_some(())).await;
+        sign_in.go_on();
+    });
+    let is_sent = async || {
+        host.deliver(&wakes).await;
+        (green.count("dispatched").await == 1).then_some(())
+    };
+    eventually("the new database's message", is_sent).await;
+}
+
+check!(an_operators_command_never_uses_an_old_connection: function_with_one);
+async fn an_operators_command_never_uses_an_old_connection(scene: &Scene) {
+    let clock = ClockShift::build().await;
+    let mut command = set_up("admin", &scene.db.url_as("outbox_admin").await, &scene.endpoint);
+    clock.shift(&mut command, 0);
+    let (admin, status) = (Function::start(command).await, json!({ "command": "status" }));
+    admin.invoke(&status, MINUTE).await.unwrap();
+    limit_database(&scene.db, 0).await;
+    clock.skip(30);
+    assert_eq!(admin.invoke(&status, MINUTE).await.unwrap_err()["errorType"], "database_busy");
 }

@@ -26,8 +26,8 @@ pub(super) fn judge(state: &DoorbellState, is_pooled: bool) -> Finding {
         DoorbellState::Obstacle(reason) => Finding::note(SUBJECT, off(reason)),
         DoorbellState::Available => Finding::ok(
             SUBJECT,
-            "on with these settings, but no relay is listening now. Only the service and a \
-             lingering function listen, while traffic is light",
+            "on, unless the relay's own OUTBOX_DOORBELL is false. No relay is listening now: only \
+             the service and a lingering function do, while traffic is light",
         ),
     }
 }

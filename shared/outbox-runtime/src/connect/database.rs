@@ -65,14 +65,15 @@ pub fn pool(database: &Database) -> Result<Pool, Error> {
 /// # Errors
 /// [`Error::CaFile`] if the certificate authorities cannot be read.
 pub fn pool_with(database: &Database, credentials: Arc<dyn Credentials>) -> Result<Pool, Error> {
-    Ok(renewing_pool(database, Connector::new(database, credentials)?))
+    Ok(renewing_pool(database, Connector::new(database, credentials)?, WhenOld::Renew))
 }
 
-/// The outbox in that schema, on a new [`pool`]. It cancels the statements that time out.
+/// The outbox in that schema, for operators and the purge. It never uses an old connection, and
+/// cancels the statements that time out.
 pub fn store(database: &Database, schema: Schema) -> Result<Store, Error> {
     let connector = Connector::new(database, credentials::of(database))?;
     let cancel = connector.cancel();
-    Ok(store_on(database, schema, renewing_pool(database, connector), cancel))
+    Ok(store_on(database, schema, renewing_pool(database, connector, WhenOld::Close), cancel))
 }
 
 pub(super) fn store_on(database: &Database, schema: Schema, pool: Pool, cancel: Cancel) -> Store {
@@ -80,16 +81,28 @@ pub(super) fn store_on(database: &Database, schema: Schema, pool: Pool, cancel: 
     store.owning_its_pool().cancelling_with(cancel)
 }
 
-fn renewing_pool(database: &Database, connector: Connector) -> Pool {
+/// What a pool does with a connection whose life is over.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WhenOld {
+    /// It serves until its successor works.
+    Renew,
+    /// The caller gets a new one, or an error.
+    Close,
+}
+
+fn renewing_pool(database: &Database, connector: Connector, when_old: WhenOld) -> Pool {
     let lifetime = Lifetime::new(database, connector);
-    let check = check_before_use(database, Some(Arc::clone(&lifetime)));
+    let check = check_before_use(database, Some((Arc::clone(&lifetime), when_old)));
     let pool = pool_on(database, Supplier(Arc::clone(&lifetime)), check);
     lifetime.attach(&pool);
     pool
 }
 
 /// Refuses a connection that is dead, or that has a successor.
-pub(super) fn check_before_use(database: &Database, lifetime: Option<Arc<Lifetime>>) -> Hook {
+pub(super) fn check_before_use(
+    database: &Database,
+    lifetime: Option<(Arc<Lifetime>, WhenOld)>,
+) -> Hook {
     let idle = Idle::new(database.idle_timeout);
     Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
         let was_idle = idle.needs_probe(metrics);
@@ -99,7 +112,10 @@ pub(super) fn check_before_use(database: &Database, lifetime: Option<Arc<Lifetim
             if is_closed {
                 return Err(HookError::message("closed"));
             }
-            if let Some(lifetime) = lifetime {
+            if let Some((lifetime, when_old)) = lifetime {
+                if when_old == WhenOld::Close && lifetime.is_due() {
+                    return Err(HookError::message("open for too long"));
+                }
                 lifetime.renew_if_due();
                 if was_idle {
                     lifetime.settled().await;

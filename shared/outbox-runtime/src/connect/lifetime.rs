@@ -10,10 +10,11 @@
 //! - At the login's own limit, one of two connections makes room. At any other limit both stay,
 //!   because the application would take the free slot.
 //! - A running relay waits for no sign-in while it has a connection (`lender.rs`). A thawed relay
-//!   function waits briefly for the successor. Any other program waits for it after a pause.
+//!   function waits briefly for the successor. An application's pool waits for it after a pause.
 //!
-//! The doorbell's session follows the same rule (`outbox-engine/src/doorbell.rs`). Sources keep no
-//! connections that could be renewed (`closable.rs`).
+//! Within a run, the doorbell's session follows the same rule (`outbox-engine/src/doorbell.rs`).
+//! Sources keep no connections (`closable.rs`). Operators' commands and the purge never use an old
+//! one, because they must not report success from the wrong database.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -40,6 +41,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// How often to look for an idle connection that can make room.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(5);
+const MOST_LOOKS: usize = 200;
 
 /// Opens the connections of one pool, and retires them.
 pub(super) struct Lifetime {
@@ -101,8 +103,12 @@ impl Lifetime {
         self.state().unrenewed.clone()
     }
 
+    pub(super) fn is_due(&self) -> bool {
+        self.state().generation.is_due(SystemTime::now())
+    }
+
     pub(super) fn renew_if_due(self: &Arc<Self>) {
-        if self.state().generation.is_due(SystemTime::now()) {
+        if self.is_due() {
             self.start_sign_in();
         }
     }
@@ -161,18 +167,22 @@ impl Lifetime {
         }
     }
 
-    /// Closes one of two connections as soon as it is idle. Returns false if there is only one.
+    /// Closes one of two connections as soon as it is idle. Returns whether it has.
     async fn make_room(&self) -> bool {
         let Some(pool) = self.pool.get().and_then(WeakPool::upgrade) else { return false };
         if pool.status().size < CONNECTIONS {
             return pool.status().size > 0 && self.close_spare();
         }
-        while pool.status().size == CONNECTIONS {
+        // Both may be held by callers that wait for this sign-in.
+        for _ in 0..MOST_LOOKS {
             let mut has_closed_one = false;
             pool.retain(|_, _| std::mem::replace(&mut has_closed_one, true));
+            if pool.status().size < CONNECTIONS {
+                return true;
+            }
             sleep(BETWEEN_LOOKS).await;
         }
-        true
+        false
     }
 
     /// The spare, or else a new connection for which the caller waits.

@@ -57,12 +57,6 @@ impl Database {
         self.connect_timeout
     }
 
-    /// Whether `OUTBOX_SESSION_POOLER` is set.
-    #[doc(hidden)]
-    pub fn is_session_pooler(&self) -> bool {
-        self.is_session_pooler
-    }
-
     /// `host:port/database`, without the login.
     #[doc(hidden)]
     pub fn address(&self) -> String {

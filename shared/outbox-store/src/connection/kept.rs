@@ -15,7 +15,7 @@ use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
 use tokio_postgres::error::{Severity, SqlState};
 
-use super::probe::Probe;
+use super::probe::{Probe, is_alive};
 use super::route::Route;
 use super::session_pooler::SessionPooler;
 use super::{IfAbandoned, Lent, Param, run_then, signature, within_time};
@@ -44,11 +44,18 @@ impl Store {
     ) -> Result<[Vec<Row>; N], Error> {
         loop {
             let mut connection = Lent::unprobed(self, IfAbandoned::Cancel).await?;
-            let probe =
-                OptionFuture::from(connection.needs_probe().then(|| Probe::send(&connection)))
-                    .await;
-            let is_alive = OptionFuture::from(probe.map(Probe::gets_answer));
-            let probed = is_alive.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
+            let mut probe = None;
+            if connection.needs_probe() {
+                // A transaction pooler may give the session away after the probe's answer.
+                if self.has_session_to_itself(&connection) {
+                    probe = Some(Probe::send(&connection).await);
+                } else if !is_alive(&connection).await {
+                    connection.close();
+                    continue;
+                }
+            }
+            let answered = OptionFuture::from(probe.map(Probe::gets_answer));
+            let probed = answered.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
             let answer = within_time(Box::pin(self.run_kept(&mut connection, &statements)));
             match future::try_join(probed, answer.map(Ok)).await {
                 Ok(((), answer)) => return connection.give_back(answer).map(one_each),
@@ -68,6 +75,11 @@ impl Store {
         connection.give_back(answer)
     }
 
+    fn has_session_to_itself(&self, connection: &Lent<'_>) -> bool {
+        connection.session.route == Some(Route::Direct)
+            || self.sessions.session_pooler() == SessionPooler::Confirmed
+    }
+
     async fn run_kept(
         &self,
         connection: &mut Lent<'_>,
@@ -82,9 +94,10 @@ impl Store {
         let Some(route) = connection.session.route.filter(|it| *it != Route::OtherPooler) else {
             return self.plan_and_run(connection, statements).await;
         };
-        let has_own_session =
-            route == Route::Direct || self.sessions.session_pooler() == SessionPooler::Confirmed;
-        if has_own_session && self.owns_pool && !connection.session.has_settings {
+        if self.has_session_to_itself(connection)
+            && self.owns_pool
+            && !connection.session.has_settings
+        {
             connection.batch_execute(SESSION_SETTINGS).await?;
             connection.session.has_settings = true;
         }

@@ -57,18 +57,24 @@ impl Store {
     }
 
     /// Replaces the connections if they are old, and waits up to that long. Call it after a freeze.
-    pub async fn renew_connections(&self, within: Duration) {
+    /// Returns false if the sign-in is still under way.
+    pub async fn renew_connections(&self, within: Duration) -> bool {
         if let Some(lender) = &self.lender {
             lender.renew_if_due();
         }
-        self.finish_sign_in(within).await;
+        self.finish_sign_in(within).await
     }
 
     /// Waits up to that long for a sign-in that is under way. Call it before a freeze.
-    pub async fn finish_sign_in(&self, within: Duration) {
-        if let Some(lender) = &self.lender {
-            _ = tokio::time::timeout(within, lender.settled()).await;
-        }
+    /// Returns false if it has not ended.
+    pub async fn finish_sign_in(&self, within: Duration) -> bool {
+        let Some(lender) = &self.lender else { return true };
+        tokio::time::timeout(within, lender.settled()).await.is_ok()
+    }
+
+    /// See [`Lender::unrenewed`].
+    pub fn unrenewed(&self) -> Option<Unrenewed> {
+        self.lender.as_ref()?.unrenewed()
     }
 
     /// Set if renewals have failed for so long that an alarm should fire.
@@ -78,10 +84,6 @@ impl Store {
 }
 
 impl Store {
-    pub(crate) fn unrenewed(&self) -> Option<Unrenewed> {
-        self.lender.as_ref()?.unrenewed()
-    }
-
     pub(super) async fn borrow(&self) -> Result<Object, Error> {
         let object = match &self.lender {
             Some(lender) => lender.lend().await,

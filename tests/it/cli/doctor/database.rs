@@ -271,7 +271,7 @@ async fn it_says_why_the_doorbell_is_off_and_reports_a_wrongly_declared_pooler()
     says(&shared.url(&url), None, "off, because a transaction pooler", 0).await;
     says(&shared.url(&url), declared, "OUTBOX_SESSION_POOLER is true, but", 1).await;
     says(&own.url(&url), None, "set OUTBOX_SESSION_POOLER=true", 0).await;
-    says(&own.url(&url), declared, "on with these settings", 0).await;
+    says(&own.url(&url), declared, "on, unless", 0).await;
     db.run("REVOKE EXECUTE ON FUNCTION pg_advisory_unlock_all FROM PUBLIC").await;
     says(&url, None, "off, because this login may not take advisory locks", 0).await;
     db.run("SELECT pg_advisory_lock(715200001, 'outbox.message'::regclass::oid::integer)").await;

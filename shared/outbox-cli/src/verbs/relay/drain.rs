@@ -55,7 +55,7 @@ pub(crate) async fn drain(
     output: Output,
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let store = context.store()?;
+    let store = context.relay_store()?;
     store.adopt().await.map_err(|error| context.failure(error))?;
     let destinations: Vec<String> =
         context.settings.relay.destinations.iter().map(|it| it.name.clone()).collect();
