@@ -86,6 +86,74 @@ test("a wrapper's timeout counts, also for a write in an extension's method or w
   });
 });
 
+type Work = (tx: Prisma.TransactionClient) => Promise<unknown>;
+
+/** A client whose `$transaction` runs code of its own around the work. */
+function wrappedIn(around: (tx: Prisma.TransactionClient, work: Work) => Promise<unknown>, timeout: number): PrismaClient {
+  return prisma.$extends({ client: { $transaction: (work: Work) => prisma.$transaction((tx) => around(tx, work), { timeout }) } }) as never;
+}
+
+for (const when of ["before", "after"]) {
+  test(`the timeout waits for a wrapper's nested write ${when} the work`, async () => {
+    const blocker = await database.owner.connect();
+    await blocker.query("BEGIN; UPDATE cart SET version = 2");
+    let audit: Promise<unknown> | undefined;
+    let unlocked: Promise<unknown> | undefined;
+    const audited = wrappedIn(async (tx, work) => {
+      unlocked = sleep(700).then(() => blocker.query("COMMIT").finally(() => blocker.release()));
+      if (when === "after") await work(tx);
+      audit = tx.cart.update(ADD_LINE);
+      await audit;
+      if (when === "before") await work(tx);
+    }, 500);
+    const outbox = createOutbox(audited);
+    const expiring = outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+    await assert.rejects(expiring, hasCode("P2028"));
+    await Promise.allSettled([audit, unlocked]);
+    await assertStored(0);
+  });
+}
+
+test("a wrapper that catches the timeout commits nothing", async () => {
+  await assertExpires(createOutbox(wrappedIn((tx, work) => work(tx).catch(() => {}), 100)), (tx) => tx.cart.update(ADD_LINE));
+});
+
+for (const end of ["commit", "rollback", "timeout"]) {
+  test(`after a ${end}, no batch commits a write of tx or of its savepoint`, async () => {
+    const withTenant = prisma.$extends({ query: { $allModels: { $allOperations: asTenant } } }) as never;
+    for (const client of [prisma, withTenant]) {
+      const kept: Prisma.TransactionClient[] = [];
+      const work: Work = async (tx) => {
+        kept.push(tx);
+        if ("$transaction" in tx) await tx.$transaction(async (savepoint) => kept.push(savepoint));
+        if (end === "rollback") throw new Error("declined");
+        if (end === "timeout") await sleep(200);
+      };
+      const ending = createOutbox(client).transaction(work, end === "timeout" ? { timeout: 100 } : {});
+      await (end === "commit" ? ending : assert.rejects(ending, /declined|expired/));
+      for (const tx of kept) {
+        const write = tx.cart.update(ADD_LINE);
+        if (client === prisma) await assert.rejects(prisma.$transaction([write, tx.cart.count()]), NotInTransactionError);
+        else await assert.rejects(write, /would commit separately/);
+      }
+    }
+    await assertStored(0);
+  });
+}
+
+test("a Prisma that lacks a private method is refused before the work", async (t) => {
+  for (const name of ["_transactionWithCallback", "_executeRequest"]) {
+    const client = connect(600_000);
+    t.after(() => client.$disconnect());
+    // Prisma itself still needs the method, so only the package's way to it is cut.
+    const original = Reflect.get(client, "_originalClient");
+    assert.equal(typeof original[name], "function");
+    original._originalClient = Object.create(original, { [name]: { value: undefined } });
+    const refused = createOutbox(client).transaction(async () => assert.fail("the work ran"));
+    await assert.rejects(refused, /this version of Prisma lacks/);
+  }
+});
+
 test("a batch of tx's writes rolls back with the transaction, and a batch of the client's doesn't", async () => {
   const failing = createOutbox(prisma).transaction(async (tx) => {
     // Before Prisma 7.5, `tx` has no `$transaction`.

@@ -11,6 +11,7 @@ import { innermost, scopeOf } from "../transaction/lookup.js";
 import type { Work } from "../transaction/traits.js";
 
 interface Client {
+  [Symbol.toStringTag]?: unknown;
   $connect?: unknown;
   $queryRawUnsafe(sql: string): PromiseLike<unknown>;
   _originalClient?: Client;
@@ -26,10 +27,30 @@ type Interactive = { kind: "itx"; id: string };
 type Begin = { callback: Work<Client, unknown>; options?: { timeout?: number } };
 type Request = { action: string; model?: string; transaction?: Interactive | { kind: "batch"; lock: PromiseLike<void> } };
 
+/** The model writes of a transaction and its savepoints, including those that a wrapper makes around the work. */
+class Writes {
+  readonly #running = new Set<Promise<unknown>>();
+  areRefused = false;
+
+  note(write: Promise<unknown>): void {
+    const forget = () => this.#running.delete(write);
+    this.#running.add(write);
+    write.then(forget, forget);
+  }
+
+  /** Refuses further writes, and waits for the running ones. */
+  end(): Promise<unknown> {
+    this.areRefused = true;
+    return Promise.allSettled(this.#running);
+  }
+}
+
 /** True on the way from `outbox.transaction`, through the application's wrappers, to Prisma. */
 const isBeginning = new AsyncLocalStorage<boolean>();
 /** The `tx` of each running work, by Prisma's id of its transaction. */
 const working = new Map<string | undefined, object>();
+/** The package's transactions and their savepoints. An entry outlives its transaction, because a late branch can still use `tx`. */
+const writesIn = new WeakMap<Interactive, Writes>();
 const wrapped = new WeakSet<Client>();
 
 /** Runs the work in the transaction that `begin` opens. A mock, which lacks the private methods, runs as it is. */
@@ -37,6 +58,8 @@ export function guarded<Tx extends object, T>(prisma: object, work: Work<Tx, T>,
   wrapMethods(prisma as Client);
   return isBeginning.run(true, begin, (tx) => {
     wrapMethods(tx as Client); // A wrapper may hide its client.
+    requireInternals(tx as Client);
+    follow(tx as Client, new Writes());
     const id = transactionOf(tx as Client)?.id;
     if (id !== undefined) working.set(id, tx);
     return isBeginning.run(false, work, tx).finally(() => working.delete(id));
@@ -47,12 +70,30 @@ export function extendsRawQueries(tx: object): boolean {
   return (tx as Client)._extensions?.getAllQueryCallbacks?.("$none", "$queryRawUnsafe")?.length !== 0;
 }
 
+function requireInternals(tx: Client): void {
+  if (tx[Symbol.toStringTag] !== "PrismaClient") return;
+  if (tx._originalClient && wrapped.has(tx._originalClient) && tx._createPrismaPromise && tx._engineConfig) return;
+  throw new OutboxError(
+    "this version of Prisma lacks the internals that keep data and message together: update outbox-relay-client, or use Prisma 7.0 to 7.10",
+  );
+}
+
+/** Does nothing if the transaction is already followed. */
+function follow(tx: Client, writes: Writes): Client {
+  const transaction = transactionOf(tx);
+  if (transaction && !writesIn.has(transaction)) writesIn.set(transaction, writes);
+  return tx;
+}
+
 function wrapMethods({ _originalClient: client }: Client): void {
   if (!client || wrapped.has(client)) return;
   const { _transactionWithCallback: begin, _executeRequest: execute } = client;
   if (!begin || !execute) return;
   wrapped.add(client);
   client._transactionWithCallback = function (given) {
+    const outer = transactionOf(this);
+    const writes = outer && writesIn.get(outer);
+    if (writes) return begin.call(this, { ...given, callback: (savepoint) => given.callback(follow(savepoint, writes)) });
     return isBeginning.getStore() ? beginWithOwnTimer(this, begin.bind(this), given) : begin.call(this, given);
   };
   client._executeRequest = function (request) {
@@ -77,17 +118,23 @@ async function beginWithOwnTimer(client: Client, begin: Method<Begin>, given: Be
   const expired = new OutboxError(`Transaction API error: this is an expired transaction. Its timeout was ${timeout} ms.`);
   let open: Client | undefined;
   const callback = (tx: Client) => {
-    open = tx;
+    const writes = new Writes();
+    open = follow(tx, writes);
     let timer: NodeJS.Timeout;
     return new Promise((resolve, reject) => {
       const expire = () => {
+        writes.areRefused = true;
         const scope = scopeOf(working.get(transactionOf(tx)?.id));
         if (scope) scope.root.abort(expired);
         else reject(expired); // A wrapper's own code is running.
       };
       timer = setTimeout(expire, timeout).unref();
-      Promise.resolve(given.callback(tx)).then(resolve, reject);
-    }).finally(() => clearTimeout(timer));
+      // A wrapper that catches the timeout must not commit.
+      Promise.resolve(given.callback(tx)).then((result) => (writes.areRefused ? reject(expired) : resolve(result)), reject);
+    }).finally(() => {
+      clearTimeout(timer);
+      return writes.end();
+    });
   };
   try {
     return await begin({ ...given, callback, options: { ...given.options, timeout: LONGEST_MS } });
@@ -104,7 +151,8 @@ function executeInScope(client: Client, execute: Method<Request>, request: Reque
   const { action, model, transaction } = request;
   const own = transaction?.kind === "batch" ? transactionOf(client) : transaction;
   const scope = own && scopeOf(working.get(own.id));
-  if (!scope) return execute(request);
+  const writes = own && writesIn.get(own);
+  if (!scope && !writes) return execute(request);
 
   // Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. For a plain one, it would commit separately.
   if (transaction?.kind === "batch" && client._extensions?.isEmpty?.()) {
@@ -117,9 +165,10 @@ function executeInScope(client: Client, execute: Method<Request>, request: Reque
   }
   if (!model) return execute(request); // The handle notes raw SQL, so that the package's own statements don't count.
 
-  const live = innermost(scope).live;
-  if (!live) return Promise.reject(new NotInTransactionError());
+  const live = scope && innermost(scope).live;
+  if (writes?.areRefused || (scope && !live)) return Promise.reject(new NotInTransactionError());
   const running = execute(request);
-  live.noteStatement(running);
+  live?.noteStatement(running);
+  writes?.note(running);
   return running;
 }
