@@ -3,6 +3,7 @@
 from contextlib import closing, suppress
 from functools import partial
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
@@ -54,6 +55,14 @@ def test_each_dropped_task_is_logged_and_no_other(
         database.connection.close()
     assert [message.split("'")[1] for message in caplog.messages] == ["savepoint", "failed commit", "close"]
     assert counts() == {"outbox": 1, "direct": 0}
+
+
+def test_a_close_is_noticed_after_a_test_has_patched_it(database: DjangoClient) -> None:
+    with patch.object(database.connection, "close"), database.transaction():
+        note.delay()
+    with pytest.raises(NotInTransaction, match="closed without a commit"), database.transaction():
+        note.delay()
+        database.connection.close()
 
 
 def test_the_end_of_a_test_case_logs_no_task(app: Celery, database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:

@@ -44,6 +44,27 @@ def test_only_a_chosen_task_joins(app: Celery, database: DjangoClient, owner: An
     assert counts() == {"outbox": 4, "direct": 5}
 
 
+@pytest.mark.parametrize("is_chosen", [True, False])
+def test_maps_and_chunks_follow_their_task(app: Celery, database: DjangoClient, counts: Counts, is_chosen: bool) -> None:
+    use_django(app, using=database.alias, opt_in=is_chosen)
+    task = define(app, "mapped", use_outbox=is_chosen)
+    with database.transaction():
+        task.map([1]).delay()
+        task.starmap([()]).delay()
+        task.chunks([(), ()], 1).delay()
+    assert counts() == ({"outbox": 4, "direct": 0} if is_chosen else {"outbox": 0, "direct": 4})
+
+
+def test_a_call_overrides_the_option(app: Celery, database: DjangoClient, owner: Any, counts: Counts) -> None:
+    use_django(app, using=database.alias, opt_in=True)
+    with database.transaction():
+        note.apply_async(use_outbox=True)
+        note.s().set(use_outbox=True).delay()
+        define(app, "chosen", use_outbox=True).apply_async(use_outbox=False)
+    assert {message.message_type for message in enqueued(owner)} == {"note"}
+    assert counts() == {"outbox": 2, "direct": 1}
+
+
 def test_a_block_overrides_the_option(app: Celery, database: DjangoClient, owner: Any) -> None:
     use_django(app, using=database.alias, opt_in=True)
     with database.transaction():

@@ -2,6 +2,8 @@
 
 import asyncio
 import gc
+import os
+import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
@@ -13,7 +15,7 @@ from anyio import to_thread
 from celery import Celery, Task, chain, group
 from celery.app.trace import build_tracer
 from sqlalchemy import Engine, NullPool, create_engine, event, select, text
-from sqlalchemy.exc import IntegrityError
+from sqlalchemy.exc import IntegrityError, OperationalError
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
@@ -161,6 +163,30 @@ def test_strict_mode_raises_for_a_close_but_only_logs_a_rollback_or_a_failed_com
             getattr(session, end)()
         assert caplog.text.count("'note' was not sent") == 2
     assert counts() == {"outbox": 0, "direct": 0}
+
+
+@pytest.mark.parametrize("is_session", [True, False])
+def test_strict_mode_keeps_the_error_that_caused_a_close(
+    sessions: sessionmaker[Session], engine: Engine, caplog: pytest.LogCaptureFixture, is_session: bool
+) -> None:
+    with pytest.raises(InterruptedError), sessions() if is_session else engine.connect() as session:
+        session.execute(WRITE)
+        note.delay()
+        raise InterruptedError
+    assert caplog.text.count("'note' was not sent") == 1
+
+
+@pytest.mark.parametrize("is_session", [True, False])
+def test_a_commit_without_an_answer_logs_its_task(
+    sessions: sessionmaker[Session], engine: Engine, caplog: pytest.LogCaptureFixture, is_session: bool
+) -> None:
+    with pytest.raises(OperationalError), sessions.begin() if is_session else engine.begin() as session:
+        note.delay()
+        connection: Any = session.connection() if isinstance(session, Session) else session
+        with socket.socket(fileno=os.dup(connection.connection.fileno())) as wire:
+            wire.shutdown(socket.SHUT_RDWR)
+    (warning,) = caplog.messages
+    assert "'note' may not have been sent" in warning
 
 
 def test_an_engine_without_postgres_still_sends(app: Celery, counts: Counts, caplog: pytest.LogCaptureFixture) -> None:

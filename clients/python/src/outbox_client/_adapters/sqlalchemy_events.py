@@ -153,10 +153,11 @@ def _connection_executes(connection: Connection, _cursor: object, statement: str
 
 def _connection_failed(context: ExceptionContext) -> None:
     transaction = latest.get(context.connection) if context.connection else None
-    if transaction is None or not is_from_postgres(context.original_exception):
+    if transaction is None or not (context.is_disconnect or is_from_postgres(context.original_exception)):
         return
     transaction.is_aborted = True
     if transaction.state == "kept":  # Any later statement would have begun another transaction, so this is the COMMIT.
+        transaction.is_in_doubt = context.is_disconnect
         _note_failed_commit(transaction)
         while transaction.if_commit_fails:
             transaction.if_commit_fails.pop(0)()
@@ -165,6 +166,7 @@ def _connection_failed(context: ExceptionContext) -> None:
 def _note_failed_commit(transaction: Transaction) -> None:
     _note_rollback(transaction)
     if (session := transaction.of_session) and session.connection() is transaction.owner():
+        session.is_in_doubt = transaction.is_in_doubt
         _note_rollback(session)
 
 

@@ -49,6 +49,7 @@ class Transaction(Level):
         self.of_session: Transaction | None = None  # Set if a session has taken this connection.
         self.kinds: set[str] = set()  # Of its statements
         self.is_aborted = False  # Postgres has refused its last statement, and would answer COMMIT with a rollback.
+        self.is_in_doubt = False  # The connection was lost during its COMMIT.
         self.if_commit_fails: list[Callable[[], None]] = []  # A connection's transaction ends before the real COMMIT.
         self.follows_commit: bool = not is_explicit and before is not None and before.state == "kept" and before.has_changes()
         self.ids_after_commit: set[tuple[str, int]] = set()  # For the test helpers: each message's schema and id

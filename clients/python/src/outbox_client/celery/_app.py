@@ -80,7 +80,12 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
     send = earlier_wrapper or (method.__get__(app, type(app)) if hasattr(method, "__get__") else method)
     setup, choice, is_mock = _setups[app], _choice.get(), hasattr(method, "assert_called")
     name = args[0] if args else options.get("name", "")
-    is_chosen = (choice and choice.is_open) or setup.covers(options.get("task_type") or _task_named(app, name))
+    is_chosen = options.pop("use_outbox", None)
+    if choice and choice.is_open:
+        is_chosen = True
+    elif is_chosen is None:
+        mapped = _mapped_name(name, args[2] if len(args) > 2 else options.get("kwargs"))
+        is_chosen = setup.covers(_task_named(app, mapped) if mapped else options.get("task_type") or _task_named(app, name))
     if is_mock or not is_chosen or is_sent_by_worker():
         return send(*args, **options)
     origin = Origin(name, setup.warned_lines, is_strict=setup.is_strict)
@@ -101,6 +106,12 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
 
     with outbox_producer(app, _given_producer(options), origin, join) as producer:
         return send(*args, **options | {"producer": producer, "connection": None})
+
+
+def _mapped_name(name: str, kwargs: Any) -> str | None:
+    """`map`, `starmap` and `chunks` send a built-in task, whose argument is the signature of the application's."""
+    signature = kwargs.get("task") if kwargs and name in ("celery.map", "celery.starmap", "celery.chunks") else None
+    return signature.get("task") if isinstance(signature, dict) else None
 
 
 def _task_named(app: Celery, name: str) -> object:

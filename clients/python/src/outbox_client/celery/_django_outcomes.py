@@ -14,6 +14,7 @@ def at_end(connection: Any, action: Callable[[Outcome], None]) -> None:
     """Calls the action once the work that the open transaction does now is committed or undone, except by the end of a TestCase."""
     if not hasattr(connection, "_outbox_watcher"):
         connection._outbox_watcher = _Watcher(connection)
+    connection._outbox_watcher.wrap_methods()
     savepoints = [None, *connection.savepoint_ids]
     of_test = {name for name, block in zip(reversed(savepoints), reversed(connection.atomic_blocks), strict=False) if is_from_test(block)}
     connection._outbox_watcher.waiting.append(_Waiting(action, connection.savepoint_state, of_test))
@@ -30,9 +31,15 @@ class _Watcher:
     def __init__(self, connection: Any) -> None:
         self.waiting: list[_Waiting] = []
         self._connection = connection
-        self._original = {name: getattr(connection, name) for name in ("commit", "rollback", "savepoint_rollback", "close")}
-        for name in self._original:
-            setattr(connection, name, getattr(self, name))
+        self._original: dict[str, Callable[..., None]] = {}
+
+    def wrap_methods(self) -> None:
+        """Wraps a method again if the end of a test's patch has put Django's own back."""
+        for name in ("commit", "rollback", "savepoint_rollback", "close"):
+            method = getattr(self._connection, name)
+            if name not in self._original or getattr(method, "__func__", None) is getattr(type(self._connection), name):
+                self._original[name] = method
+                setattr(self._connection, name, getattr(self, name))
 
     def commit(self) -> None:
         is_aborted = has_failed(self._connection.connection)

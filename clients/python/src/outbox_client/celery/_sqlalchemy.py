@@ -136,7 +136,9 @@ def _watch(owner: Owner, task: Task) -> None:
         if task.is_published:
             return
         if outcome == "committed":
-            held.if_commit_fails.append(partial(task.origin.report_lost, ROLLED_BACK))
+            held.if_commit_fails.append(partial(at_end, "rolled back"))
+        elif held.is_in_doubt:
+            task.origin.report_in_doubt()
         elif outcome == "rolled back":
             task.origin.report_lost(ROLLED_BACK)
         elif transaction.may_have_changes():

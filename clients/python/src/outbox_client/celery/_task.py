@@ -84,10 +84,13 @@ class Origin:
         """Logs every time, because this is the task's only trace. It is no error: the task has shared its data's fate."""
         log.warning("%s: the task %r was not sent: %s", self.line, self._task_name, reason)
 
+    def report_in_doubt(self) -> None:
+        log.warning("%s: the task %r may not have been sent: the connection was lost during the commit", self.line, self._task_name)
+
     def report_closed(self) -> None:
-        """A close may hide a forgotten commit, so it fails a strict test."""
+        """A close may hide a forgotten commit, so it fails a strict test, unless an exception explains it."""
         self.report_lost(f"{NO_COMMIT}, which rolled back any changes")
-        if self._is_strict:
+        if self._is_strict and not isinstance(sys.exc_info()[1], Exception):
             raise NotInTransaction(f"{self.line}: the task {self._task_name!r} was not sent: {NO_COMMIT}. Commit or roll back first")
 
     def note_end(self, end: Literal["own commit", "other rollback"]) -> None:
