@@ -42,7 +42,10 @@ async fn main() -> anyhow::Result<()> {
     let schema = Schema::new(&settings.schema)?;
     let store = outbox_runtime::store(&settings.database, schema.clone())?;
     let queue = match wake_queue() {
-        Some(url) => Some(WakeQueue::new(&outbox_runtime::aws_config().await, url)),
+        Some(url) => {
+            let aws = outbox_runtime::with_fresh_connections(&outbox_runtime::aws_config().await);
+            Some(WakeQueue::new(&aws, url))
+        }
         None => None,
     };
 

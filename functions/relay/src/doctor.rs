@@ -68,7 +68,8 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
     );
     findings.extend(of_destinations.into_iter().chain(of_probe_queue));
     if let Some(url) = wake_queue() {
-        findings.push(Doctor::examine_wake_queue(&WakeQueue::new(aws, url)).await);
+        let queue = WakeQueue::new(&outbox_runtime::with_fresh_connections(aws), url);
+        findings.push(Doctor::examine_wake_queue(&queue).await);
     }
     if has_database {
         findings.extend(ReceiverCheck::with_aws(aws).examine(store, destinations).await);

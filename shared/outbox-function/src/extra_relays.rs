@@ -46,7 +46,8 @@ impl ExtraRelays {
         };
         // No retries: the next run tries again.
         let config =
-            aws_sdk_lambda::config::Builder::from(aws).retry_config(RetryConfig::disabled());
+            aws_sdk_lambda::config::Builder::from(&outbox_runtime::with_fresh_connections(aws))
+                .retry_config(RetryConfig::disabled());
         let client = Client::from_conf(config.build());
         Some(Self { client, function, settings, destinations })
     }

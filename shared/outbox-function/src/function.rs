@@ -69,8 +69,10 @@ impl RelayFunction {
             settings.relay.clone();
         let metrics = FunctionMetrics::new(settings, Program::Relay);
         let catalogue = Catalogue::new(Sources::from_env(), settings, SourceRole::Relay)?;
-        let wake_sender =
-            wake_queue().map(|url| WakeSender::new(WakeQueue::new(aws, url), metrics.clone()));
+        let wake_sender = wake_queue().map(|url| {
+            let queue = WakeQueue::new(&outbox_runtime::with_fresh_connections(aws), url);
+            WakeSender::new(queue, metrics.clone())
+        });
         // A single outbox fails its invocation instead, so SQS delivers its wakes again.
         let sends_retries = wake_sender.is_some() && !catalogue.is_single();
         let retries = if sends_retries { RETRIES } else { WakeRetries::default() };

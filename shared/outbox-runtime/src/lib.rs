@@ -16,7 +16,7 @@ pub mod settings;
 mod telemetry;
 
 pub use aws_config::SdkConfig;
-pub use connect::aws::{aws_config, aws_config_in, sign_in};
+pub use connect::aws::{aws_config, aws_config_in, sign_in, with_fresh_connections};
 pub use connect::closable::{ClosablePool, Connectors};
 pub use connect::credentials::{Asked, Credentials, CredentialsError, Login};
 pub use connect::database::{cancel_statement, connect, pool, pool_with, store};

@@ -114,3 +114,18 @@ async fn the_admin_function_reads_its_secret_and_wakes_over_new_connections() {
     }
     assert_eq!(admin.aws.n_lost_requests(), 0);
 }
+
+#[tokio::test]
+async fn a_wake_tries_no_old_connection_even_after_a_short_freeze() {
+    let (db, wakes) = tokio::join!(Database::fresh(), Queue::standard());
+    let settings = [("OUTBOX_WAKE_QUEUE_URL", wakes.url())];
+    let admin = Scene::new("admin", &db, &Queue::endpoint_url(), &settings).await;
+    db.pending(1).await;
+    for command in ["pause", "resume", "pause", "resume"] {
+        let event = json!({ "command": command, "destination": "orders", "reason": "a test" });
+        admin.invoke(event).await;
+        admin.freeze(0, Loss::Silence);
+    }
+    assert!(!wakes.bodies().await.is_empty());
+    assert_eq!(admin.aws.n_lost_requests(), 0);
+}

@@ -3,6 +3,8 @@
 mod http;
 mod profile;
 
+use std::time::Duration;
+
 use aws_config::environment::EnvironmentVariableRegionProvider;
 use aws_config::meta::region::ProvideRegion;
 use aws_config::profile::ProfileFileRegionProvider;
@@ -31,10 +33,15 @@ pub async fn aws_config_in(region: &str) -> SdkConfig {
     load(Some(Region::new(region.to_owned()))).await
 }
 
+/// For a client that has no time to retry after a dead connection: each invocation opens its own.
+pub fn with_fresh_connections(config: &SdkConfig) -> SdkConfig {
+    config.to_builder().http_client(http::FreezeSafeClient::new(Duration::ZERO)).build()
+}
+
 async fn load(region: Option<Region>) -> SdkConfig {
     aws_config::defaults(BehaviorVersion::latest())
         .region(region)
-        .http_client(http::FreezeSafeClient::default())
+        .http_client(http::FreezeSafeClient::new(http::MAX_INHERITED_AGE))
         .app_name(AppName::new("outbox-relay").expect("letters and a hyphen are allowed"))
         .load()
         .await

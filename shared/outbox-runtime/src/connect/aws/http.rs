@@ -33,11 +33,20 @@ use crate::invocation;
 ///
 /// It counts from the pool's first request, not its last. Small runs keep one connection in use
 /// while the others go stale.
-const MAX_INHERITED_AGE: Duration = Duration::from_secs(3);
+pub(super) const MAX_INHERITED_AGE: Duration = Duration::from_secs(3);
 
 /// The HTTP client of every AWS client.
-#[derive(Debug, Default)]
-pub(super) struct FreezeSafeClient(Mutex<Option<Pool>>);
+#[derive(Debug)]
+pub(super) struct FreezeSafeClient {
+    max_inherited_age: Duration,
+    pool: Mutex<Option<Pool>>,
+}
+
+impl FreezeSafeClient {
+    pub(super) fn new(max_inherited_age: Duration) -> Self {
+        Self { max_inherited_age, pool: Mutex::default() }
+    }
+}
 
 impl HttpClient for FreezeSafeClient {
     /// The SDK calls this for each attempt.
@@ -47,9 +56,9 @@ impl HttpClient for FreezeSafeClient {
         components: &RuntimeComponents,
     ) -> SharedHttpConnector {
         let now = Moment::now();
-        let mut pool = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
         pool.take_if(|it| it.is_stale(now));
-        let pool = pool.get_or_insert_with(|| Pool::new(now));
+        let pool = pool.get_or_insert_with(|| Pool::new(now, self.max_inherited_age));
         pool.last_invocation = now.invocation;
         let connector = pool.client.http_connector(settings, components);
         SharedHttpConnector::new(Watched { connector, failed: pool.failed.clone() })
@@ -103,21 +112,22 @@ impl Moment {
 struct Pool {
     client: SharedHttpClient,
     opened: Moment,
+    max_inherited_age: Duration,
     last_invocation: u64,
     /// Cancelled once a request has got no response.
     failed: CancellationToken,
 }
 
 impl Pool {
-    fn new(now: Moment) -> Self {
+    fn new(now: Moment, max_inherited_age: Duration) -> Self {
         let (client, failed) = (sdk_client(), CancellationToken::new());
-        Self { client, opened: now, last_invocation: now.invocation, failed }
+        Self { client, opened: now, max_inherited_age, last_invocation: now.invocation, failed }
     }
 
     fn is_stale(&self, now: Moment) -> bool {
         let has_just_thawed = now.invocation != self.last_invocation;
         let is_inherited = now.invocation != self.opened.invocation;
-        (has_just_thawed && now.since(self.opened) >= MAX_INHERITED_AGE)
+        (has_just_thawed && now.since(self.opened) >= self.max_inherited_age)
             || (is_inherited && self.failed.is_cancelled())
     }
 }
@@ -151,7 +161,7 @@ mod tests {
     /// A new pool, and the start of the next invocation, with no time in between.
     fn thawed() -> (Pool, Moment) {
         let now = Moment::now();
-        (Pool::new(now), Moment { invocation: now.invocation + 1, ..now })
+        (Pool::new(now, MAX_INHERITED_AGE), Moment { invocation: now.invocation + 1, ..now })
     }
 
     #[test]
@@ -175,7 +185,7 @@ mod tests {
     #[test]
     fn without_a_freeze_a_failing_destination_closes_no_connection_of_the_others() {
         let now = Moment::now();
-        let pool = Pool::new(now);
+        let pool = Pool::new(now, MAX_INHERITED_AGE);
         pool.failed.cancel();
         assert!(!pool.is_stale(Moment { wall: now.wall + HOUR, ..now }));
     }
