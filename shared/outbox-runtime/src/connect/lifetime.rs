@@ -189,6 +189,7 @@ impl Lifetime {
     async fn supply(&self) -> Result<Opened, tokio_postgres::Error> {
         let spare = self.state().spare.take();
         if let Some((spare, answered_at)) = spare
+            && !spare.client.is_closed()
             && (is_within(answered_at, TRUSTED_FOR) || is_alive(&spare.client).await)
         {
             return Ok(spare);
