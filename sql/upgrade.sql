@@ -28,7 +28,10 @@ SELECT to_regprocedure('outbox.installed_version()') IS NULL AS is_before_20 \gs
 \endif
 SELECT to_regprocedure('outbox.installed_version()') IS NOT NULL AS is_next \gset
 \if :is_next
-    \ir migrations/V21__release_0_5.sql
+    SELECT outbox.installed_version() < 21 AS is_pending \gset
+    \if :is_pending
+        \ir migrations/V21__release_0_5.sql
+    \endif
     \ir migrations/V22__release_0_6.sql
 \endif
 

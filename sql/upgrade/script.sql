@@ -11,7 +11,14 @@ IF current_setting('transaction_timeout', true) IS NOT NULL THEN -- Since Postgr
     SET LOCAL transaction_timeout = 0;
 END IF;
 IF to_regprocedure('outbox.schema_version()') IS NOT NULL THEN
-    version := outbox.schema_version();
+    BEGIN
+        version := outbox.schema_version();
+    EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied, which the next migration repairs.
+        version := outbox.installed_version();
+        IF version >= {to} THEN
+            RAISE;
+        END IF;
+    END;
 END IF;
 IF version < {from} THEN
     RAISE object_not_in_prerequisite_state USING

@@ -202,7 +202,8 @@ async fn a_renamed_schema_of_a_later_version_is_left_to_the_newer_program() {
 
 #[tokio::test]
 async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
-    let releases = [(8, false), (15, false), (15, true), (19, false), (20, false), (20, true)];
+    let releases =
+        [(8, false), (15, false), (15, true), (19, false), (20, false), (20, true), (21, true)];
     for (version, by_program) in releases {
         let db = Database::empty().await;
         let old = upgrade_sql(&Schema::new("acme").unwrap(), 0, version);
@@ -244,13 +245,15 @@ async fn the_upgrade_of_a_renamed_schema_changes_only_the_outboxs_functions() {
 }
 
 #[tokio::test]
-async fn psql_upgrades_a_schema_that_was_renamed_at_version_20() {
-    let db = Database::empty().await;
-    db.run(&upgrade_sql(&Schema::new("acme").unwrap(), 0, 20)).await;
-    db.run("ALTER SCHEMA acme RENAME TO outbox").await;
-    let ended = psql(&db, "upgrade.sql", &[]).await;
-    assert_eq!(ended.code, Some(0), "{}", ended.output);
-    assert_eq!(lacking_in(&db.client, &Schema::default()).await.unwrap(), Repairs::default());
+async fn psql_upgrades_a_schema_that_was_renamed_at_version_20_or_later() {
+    for version in 20..SCHEMA_VERSION {
+        let db = Database::empty().await;
+        db.run(&upgrade_sql(&Schema::new("acme").unwrap(), 0, version)).await;
+        db.run("ALTER SCHEMA acme RENAME TO outbox").await;
+        let ended = psql(&db, "upgrade.sql", &[]).await;
+        assert_eq!(ended.code, Some(0), "{}", ended.output);
+        assert_eq!(lacking_in(&db.client, &Schema::default()).await.unwrap(), Repairs::default());
+    }
 }
 
 fn sandbox() -> Schema {

@@ -116,9 +116,13 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
 fn step(schema: &Schema, number: i32, Migration { name, sql }: &Migration) -> String {
     if number >= FIRST_SELF_CONTAINED {
         // The version is read again, because the migration before may have stopped with a warning.
-        let is_next = schema.render(&format!("outbox.schema_version() = {}", number - 1));
+        let previous = number - 1;
+        let if_next = schema.render(&format!(
+            "IF version < {previous} THEN\n    version := outbox.schema_version();\nEND IF;\n\
+             IF version = {previous} THEN\n"
+        ));
         let before = schema.render(if number == MOVES_PAYLOADS { USE_OWN_PAYLOADS } else { "" });
-        return format!("-- {name}\nIF {is_next} THEN\n{before}{}END IF;\n", block_of(sql));
+        return format!("-- {name}\n{if_next}{before}{}END IF;\n", block_of(sql));
     }
     let mut parts = vec![format!("-- {name}\nIF version < {number} THEN\n")];
     if sql.contains("CREATE ROLE") {
