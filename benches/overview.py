@@ -42,7 +42,7 @@ class Section:
             if re.fullmatch(rf"{re.escape(name)}( \d\S*)?", row[0]) and groups in (None, row[1]):
                 # A peer that fell behind is not run at higher rates.
                 return row[self.head.index(column)] or ("fell behind" if "fell behind" in row else "")
-        if name in WITHOUT_GROUPS and groups == "1,000":
+        if name in WITHOUT_GROUPS and groups not in (None, "none"):
             return "has no groups"
         if f"{name} was not measured" in self.text:
             return "not measured"
@@ -67,6 +67,8 @@ class Measure:
 
     def of(self, system: str) -> str:
         cell = self.section.cell(system, self.column, self.groups)
+        if "unsent" in cell:
+            return "fell behind"  # Its latency only says how long the benchmark waited.
         return cell if cell in NO_FIGURE else re.findall(r"[\d,.]+", cell)[self.position]
 
 
@@ -95,11 +97,7 @@ def listed(names: list[str], joint: str = "and") -> str:
     return f"{', '.join(names[:-1])} {joint} {names[-1]}" if len(names) > 1 else names[0]
 
 
-def wake_latency(wake: Section, column: str) -> str:
-    return wake.cell("From commit to queue, median", column)
-
-
-def how_late(live: Section, load: Section, wake: Section) -> list[str]:
+def how_late(live: Section, load: Section, uneven: Section) -> list[str]:
     rate = find(r"Producers commit (\S+) messages a second", live.text)
     measures = [
         Measure("Median at 10 messages a second", load, "10 a second", "none", position=1),
@@ -107,18 +105,14 @@ def how_late(live: Section, load: Section, wake: Section) -> list[str]:
         Measure(f"Median at {rate} a second", live, "latency before", "none"),
         Measure(f"99th percentile at {rate} a second", live, "latency before", "none", position=1),
         Measure("The same with 1,000 groups and an open snapshot", live, "latency during", "1,000", position=1),
+        Measure("Median of quiet groups beside 20 busy ones", uneven, "quiet groups' latency", "20"),
     ]
-    return [
-        "## How late is a message?",
-        f"On an emulator of Lambda, [a woken relay](#a-relay-that-is-woken) takes a median of {wake_latency(wake, 'woken')} from commit"
-        " to queue. In the comparisons, the relay runs as a service with its default settings.",
-        comparison("milliseconds", measures),
-    ]
+    return ["### How late is a message?", comparison("milliseconds", measures)]
 
 
 def how_many(catch_up: Section) -> list[str]:
     measures = [Measure(f"A backlog with {groups}", catch_up, groups) for groups in ("no groups", "1,000 groups")]
-    return ["## How many messages can it send?", comparison("messages a second", measures, more_is_better=True)]
+    return ["### How many messages can it send?", comparison("messages a second", measures, more_is_better=True)]
 
 
 def database_cost(load: Section, enqueue: Section) -> list[str]:
@@ -132,7 +126,7 @@ def database_cost(load: Section, enqueue: Section) -> list[str]:
     ]
     poller = find(r"^\|(Textbook poller[^|]*)", load.text)
     return [
-        "## What does it cost my database?",
+        "### What does it cost my database?",
         "This is the CPU time that Postgres spends on sending. 1,000 milliseconds a second are one core.",
         comparison("milliseconds a second", measures),
         f"At {busy.label} without groups, a hand-written poller takes {busy.of(poller)} ms,"
@@ -160,7 +154,7 @@ def opening(page: str) -> str:
     parts = sections(page)
     blocks = [
         origins(parts),
-        *how_late(parts["live"], parts["load"], parts["wake"]),
+        *how_late(parts["live"], parts["load"], parts["uneven"]),
         *how_many(parts["catch-up"]),
         *database_cost(parts["load"], parts["enqueue"]),
     ]

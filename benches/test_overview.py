@@ -34,6 +34,9 @@ class Overview(unittest.TestCase):
         self.assertNotIn("**", compared("slow"))
         self.assertIn("No peer's figure", compared("slow"))
 
+    def test_a_peer_with_unsent_messages_gets_no_figure(self) -> None:
+        self.assertIn("|not measured|fell behind|", compared("fast", TABLE.replace("80 (40)", "80 / 90 with 3 unsent")))
+
     def test_a_peer_that_is_missing_without_a_note_is_an_error(self) -> None:
         with self.assertRaisesRegex(ValueError, "no row for outbox-core"):
             compared("fast", TABLE.replace("outbox-core was not measured.", ""))

@@ -170,9 +170,10 @@ impl Instance<'_> {
             Some(function) => function,
             None => Function::start(self.command()?).await,
         };
-        let answer = self.function.insert(function).invoke_throttled(event, TIMEOUT).await;
+        let function = self.function.insert(function);
+        let answer = function.invoke_throttled(event, TIMEOUT).await;
         answer
-            .context("a run crashed or timed out")?
+            .with_context(|| format!("a run crashed or timed out: {}", function.process.output()))?
             .map_err(|it| anyhow!("a run failed: {it}"))?;
         Ok(Run {
             billed_ms: began.elapsed().as_secs_f64() * 1e3,
