@@ -12,6 +12,7 @@ use url::Url;
 mod admin;
 mod connections;
 mod cost;
+mod deadline;
 mod doctor;
 mod door;
 mod freeze;
@@ -28,6 +29,7 @@ mod purge;
 mod shipped;
 pub(crate) mod sources;
 mod wake;
+mod wrong_clock;
 
 /// A deadline that no test comes near.
 pub(crate) const MINUTE: Duration = Duration::from_mins(1);

@@ -6,7 +6,7 @@ import { Resolver, type Template, type Value } from './support/resolve';
 import { parameters, translate } from './support/sam';
 
 /*
- * That the functions' variables are those of .env.example is tested of the template (tests/it/template/environment.rs): what
+ * That the functions' variables are those of .env.example is tested of the template (tests/it/repository/template/environment.rs): what
  * the construct makes is compared with it here, variable for variable.
  */
 

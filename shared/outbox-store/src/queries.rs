@@ -1,6 +1,6 @@
 //! A list of the store's statements, for tests and benchmarks: each file, the types of its parameters and its columns.
 //!
-//! The store's methods don't use it. `make schema` writes it from the files, and `tests/it/queries.rs` checks that it is current.
+//! The store's methods don't use it. `make schema` writes it from the files, and `tests/it/database/queries.rs` checks that it is current.
 //! Its entries change with the store's SQL, in any release.
 
 use tokio_postgres::types::Type;

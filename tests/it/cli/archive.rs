@@ -47,7 +47,7 @@ async fn what_is_archived_can_be_enqueued_again_as_it_is() {
 #[tokio::test]
 async fn an_archive_that_cannot_be_written_ends_the_purge_with_1_and_deletes_nothing() {
     let db = Database::fresh().await;
-    crate::archive::old(&db, 3).await;
+    crate::operations::archive::old(&db, 3).await;
     let mut purge = command(&db.url(), &["purge"]);
     let nowhere = "s3://no-such-bucket-here/outbox";
     purge
@@ -64,8 +64,9 @@ async fn an_archive_that_cannot_be_written_ends_the_purge_with_1_and_deletes_not
 #[tokio::test]
 async fn a_purge_that_ends_early_shows_what_it_has_done_and_why_it_ended() {
     let db = Database::fresh().await;
-    crate::archive::old(&db, 1_000).await;
-    crate::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'").await;
+    crate::operations::archive::old(&db, 1_000).await;
+    crate::operations::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'")
+        .await;
     let ended = super::keeping_a_week(&db.url(), &["purge", "--output", "json"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::enqueue::enqueue;
 use super::{answer, outbox, sentence};
-use crate::commit_order::{begun, n_locks, ordered};
+use crate::application::commit_order::{begun, n_locks, ordered};
 
 const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', 'p', 'g')";
 const TURN_ON: [&str; 5] = ["commit-order", "on", "orders", "--reason", "ledger"];

@@ -92,7 +92,7 @@ async fn a_healthy_outbox_with_its_queues_and_topics_has_no_problem() {
 
 #[tokio::test]
 async fn commit_order_is_shown_where_it_is_on_and_suggested_for_other_fifo_targets() {
-    let db = crate::commit_order::ordered().await;
+    let db = crate::application::commit_order::ordered().await;
     let (queue, fifo) = (Queue::standard().await, Queue::fifo().await);
     let destinations =
         json!({ "orders": fifo.url(), "billing": fifo.url(), "events": queue.url() });

@@ -35,7 +35,7 @@ async fn every_shell_learns_the_verbs() {
 
 #[tokio::test]
 async fn the_settings_are_printed_as_env_example_has_them() {
-    let file = crate::pages::page(".env.example");
+    let file = crate::repository::markdown::page(".env.example");
     assert_eq!(outbox(&["settings"]).await.stdout, file);
     let lines = outbox(&["settings", "--output", "ndjson"]).await.stdout;
     for line in lines.lines() {

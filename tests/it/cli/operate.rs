@@ -4,7 +4,7 @@ use outbox_tests::Database;
 use serde_json::{Value, json};
 
 use super::{answer, outbox, sentence};
-use crate::claim::{claim_of, quota};
+use crate::relay::claim::{claim_of, quota};
 
 /// Makes messages of these destinations dead, with that code.
 async fn dead(db: &Database, destination: &str, code: &str) -> i64 {
@@ -331,8 +331,8 @@ async fn a_pause_takes_effect_at_the_next_claim_and_is_written_down() {
     let db = Database::fresh().await;
     let pending = db.pending(1).await;
     let claim = async || {
-        let quotas = [crate::claim::quota("orders", 9)];
-        crate::claim::ids(&crate::claim::claim(&db.store(), &quotas).await)
+        let quotas = [crate::relay::claim::quota("orders", 9)];
+        crate::relay::claim::ids(&crate::relay::claim::claim(&db.store(), &quotas).await)
     };
     for name in [&["orders"][..], &[]] {
         let (paused, code) =

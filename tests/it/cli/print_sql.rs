@@ -7,7 +7,7 @@ use outbox_store::SCHEMA_VERSION;
 use outbox_tests::{Database, Ended, Process, program};
 
 use super::{command, outbox, sentence};
-use crate::upgrade::{at_version, run_psql};
+use crate::schema::upgrade::{at_version, run_psql};
 
 async fn print(options: &[&str]) -> Ended {
     let mut print = program("outbox");

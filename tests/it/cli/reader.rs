@@ -6,7 +6,7 @@ use url::Url;
 
 use super::ui::Console;
 use super::{command, keeping_a_week, outbox, sentence};
-use crate::pages::page;
+use crate::repository::markdown::page;
 
 /// The manual's statements for that login.
 fn recipe(login: &str) -> Vec<String> {

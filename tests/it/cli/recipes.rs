@@ -4,7 +4,7 @@ use outbox_tests::{Database, Process, Queue, Topic};
 
 use super::command;
 use super::replay::{reply, sent};
-use crate::pages::page;
+use crate::repository::markdown::page;
 
 /// The code lines of the recipe whose heading begins so.
 fn recipe<const N: usize>(heading: &str) -> [String; N] {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::{command, sentence};
-use crate::statement;
+use crate::database::statement;
 
 pub(super) mod archive;
 

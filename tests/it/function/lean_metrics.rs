@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 use super::metrics::metric_lines;
 use super::{MINUTE, set_up};
-use crate::template::{resources, template};
+use crate::repository::template::{resources, template};
 
 /// Stands in for the template's timeout, so that a run that nearly uses it up takes seconds.
 const SHORT_TIMEOUT: f64 = 5.0;

@@ -10,8 +10,8 @@ use tokio_postgres::NoTls;
 use url::Url;
 
 use super::{MINUTE, PASSWORD, relay, with_password};
-use crate::pooler::PgBouncer;
-use crate::upgrade::at_version;
+use crate::database::pooler::PgBouncer;
+use crate::schema::upgrade::at_version;
 
 mod deploy;
 mod logins;

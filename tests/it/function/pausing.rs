@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use super::door::Door;
 use super::{MINUTE, PASSWORD, SESSIONS, relay, with_password};
-use crate::pooler::PgBouncer;
+use crate::database::pooler::PgBouncer;
 
 const IDLE: (&str, &str) = ("OUTBOX_DATABASE_IDLE_SECONDS", "2");
 const DEBUG: (&str, &str) = ("OUTBOX_LOG_LEVEL", "debug");

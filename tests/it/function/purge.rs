@@ -7,7 +7,7 @@ use outbox_tests::{Bucket, Database, Function, Process, ScriptedS3, eventually, 
 use serde_json::{Value, json};
 
 use super::{MINUTE, set_up};
-use crate::purge::{left, one_to_purge_and_four_to_keep};
+use crate::operations::purge::{left, one_to_purge_and_four_to_keep};
 
 /// No batch but the first starts in the last twenty seconds before the deadline, and the last five are for the reply.
 const WIDE_MARGIN: (&str, &str) = ("OUTBOX_DEADLINE_MARGIN_MS", "20000");
@@ -173,7 +173,8 @@ async fn a_purge_that_fails_answers_and_logs_what_it_had_done() {
     let db = Database::fresh().await;
     db.pending(1_000).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
-    crate::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'").await;
+    crate::operations::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'")
+        .await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
     let purge = Function::start(command).await;
@@ -227,7 +228,7 @@ async fn archiving(db: &Database, s3: &ScriptedS3) -> Function {
 async fn a_function_killed_between_an_object_and_its_deletes_loses_nothing() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
-    let ids = crate::archive::old(&db, 10).await;
+    let ids = crate::operations::archive::old(&db, 10).await;
     s3.answer_next([Answer::Accept.behind(&Gate::closed())]);
     let killed = archiving(&db, &s3).await;
     let event = json!({});
@@ -245,7 +246,7 @@ async fn a_function_killed_between_an_object_and_its_deletes_loses_nothing() {
 async fn a_function_whose_archive_refuses_or_hangs_fails_in_time_and_says_which_object() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
-    let ids = crate::archive::old(&db, 10).await;
+    let ids = crate::operations::archive::old(&db, 10).await;
     let purge = archiving(&db, &s3).await;
     let refusal = Answer::error(403, "AccessDenied", "no");
     for (answer, code) in [(refusal, "AccessDenied"), (Answer::Hang, "timeout")] {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use url::Url;
 
 use super::MINUTE;
-use crate::connect::server::Server;
+use crate::database::connect::server::Server;
 
 async fn run(name: &str, settings: &[(&str, String)], event: Value) -> Value {
     let mut command = match std::env::var_os("SHIPPED_FUNCTIONS") {

@@ -7,7 +7,7 @@ use outbox_tests::{Database, Function, Queue, eventually};
 use serde_json::{Value, json};
 
 use super::{MINUTE, SESSIONS, relay};
-use crate::wake::Sqs;
+use crate::relay::wake::Sqs;
 
 /// A relay whose wake queue is on `LocalStack`, and whose destination is a scripted topic.
 async fn woken_relay(

@@ -1,5 +1,5 @@
 //! The claim, as `claim.sql` and `claim_groups.sql` make it. It is one step: that it is one to others, too, the tests of
-//! `tests/it/order` show of the SQL.
+//! `tests/it/relay/order` show of the SQL.
 
 use crate::promise::Promise;
 use crate::setting::{Mutation, Outbox};

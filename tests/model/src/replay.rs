@@ -1,4 +1,4 @@
-//! The model step by step, for whoever does the same to a real database beside it: `tests/it/protocol.rs`.
+//! The model step by step, for whoever does the same to a real database beside it: `tests/it/relay/model_conformance.rs`.
 
 use outbox::Mark;
 

@@ -109,7 +109,7 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
         return Some(of_network(database, cause));
     }
     // The driver has no codes for these, and its texts may change with its version.
-    // `tests/it/connect.rs` and `connect/tls.rs` check that they still match.
+    // `tests/it/database/connect.rs` and `connect/tls.rs` check that they still match.
     match cause.to_string().as_str() {
         "server does not support TLS" => Some(tls(
             database,

@@ -11,7 +11,7 @@ use url::Url;
 
 use super::{findings_as, problem, read, severities};
 use crate::cli::{command, outbox, sentence};
-use crate::pooler::PgBouncer;
+use crate::database::pooler::PgBouncer;
 
 /// A destination that nobody looks at here.
 fn orders() -> Value {
@@ -94,7 +94,7 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
         // The first deployed purge with an archive needs the most.
         db.run("DELETE FROM outbox.identity; DELETE FROM outbox.place; DELETE FROM outbox.message")
             .await;
-        crate::archive::old(&db, 3).await;
+        crate::operations::archive::old(&db, 3).await;
         let mut purge = program("purge");
         purge
             .env("OUTBOX_DATABASE_URL", &url)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{findings, problem, read, severities};
 use crate::cli::command;
-use crate::pages::page;
+use crate::repository::markdown::page;
 
 fn advice<'a>(findings: &'a [[String; 3]], of: &str, said: &str) -> &'a [String; 3] {
     let mut found =

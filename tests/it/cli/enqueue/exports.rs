@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::enqueue;
 use crate::cli::outbox;
-use crate::upgrade::client_program;
+use crate::schema::upgrade::client_program;
 
 const WHAT_IS_SENT: &str = "
     SELECT jsonb_agg(jsonb_build_array(message_id, destination, message_type, message_group, payload, headers, content_type,

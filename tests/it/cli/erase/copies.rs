@@ -9,8 +9,8 @@ use super::denying::reply_denying;
 use super::{SECRET, n_with, send, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply, run};
-use crate::pages::page;
-use crate::upgrade::{dump, run_psql};
+use crate::repository::markdown::page;
+use crate::schema::upgrade::{dump, run_psql};
 
 const ERASE: &str = "erase --yes --reason request --group ada";
 

@@ -4,8 +4,8 @@ use outbox_tests::Database;
 
 use super::{SECRET, customers, tables_with};
 use crate::cli::replay::{reply, run};
-use crate::statement;
-use crate::upgrade::dump;
+use crate::database::statement;
+use crate::schema::upgrade::dump;
 
 const ERASE: &str = "erase --yes --reason request";
 

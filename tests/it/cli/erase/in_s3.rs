@@ -12,7 +12,7 @@ use super::denying::{reply_denying, reply_refusing};
 use super::{SECRET, customers, n_with, s3, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply};
-use crate::statement;
+use crate::database::statement;
 
 const ERASE: &str = "erase --yes --reason request --group ada";
 const DRY_RUN: &str = "erase --dry-run --group ada";

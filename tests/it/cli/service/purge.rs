@@ -9,8 +9,8 @@ use tokio::process::Command;
 use url::Url;
 
 use super::Service;
-use crate::archive::old;
 use crate::function::set_up;
+use crate::operations::archive::old;
 
 /// A relay that purges with a login of that role.
 async fn purging(db: &Database, role: &str, endpoint: &Endpoint, s3: &ScriptedS3) -> Command {

@@ -5,7 +5,7 @@ use outbox_tests::{Database, Ended, LambdaAnswer, ScriptedLambda};
 
 use super::{admin, laptop, run, via};
 use crate::cli::sentence;
-use crate::own_fault::at_a_desk;
+use crate::targets::missing_credentials::at_a_desk;
 
 #[track_caller]
 fn assert_fails(ended: &Ended, code: i32, said: &str) {

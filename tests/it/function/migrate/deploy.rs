@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{admin, assert_refused, deploy, migrate, roles_of, user_of};
 use crate::function::MINUTE;
 use crate::function::sources::{QUERY, tenants};
-use crate::upgrade::at_version;
+use crate::schema::upgrade::at_version;
 
 fn ready(n_outboxes: u32, n_changed: u32) -> Value {
     json!({ "ready": true, "outboxes": n_outboxes, "changed": n_changed })

@@ -7,7 +7,7 @@ use tokio_postgres::{Client, NoTls};
 use url::Url;
 
 use super::{IAM, admin, assert_refused, deploy, migrate};
-use crate::connect::server::{Authority, Server};
+use crate::database::connect::server::{Authority, Server};
 use crate::function::MINUTE;
 
 pub(super) struct Rds {

@@ -1,0 +1,232 @@
+//! Message ids: generated ones are time-ordered UUIDs, and one index keeps all of them unique per destination.
+
+use outbox_store::Store;
+use outbox_tests::Database;
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use uuid::Uuid;
+
+use crate::database::roles::connect_as;
+
+const INSERT: &str = "INSERT INTO outbox.message (destination, message_type, payload";
+
+async fn message_id(db: &Database, id: i64) -> Uuid {
+    db.value(&format!("SELECT message_id FROM outbox.message WHERE id = {id}")).await
+}
+
+fn enqueue_sql(destination: &str, message_id: Uuid) -> String {
+    format!("SELECT outbox.enqueue('{destination}', 'a.v1', '{{}}', message_id => '{message_id}')")
+}
+
+/// An id of version 8, as schema versions 7 to 11 generated it for that row.
+fn old_id_of_row(id: i64) -> Uuid {
+    format!("{id:012x}80008000000000000001").parse().unwrap()
+}
+
+#[tokio::test]
+async fn a_message_without_a_message_id_gets_a_uuid_of_version_7() {
+    let db = Database::fresh().await;
+    db.run("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
+    db.run(&format!("{INSERT}) VALUES ('orders', 'order.placed.v1', '{{}}'), ('orders', 'order.placed.v1', '{{}}')"))
+        .await;
+    // As some clients send what was never set.
+    db.run(&format!(
+        "{INSERT}, message_id) VALUES ('orders', 'a.v1', '', NULL), ('orders', 'a.v1', '', '{}')",
+        Uuid::nil()
+    ))
+    .await;
+    for id in 1..=5 {
+        let made = message_id(&db, id).await;
+        assert_eq!(made.get_version_num(), 7, "{made}");
+        assert_eq!(made.get_variant(), uuid::Variant::RFC4122, "{made}");
+        assert_eq!(db.store().show_ids(made).await, [id]);
+    }
+}
+
+#[tokio::test]
+async fn generated_message_ids_start_with_the_time_and_sort_by_it() {
+    let db = Database::fresh().await;
+    let now = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint";
+    let before: i64 = db.value(now).await;
+    db.pending(500).await;
+    let after: i64 = db.value(now).await;
+    let ids: Vec<Uuid> =
+        db.value("SELECT array_agg(message_id ORDER BY id) FROM outbox.message").await;
+    // The second half is random.
+    assert!(ids.is_sorted_by_key(|id| id.as_u64_pair().0), "{ids:?}");
+    for id in ids {
+        let millis = i64::try_from(id.as_u128() >> 80).unwrap();
+        assert!((before..=after).contains(&millis), "{id} is not from {before} to {after}");
+        assert_eq!((id.get_version_num(), id.get_variant()), (7, uuid::Variant::RFC4122));
+    }
+}
+
+#[tokio::test]
+async fn a_row_with_any_id_gets_a_message_id() {
+    let db = Database::fresh().await;
+    for id in [i64::MAX, 0, -1, i64::MIN] {
+        db.run(&format!("{INSERT}, id) VALUES ('orders', 'a.v1', '', {id})")).await;
+        let made = message_id(&db, id).await;
+        assert_eq!(made.get_version_num(), 7);
+        assert_eq!(db.store().show_ids(made).await, [id]);
+    }
+}
+
+/// Whoever reads the message id of a message and enqueues it again has enqueued it once, by whichever way.
+#[tokio::test]
+async fn a_made_message_id_is_enqueued_to_a_destination_once_like_a_chosen_one() {
+    let db = Database::fresh().await;
+    db.run("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
+    let (made, chosen) = (message_id(&db, 1).await, Uuid::new_v4());
+    db.run(&format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{chosen}')"))
+        .await;
+    for (id, first) in [(made, 1), (chosen, 2)] {
+        let again =
+            format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{id}')");
+        assert_eq!(db.value::<i64>(&again).await, first);
+        let plain = format!("{INSERT}, message_id) VALUES ('orders', 'a.v1', '', '{id}')");
+        let error = db.connect().await.batch_execute(&plain).await.unwrap_err();
+        let error = error.as_db_error().unwrap();
+        assert_eq!(error.code(), &SqlState::UNIQUE_VIOLATION);
+        assert_eq!(error.constraint(), Some("message_identity_idx"));
+        // To another destination it is another message, and both are found.
+        let other =
+            format!("SELECT outbox.enqueue('events', 'a.v1', '{{}}', message_id => '{id}')");
+        let second: i64 = db.value(&other).await;
+        assert_eq!(db.value::<i64>(&other).await, second);
+        assert_eq!(db.store().show_ids(id).await, [first, second]);
+    }
+}
+
+/// The row that the message id was made for is there, and not to be seen by whoever has an older snapshot.
+#[tokio::test]
+async fn under_repeatable_read_a_message_id_made_since_is_no_second_message() {
+    let db = Database::fresh().await;
+    let older = db.connect().await;
+    for (again, code) in [
+        (
+            "SELECT outbox.enqueue('orders', 'a.v1', '{}', message_id => '",
+            SqlState::T_R_SERIALIZATION_FAILURE,
+        ),
+        (
+            "INSERT INTO outbox.message (message_type, payload, destination, message_id) VALUES ('a.v1', '{}', 'orders', '",
+            SqlState::UNIQUE_VIOLATION,
+        ),
+    ] {
+        older
+            .batch_execute(
+                "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM outbox.message",
+            )
+            .await
+            .unwrap();
+        let id: i64 = db.value("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
+        let again = format!("{again}{}')", message_id(&db, id).await);
+        assert_eq!(code_of(&older, &again).await, code);
+        older.batch_execute("ROLLBACK").await.unwrap();
+    }
+    assert_eq!(db.count("pending").await, 2);
+}
+
+#[tokio::test]
+async fn a_message_id_of_version_8_deduplicates_like_any_other() {
+    let db = Database::fresh().await;
+    let id = old_id_of_row(1);
+    for _ in 0..2 {
+        assert_eq!(db.value::<i64>(&enqueue_sql("orders", id)).await, 1);
+    }
+    let insert = format!("{INSERT}, message_id) VALUES ('orders', 'a.v1', '{{}}', '{id}')");
+    assert_eq!(code_of(&db.client, &insert).await, SqlState::UNIQUE_VIOLATION);
+    assert_eq!(db.store().show_ids(id).await, [1]);
+}
+
+#[tokio::test]
+async fn a_producer_can_skip_duplicates_with_its_own_on_conflict_clause() {
+    let db = Database::fresh().await;
+    let producer = connect_as(&db, "outbox_producer").await;
+    db.pending(1).await;
+    let (generated, chosen) = (message_id(&db, 1).await, Uuid::new_v4());
+    let insert = format!(
+        "{INSERT}, message_id) VALUES ($1, 'a.v1', '{{}}', $2) ON CONFLICT (message_id, destination) DO NOTHING"
+    );
+    for (destination, id, n_inserted) in [
+        ("orders", generated, 0),
+        ("orders", chosen, 1),
+        ("orders", chosen, 0),
+        ("events", chosen, 1),
+    ] {
+        assert_eq!(producer.execute(&insert, &[&destination, &id]).await.unwrap(), n_inserted);
+    }
+}
+
+#[tokio::test]
+async fn forwarding_under_an_incoming_id_waits_for_no_open_transaction() {
+    let db = Database::fresh().await;
+    let open = db.connect().await;
+    open.batch_execute("BEGIN").await.unwrap();
+    let insert = format!("{INSERT}) VALUES ('orders', 'a.v1', '{{}}') RETURNING id, message_id");
+    let uncommitted = open.query_one(&insert, &[]).await.unwrap();
+
+    let forwarder = connect_as(&db, "outbox_producer").await;
+    forwarder.batch_execute("SET lock_timeout = '5s'").await.unwrap();
+    for (destination, incoming) in [
+        ("events", uncommitted.get("message_id")),
+        ("orders", "019b52f0-0000-7000-8000-000000000001".parse().unwrap()),
+        ("orders", old_id_of_row(uncommitted.get("id"))),
+    ] {
+        forwarder.batch_execute(&enqueue_sql(destination, incoming)).await.unwrap();
+    }
+    open.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(db.count("pending").await, 4);
+}
+
+#[tokio::test]
+async fn serializable_producers_with_different_message_ids_do_not_conflict() {
+    let db = Database::fresh().await;
+    let producers =
+        [connect_as(&db, "outbox_producer").await, connect_as(&db, "outbox_producer").await];
+    for step in [
+        "BEGIN ISOLATION LEVEL SERIALIZABLE",
+        "SELECT outbox.enqueue('orders', 'a.v1', '{}', message_id => gen_random_uuid())",
+        &format!("{INSERT}, message_id) VALUES ('orders', 'a.v1', '{{}}', gen_random_uuid())"),
+        "SELECT outbox.enqueue('orders', 'a.v1', '{}')",
+        "COMMIT",
+    ] {
+        for producer in &producers {
+            producer.batch_execute(step).await.expect(step);
+        }
+    }
+    assert_eq!(db.count("pending").await, 6);
+}
+
+/// What was purged, enqueued again from the archive, and then put back from a dump.
+#[tokio::test]
+async fn a_row_put_back_under_its_old_id_is_refused_where_its_message_was_enqueued_again() {
+    let db = Database::fresh().await;
+    let id: i64 = db.value("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
+    let made = message_id(&db, id).await;
+    let put_back =
+        format!("{INSERT}, id, message_id) VALUES ('orders', 'a.v1', '{{}}', {id}, '{made}')");
+    let delete = "UPDATE outbox.message SET dispatched_at = now(); DELETE FROM outbox.message";
+    db.run(delete).await;
+    db.run(&put_back).await;
+    db.run(delete).await;
+    let again = format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{made}')");
+    assert_eq!(db.value::<i64>(&again).await, db.value::<i64>(&again).await);
+    assert_eq!(code_of(&db.connect().await, &put_back).await, SqlState::UNIQUE_VIOLATION);
+}
+
+async fn code_of(session: &Client, sql: &str) -> SqlState {
+    session.batch_execute(sql).await.unwrap_err().code().unwrap().clone()
+}
+
+trait ShowIds {
+    async fn show_ids(&self, message_id: Uuid) -> Vec<i64>;
+}
+
+impl ShowIds for Store {
+    /// The rows that `show` and `list` find by a message id.
+    async fn show_ids(&self, message_id: Uuid) -> Vec<i64> {
+        let listed = self.list_copies(message_id).await.unwrap();
+        listed.messages.iter().map(|message| message.id).collect()
+    }
+}

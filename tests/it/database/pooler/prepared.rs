@@ -1,0 +1,156 @@
+//! Plans are kept behind a pooler that tracks prepared statements. No pooler gets a wrong statement run, or a setting left behind.
+
+use outbox_runtime::{Program, Settings};
+use outbox_store::{Schema, Store};
+use outbox_tests::Database;
+use tokio_postgres::{Client, NoTls};
+
+use super::PgBouncer;
+use crate::relay::claim::{claim, quota};
+
+/// All clients then meet in the same session.
+const ONE_SESSION: &str = "default_pool_size = 1";
+
+const USES_OF_THE_CLAIM: &str = "SELECT coalesce(sum(generic_plans), 0)::bigint FROM pg_prepared_statements WHERE statement ~ '^-- \\S+claim\\s'";
+
+/// A store as our programs have it.
+fn store(url: &str) -> Store {
+    let settings = Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", url)]).unwrap();
+    outbox_runtime::store(&settings.database, Schema::default()).unwrap()
+}
+
+/// A relay's store with `OUTBOX_SESSION_POOLER`.
+fn store_expecting_sessions(url: &str) -> Store {
+    let vars = [("OUTBOX_DATABASE_URL", url), ("OUTBOX_SESSION_POOLER", "true")];
+    let settings = Settings::from_vars(Program::Purge, vars).unwrap();
+    outbox_runtime::store_with_doorbell(&settings.database, Schema::default()).unwrap()
+}
+
+async fn connect(url: &str) -> Client {
+    let (client, connection) = tokio_postgres::connect(url, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+async fn number(client: &Client, sql: &str) -> i64 {
+    client.query_typed(sql, &[]).await.unwrap()[0].get(0)
+}
+
+/// Enough for a connection to start keeping plans.
+async fn rounds(db: &Database, store: &Store) {
+    db.pending(10).await;
+    for _ in 0..10 {
+        assert_eq!(store.scan().await.unwrap().0.len(), 1);
+        assert_eq!(claim(store, &[quota("orders", 1)]).await.len(), 1);
+    }
+}
+
+/// Uses up the names that this process will give its next statements, as another Rust program would. Each statement leaves a trace.
+async fn take_the_names(db: &Database, other: &Client, n_params: usize) {
+    db.run("CREATE TABLE IF NOT EXISTS public.trace (); GRANT INSERT ON public.trace TO PUBLIC")
+        .await;
+    let types = if n_params == 0 {
+        String::new()
+    } else {
+        format!("({})", vec!["bool[]"; n_params].join(", "))
+    };
+    let prepare = |n| format!("PREPARE s{n} {types} AS INSERT INTO public.trace DEFAULT VALUES;");
+    other.batch_execute(&(0..2_000).map(prepare).collect::<String>()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_pooler_that_tracks_statements_keeps_the_plans_and_gets_no_setting() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_tracking(&[&url], ONE_SESSION).await;
+    let (store, other) = (store(&pgbouncer.url(&url)), connect(&pgbouncer.url(&url)).await);
+    rounds(&db, &store).await;
+    let uses_before = number(&other, USES_OF_THE_CLAIM).await;
+    rounds(&db, &store).await;
+    assert_eq!(number(&other, USES_OF_THE_CLAIM).await, uses_before + 10);
+    assert_eq!(number(&other, "SELECT count(*) FROM pg_settings WHERE source = 'session' AND name <> 'application_name'").await, 0);
+
+    pgbouncer.command(&url, "RECONNECT").await;
+    rounds(&db, &store).await;
+    assert_eq!(number(&other, USES_OF_THE_CLAIM).await, 10, "in the new session");
+}
+
+#[tokio::test]
+async fn a_pooler_that_tracks_no_statements_is_left_without_any() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let switched_off = format!("{ONE_SESSION}\nmax_prepared_statements = 0");
+    for pgbouncer in [
+        PgBouncer::start_with(&[&url], ONE_SESSION).await,
+        PgBouncer::start_tracking(&[&url], &switched_off).await,
+    ] {
+        let (store, other) = (store(&pgbouncer.url(&url)), connect(&pgbouncer.url(&url)).await);
+        rounds(&db, &store).await;
+        assert_eq!(number(&other, "SELECT count(*) FROM pg_prepared_statements").await, 0);
+    }
+}
+
+#[tokio::test]
+async fn another_clients_statements_under_the_same_names_are_neither_run_nor_closed() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_with(&[&url], ONE_SESSION).await;
+    let (store, other) = (store(&pgbouncer.url(&url)), connect(&pgbouncer.url(&url)).await);
+    take_the_names(&db, &other, 0).await;
+    rounds(&db, &store).await;
+    assert_eq!(number(&other, "SELECT count(*) FROM pg_prepared_statements").await, 2_000);
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM public.trace").await, 0);
+}
+
+/// The scan has no parameters of its own, and ten with its signature.
+#[tokio::test]
+async fn a_pooler_that_stops_tracking_gets_no_wrong_statement_run_and_fails_no_round() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    for n_params in [None, Some(0), Some(10)] {
+        let pgbouncer = PgBouncer::start_tracking(&[&url], ONE_SESSION).await;
+        let (store, other) = (store(&pgbouncer.url(&url)), connect(&pgbouncer.url(&url)).await);
+        rounds(&db, &store).await;
+        assert!(number(&other, USES_OF_THE_CLAIM).await > 0);
+
+        pgbouncer.command(&url, "SET max_prepared_statements = 0").await;
+        if let Some(n_params) = n_params {
+            take_the_names(&db, &other, n_params).await;
+        }
+        rounds(&db, &store).await;
+    }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM public.trace").await, 0);
+}
+
+#[tokio::test]
+async fn a_declared_session_pooler_gets_the_doorbell_and_keeps_plans_and_settings() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_with(&[&url], "pool_mode = session").await;
+    let store = store_expecting_sessions(&pgbouncer.url(&url));
+    let mut listener = store.open_doorbell().await.unwrap().unwrap();
+    assert!(listener.arm().await.unwrap());
+    rounds(&db, &store).await;
+    assert_eq!(listener.rings().await.unwrap().len(), 1);
+    let committed = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'COMMIT'";
+    assert_eq!(db.value::<i64>(committed).await, 0, "a claim is its own transaction");
+    assert!(store.query::<i64>((USES_OF_THE_CLAIM, &[])).await.unwrap() > 0);
+}
+
+#[tokio::test]
+async fn a_transaction_pooler_that_is_declared_wrongly_gets_no_wrong_statement_and_no_setting() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_relay").await;
+    let pgbouncer = PgBouncer::start_with(&[&url], ONE_SESSION).await;
+    let store = store_expecting_sessions(&pgbouncer.url(&url));
+    let other = connect(&pgbouncer.url(&url)).await;
+    rounds(&db, &store).await;
+    assert!(store.open_doorbell().await.unwrap().is_none());
+    assert_eq!(number(&other, "SELECT count(*) FROM pg_settings WHERE source = 'session' AND name <> 'application_name'").await, 0);
+
+    other.batch_execute("DEALLOCATE ALL").await.unwrap();
+    take_the_names(&db, &other, 0).await;
+    rounds(&db, &store).await;
+    rounds(&db, &store_expecting_sessions(&pgbouncer.url(&url))).await;
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM public.trace").await, 0);
+}

@@ -1,0 +1,139 @@
+//! Every statement: its file prepares against the migrated schema, and its table entry is true.
+//!
+//! `make schema` writes the table, and takes the types of the parameters from each file's header.
+
+use std::fs;
+use std::path::Path;
+
+use outbox_store::Schema;
+use outbox_tests::Database;
+
+use crate::database::statement;
+
+#[tokio::test]
+async fn every_statement_has_the_parameters_and_columns_that_the_table_says() {
+    let db = Database::fresh().await;
+    for query in statement::all() {
+        let sql = query.render(&Schema::default());
+        let statement =
+            db.client.prepare(&sql).await.unwrap_or_else(|e| panic!("{}: {e:?}", query.name));
+        assert_eq!(statement.params(), query.params, "{}: run `make schema`", query.name);
+        let columns: Vec<_> =
+            statement.columns().iter().map(tokio_postgres::Column::name).collect();
+        assert_eq!(columns, query.columns, "{}: run `make schema`", query.name);
+    }
+}
+
+#[test]
+fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
+    let message = "id message_id destination message_type message_group payload content_type headers \
+                   correlation_id traceparent attempts lost_claims was_alone has_failed created_at tracestate";
+    for (name, rest) in [
+        ("claim", " is_fresh is_cut age_seconds"),
+        ("claim_unordered", " is_fresh is_cut age_seconds"),
+        ("claim_groups", " is_cut age_seconds"),
+        ("as_claimed", ""),
+    ] {
+        let query = statement::named(name);
+        assert_eq!(query.columns.join(" "), format!("{message}{rest}"), "{name}");
+    }
+}
+
+#[test]
+fn each_query_of_a_list_has_all_filters() {
+    for (name, n_places) in [("list", 1), ("list_dead", 1), ("list_unfinished", 2)] {
+        let sql = statement::named(name).render(&Schema::default());
+        for filter in ["message_type = $3", "created_at >= timestamptz 'epoch' + $8"] {
+            assert_eq!(sql.matches(filter).count(), n_places, "{name}: {filter}");
+        }
+    }
+}
+
+#[test]
+fn every_call_of_bounds_is_marked_with_its_destinations() {
+    let mut n_calls = 0;
+    for query in statement::all() {
+        let lines: Vec<_> = query.sql.lines().map(str::trim).collect();
+        for (at, line) in lines.iter().enumerate() {
+            let Some((before, call)) = line.split_once("outbox.bounds(") else { continue };
+            let destinations = call.split([',', ')']).next().unwrap();
+            let marks = [&format!("-- begin bounds {destinations}"), "-- end bounds"];
+            assert_eq!([lines[at - 1], lines[at + 1]], marks, "{}", query.name);
+            assert!(before == "FROM " && call.ends_with(')'), "{}: {line}", query.name);
+            n_calls += 1;
+        }
+    }
+    assert!(n_calls > 5, "found only {n_calls} calls");
+}
+
+#[test]
+fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
+    // A bench refuses to run through a proxy, and the doorbell is off there.
+    let needs_server = |name: &str| name.starts_with("bench_") || name == "doorbell_arm";
+    for query in statement::all().filter(|query| !needs_server(query.name)) {
+        let sql = query.render(&Schema::default());
+        for call in ["set_config(", "nextval(", "pg_advisory_lock", "pg_try_advisory_lock"] {
+            assert!(!sql.contains(call), "{}: {call}", query.name);
+        }
+    }
+}
+
+#[test]
+fn every_statement_file_is_in_the_table() {
+    let shared = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared");
+    let mut folders = vec![shared.join("outbox-store/src"), shared.join("outbox-ops/src")];
+    let mut n_statements = 0;
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                folders.push(path);
+            } else if fs::read_to_string(&path).unwrap().starts_with("-- outbox.") {
+                let name = path.file_stem().unwrap();
+                let n_entries = statement::all().filter(|query| query.name == name).count();
+                assert_eq!(n_entries, 1, "{}: run `make schema`, or rename it", path.display());
+                n_statements += 1;
+            }
+        }
+    }
+    assert!(n_statements > 50, "found only {n_statements} files");
+}
+
+#[tokio::test]
+async fn every_statement_names_itself_to_the_server_and_explains_itself_in_its_file() {
+    for query in statement::all() {
+        let first = query.sql.lines().next().unwrap();
+        assert_eq!(first, format!("-- outbox.{}", query.name));
+        let rendered = query.render(&Schema::default());
+        assert!(rendered.starts_with(&format!("-- \"outbox\".{}", query.name)), "{rendered}");
+        for word in ["Return", "--   $"] {
+            let is_there = query.sql.contains(word) || query.params.is_empty();
+            assert!(is_there, "{}: its header does not say {word}", query.name);
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_column_table_view_and_function_has_a_comment() {
+    let db = Database::fresh().await;
+    let uncommented = "
+        SELECT coalesce(string_agg(name, ', '), '') FROM (
+            SELECT c.relname || '.' || a.attname AS name
+            FROM pg_class AS c JOIN pg_attribute AS a ON a.attrelid = c.oid
+            WHERE c.relnamespace = 'outbox'::regnamespace AND c.relkind = 'r' AND a.attnum > 0
+              AND NOT a.attisdropped
+              AND col_description(c.oid, a.attnum) IS NULL
+            UNION ALL
+            SELECT relname FROM pg_class
+            WHERE relnamespace = 'outbox'::regnamespace AND relkind IN ('r', 'v')
+              AND obj_description(oid, 'pg_class') IS NULL
+            UNION ALL
+            SELECT relname FROM pg_class
+            WHERE relnamespace = 'outbox'::regnamespace AND relkind = 'i' AND relname LIKE '%\\_idx'
+              AND obj_description(oid, 'pg_class') IS NULL
+            UNION ALL
+            SELECT proname FROM pg_proc
+            WHERE pronamespace = 'outbox'::regnamespace AND obj_description(oid, 'pg_proc') IS NULL
+        ) AS uncommented";
+    assert_eq!(db.value::<String>(uncommented).await, "");
+}

@@ -1,0 +1,205 @@
+//! Written by `make schema` from the .sql files of outbox-ops.
+
+use outbox_store::queries::Query;
+use tokio_postgres::types::Type;
+
+pub(super) const ALL: &[Query] = &[
+    Query {
+        name: "open_transactions",
+        sql: include_str!("../../../../shared/outbox-ops/src/commit_order/open_transactions.sql"),
+        params: &[],
+        columns: &["transaction", "pid"],
+    },
+    Query {
+        name: "set_commit_order",
+        sql: include_str!("../../../../shared/outbox-ops/src/commit_order/set_commit_order.sql"),
+        params: &[Type::TEXT, Type::BOOL, Type::TEXT, Type::TEXT],
+        columns: &["changed"],
+    },
+    Query {
+        name: "with_commit_order",
+        sql: include_str!("../../../../shared/outbox-ops/src/commit_order/with_commit_order.sql"),
+        params: &[],
+        columns: &["name"],
+    },
+    Query {
+        name: "erase",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erase.sql"),
+        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::UUID, Type::TEXT, Type::TEXT, Type::TEXT, Type::JSONB],
+        columns: &["id"],
+    },
+    Query {
+        name: "erase_keys",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erase_keys.sql"),
+        params: &[Type::INT8_ARRAY],
+        columns: &[],
+    },
+    Query {
+        name: "erase_mentions",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erase_mentions.sql"),
+        params: &[Type::TEXT],
+        columns: &[],
+    },
+    Query {
+        name: "erase_samples",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erase_samples.sql"),
+        params: &[Type::TEXT],
+        columns: &["problem"],
+    },
+    Query {
+        name: "erased_earlier",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erased_earlier.sql"),
+        params: &[Type::TEXT, Type::UUID, Type::INT8],
+        columns: &["audit_id", "id", "message_id"],
+    },
+    Query {
+        name: "erasure_obstacles",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erasure_obstacles.sql"),
+        params: &[Type::TEXT, Type::TEXT],
+        columns: &["replay_ids", "sampled_columns"],
+    },
+    Query {
+        name: "erasure_rows",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/erasure_rows.sql"),
+        params: &[Type::INT8_ARRAY],
+        columns: &["id", "message_id", "destination", "is_erased", "holds_group"],
+    },
+    Query {
+        name: "finish_erasure",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/finish_erasure.sql"),
+        params: &[Type::UUID],
+        columns: &[],
+    },
+    Query {
+        name: "former_ids",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/former_ids.sql"),
+        params: &[Type::INT8_ARRAY],
+        columns: &["id", "message_id"],
+    },
+    Query {
+        name: "unfinished_places",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/unfinished_places.sql"),
+        params: &[Type::TEXT],
+        columns: &["archives", "bodies", "is_confirmed"],
+    },
+    Query {
+        name: "uploads",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/uploads.sql"),
+        params: &[],
+        columns: &["id"],
+    },
+    Query {
+        name: "announce_upload",
+        sql: include_str!("../../../../shared/outbox-ops/src/purge/announce_upload.sql"),
+        params: &[Type::UUID, Type::INT8],
+        columns: &[],
+    },
+    Query {
+        name: "end_upload",
+        sql: include_str!("../../../../shared/outbox-ops/src/purge/end_upload.sql"),
+        params: &[Type::UUID],
+        columns: &[],
+    },
+    Query {
+        name: "purge_history",
+        sql: include_str!("../../../../shared/outbox-ops/src/purger/purge_history.sql"),
+        params: &[],
+        columns: &["has_archived", "is_older_release"],
+    },
+    Query {
+        name: "as_claimed",
+        sql: include_str!("../../../../shared/outbox-ops/src/receivers/as_claimed.sql"),
+        params: &[Type::INT8_ARRAY],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate"],
+    },
+    Query {
+        name: "sample",
+        sql: include_str!("../../../../shared/outbox-ops/src/receivers/sample.sql"),
+        params: &[Type::TEXT, Type::INT8, Type::INT8, Type::INT8],
+        columns: &["id", "payload_bytes", "n_seen", "n_types", "is_cut"],
+    },
+    Query {
+        name: "cancel_replay",
+        sql: include_str!("../../../../shared/outbox-ops/src/replay/cancel_replay.sql"),
+        params: &[Type::INT8, Type::TEXT, Type::TEXT],
+        columns: &["is_done"],
+    },
+    Query {
+        name: "replay_range",
+        sql: include_str!("../../../../shared/outbox-ops/src/replay/replay_range.sql"),
+        params: &[Type::INT8],
+        columns: &["after_id", "last_id", "first_created_ms"],
+    },
+    Query {
+        name: "replays",
+        sql: include_str!("../../../../shared/outbox-ops/src/replay/replays.sql"),
+        params: &[Type::INT8, Type::JSONB, Type::INT8],
+        columns: &["id", "plan", "rate", "position", "n_messages", "is_cancelled", "ended_ms", "idle_seconds", "saved_seconds", "actor", "reason"],
+    },
+    Query {
+        name: "start_replay",
+        sql: include_str!("../../../../shared/outbox-ops/src/replay/start_replay.sql"),
+        params: &[Type::JSONB, Type::JSONB, Type::INT4, Type::INT8, Type::TEXT, Type::TEXT],
+        columns: &["id"],
+    },
+    Query {
+        name: "step_replay",
+        sql: include_str!("../../../../shared/outbox-ops/src/replay/step_replay.sql"),
+        params: &[Type::INT8, Type::INT8, Type::INT8, Type::BOOL, Type::INT4, Type::INT8_ARRAY, Type::JSONB, Type::INT8_ARRAY],
+        columns: &["is_done"],
+    },
+    Query {
+        name: "unsent_copies",
+        sql: include_str!("../../../../shared/outbox-ops/src/replay/unsent_copies.sql"),
+        params: &[Type::INT8],
+        columns: &["id", "destination", "message_group", "is_recent"],
+    },
+    Query {
+        name: "blocked_producers",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/blocked_producers.sql"),
+        params: &[],
+        columns: &["destination", "n_producers", "waited_seconds", "pid", "login", "application_name", "prepared_name", "open_seconds"],
+    },
+    Query {
+        name: "cached_ids",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/cached_ids.sql"),
+        params: &[],
+        columns: &["n_ids"],
+    },
+    Query {
+        name: "stopped_operations",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/stopped_operations.sql"),
+        params: &[],
+        columns: &["id", "is_discard", "selection", "actor", "idle_seconds"],
+    },
+    Query {
+        name: "unfinished_erasures",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/unfinished_erasures.sql"),
+        params: &[],
+        columns: &["id", "is_group", "destination", "actor", "reason", "idle_seconds"],
+    },
+    Query {
+        name: "waits",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/waits.sql"),
+        params: &[Type::TEXT_ARRAY, Type::INT8],
+        columns: &["destination", "reason", "n_messages", "oldest_seconds", "id", "message_group", "error_code", "next_seconds"],
+    },
+    Query {
+        name: "enqueue_probe",
+        sql: include_str!("../../../../shared/outbox-ops/src/verify/enqueue_probe.sql"),
+        params: &[],
+        columns: &["id", "payload", "created_ms"],
+    },
+    Query {
+        name: "timer_runs",
+        sql: include_str!("../../../../shared/outbox-ops/src/verify/timer_runs.sql"),
+        params: &[Type::TEXT],
+        columns: &["relay_seconds", "woken_seconds", "purge_seconds", "first_seconds"],
+    },
+    Query {
+        name: "walk",
+        sql: include_str!("../../../../shared/outbox-ops/src/walk.sql"),
+        params: &[Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8, Type::INT8],
+        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "is_pending", "is_erased"],
+    },
+];

@@ -1,0 +1,11 @@
+//! The operator's tasks. `cli` tests their command line.
+
+pub(crate) mod archive;
+mod console;
+mod discard;
+pub(crate) mod purge;
+mod redaction;
+pub(crate) mod redrive;
+mod reroute;
+mod status;
+mod tenants;

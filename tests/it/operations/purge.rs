@@ -1,0 +1,322 @@
+//! Purge: dispatched messages past their retention, and nothing else.
+
+use std::time::{Duration, Instant};
+
+use outbox::{Mark, NewMessage};
+use outbox_ops::{Purge, PurgeError, PurgeFailure, PurgeReport};
+use outbox_store::{BEFORE_FIRST_ID, Marks, Store, TimeLimits};
+use outbox_tests::{Database, Limit, eventually, with_enough_time};
+
+use crate::database::statement;
+use crate::relay::claim::{claim, claim_of, quota};
+
+pub(crate) const WEEK: Duration = Duration::from_hours(168);
+
+/// Five old messages: pending, claimed, dead, and dispatched a little longer and a little shorter ago than a purge
+/// keeps them. Returns the ids of those that it must keep.
+pub(crate) async fn one_to_purge_and_four_to_keep(db: &Database) -> [i64; 4] {
+    let ids = db.pending(5).await;
+    db.run("UPDATE outbox.message SET created_at = now() - interval '100 days'").await;
+    for (id, set) in [
+        (ids[1], "locked_until = now() + interval '1 minute', claim_token = gen_random_uuid()"),
+        (ids[2], "dead_at = now() - interval '100 days', dead_reason = 'refused'"),
+        (ids[3], "dispatched_at = now() - interval '8 days'"),
+        (ids[4], "dispatched_at = now() - interval '1 hour'"),
+    ] {
+        db.run(&format!("UPDATE outbox.message SET {set} WHERE id = {id}")).await;
+    }
+    [ids[0], ids[1], ids[2], ids[4]]
+}
+
+/// One statement's worth, from the first row on: how many messages it deleted.
+pub(crate) async fn purge_once(store: &Store, retention: Duration, n_rows: u32) -> u64 {
+    store.purge(retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
+}
+
+/// The ids of the messages that are there.
+pub(crate) async fn left(db: &Database) -> Vec<i64> {
+    db.value("SELECT array_agg(id ORDER BY id) FROM outbox.message").await
+}
+
+/// Case R15.
+#[tokio::test]
+async fn purge_deletes_dispatched_messages_past_retention_and_nothing_else() {
+    let db = Database::fresh().await;
+    let kept = one_to_purge_and_four_to_keep(&db).await;
+    let store = db.store();
+    assert_eq!(purge_once(&store, WEEK, 100).await, 1);
+    assert_eq!(purge_once(&store, WEEK, 100).await, 0);
+    assert_eq!(left(&db).await, kept);
+}
+
+#[tokio::test]
+async fn a_batch_is_bounded_and_the_next_one_goes_on_where_it_ended() {
+    let db = Database::fresh().await;
+    let ids = db.pending(10).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id <> 3")
+        .await;
+    let store = db.store();
+    let first = store.purge(WEEK, BEFORE_FIRST_ID, 4).await.unwrap();
+    assert_eq!((first.n_deleted, first.n_left), (3, 0));
+    assert_eq!(first.last_id, Some(ids[3]));
+    let second = store.purge(WEEK, ids[3], 100).await.unwrap();
+    assert_eq!(second.n_deleted, 6);
+    assert_eq!(left(&db).await, [3]);
+    let third = store.purge(WEEK, ids[9], 100).await.unwrap();
+    assert_eq!((third.n_deleted, third.last_id), (0, None));
+}
+
+/// A walk ends where all is younger than the retention, and does not read the table to its end each time; what an exceptionally
+/// long transaction enqueued behind that goes with its neighbours.
+#[tokio::test]
+async fn a_purge_ends_where_messages_are_younger_than_the_retention() {
+    let db = Database::fresh().await;
+    let ids = db.pending(20_500).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    db.run("UPDATE outbox.message SET created_at = now() - interval '30 days', dispatched_at = now() - interval '30 days' \
+            WHERE id <= 2 OR id = 20500").await;
+    assert_eq!(run(&db.store(), TimeLimits::default()).await.unwrap().purged, 2);
+    assert_eq!(left(&db).await, ids[2..]);
+    db.run(
+        "UPDATE outbox.message SET created_at = created_at - interval '30 days', \
+            dispatched_at = dispatched_at - interval '30 days'",
+    )
+    .await;
+    assert_eq!(run(&db.store(), TimeLimits::default()).await.unwrap().purged, 20_498);
+}
+
+/// A producer with a wrong clock, or one that writes `created_at` itself.
+#[tokio::test]
+async fn messages_of_the_future_do_not_end_a_purge() {
+    let db = Database::fresh().await;
+    let ids = db.pending(301).await;
+    db.run("UPDATE outbox.message SET created_at = now() + interval '10 years' WHERE id <= 300")
+        .await;
+    db.run(
+        "UPDATE outbox.message SET created_at = now() - interval '9 days', \
+            dispatched_at = now() - interval '8 days' WHERE id = 301",
+    )
+    .await;
+    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    assert_eq!((report.purged, report.drained), (1, true));
+    assert_eq!(left(&db).await, ids[..300]);
+}
+
+/// A first batch is small; what it says of the rest would be little.
+#[tokio::test]
+async fn a_few_young_messages_in_front_do_not_end_a_purge() {
+    let db = Database::fresh().await;
+    let ids = db.pending(2_000).await;
+    db.run(
+        "UPDATE outbox.message SET created_at = now() - interval '9 days', \
+            dispatched_at = now() - interval '8 days' WHERE id > 100",
+    )
+    .await;
+    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    assert_eq!((report.purged, report.drained), (1_900, true));
+    assert_eq!(left(&db).await, ids[..100]);
+}
+
+/// A month of an outage: the pending messages in front do not keep a purge from those behind them.
+#[tokio::test]
+async fn a_purge_goes_past_messages_that_it_must_keep() {
+    let db = Database::fresh().await;
+    let ids = db.pending(1_000).await;
+    db.run("UPDATE outbox.message SET created_at = now() - interval '30 days'").await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id > 990")
+        .await;
+    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    assert_eq!((report.purged, report.drained), (10, true));
+    assert_eq!(left(&db).await, ids[..990]);
+}
+
+/// A row's place in one table is that of another row in a table that inherits from it.
+#[tokio::test]
+async fn a_purge_deletes_by_id_where_a_table_inherits_from_that_of_the_messages() {
+    let db = Database::fresh().await;
+    db.pending(3).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
+    db.run(
+        "CREATE TABLE public.further () INHERITS (outbox.message);
+         INSERT INTO public.further (id, message_id, destination, message_type, payload)
+         SELECT 100 + n, gen_random_uuid(), 'orders', 't', 'p' FROM generate_series(1, 3) AS n",
+    )
+    .await;
+    assert_eq!(purge_once(&db.store(), WEEK, 10).await, 3);
+    assert_eq!(left(&db).await, [101, 102, 103]);
+}
+
+#[tokio::test]
+async fn purge_passes_over_a_row_that_someone_holds() {
+    let db = Database::fresh().await;
+    let ids = db.pending(2).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
+    let mut other = db.connect().await;
+    let _held = Database::hold(&mut other, ids[0]).await;
+    let purged = db.store().purge(WEEK, BEFORE_FIRST_ID, 100).await.unwrap();
+    assert_eq!((purged.n_deleted, purged.n_left), (1, 1));
+    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    assert_eq!((report.purged, report.drained), (0, false), "it is not through");
+}
+
+/// Each delete asks the sequence `deletes` for its number, which no rollback takes back; those numbers fail so.
+///
+/// The first delete takes 100 messages. The size of later ones depends on the machine's speed.
+pub(crate) async fn fail_deletes(db: &Database, numbers: &str, so: &str) {
+    db.run(&format!(
+        "CREATE SEQUENCE deletes;
+         CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS
+             $$ BEGIN IF nextval('deletes') {numbers} THEN {so}; END IF; RETURN NULL; END $$;
+         CREATE TRIGGER fail BEFORE DELETE ON outbox.message EXECUTE FUNCTION fail()"
+    ))
+    .await;
+}
+
+/// Messages that were dispatched a month ago.
+async fn old(db: &Database, n: i64) {
+    db.pending(n).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
+}
+
+/// One run without an archive, in the test's own process.
+async fn run(store: &Store, limits: TimeLimits) -> Result<PurgeReport, PurgeError> {
+    let purge = Purge { store, retention: WEEK, batch_size: 2_000, archive: None, run_by: "test" };
+    purge.run(limits, |_| ()).await
+}
+
+/// Case R17: a claim and a mark pass by a purge that has deleted and not committed; they would fail after two seconds
+/// if they waited for it, as would a purge that waited for them.
+#[tokio::test]
+async fn a_purge_a_claim_and_a_mark_do_not_wait_for_one_another() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    let message = || NewMessage::new("orders", "order.placed.v1", "{}").in_group("g");
+    db.enqueue([message()]).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
+    db.enqueue([message(), message()]).await;
+
+    let purging = db.connect().await;
+    statement::prepare(&purging, "purge").await;
+    purging.batch_execute("BEGIN").await.unwrap();
+    let from_the_first = format!("{}, 0, 10", WEEK.as_millis());
+    assert_eq!(
+        statement::execute(&purging, "purge", &from_the_first).await[0].get::<_, i64>("n_deleted"),
+        1
+    );
+    let claimed = claim_of(&store, &[quota("orders", 9)]).await;
+    assert_eq!(claimed.messages.len(), 2);
+    let mut marks = Marks::default();
+    let [first, second] = [claimed.messages[0].id, claimed.messages[1].id];
+    marks.push(first, Mark::Dispatched { broker_message_id: "b".into() });
+    marks.push(second, Mark::Released);
+    assert_eq!(store.mark(claimed.token, &marks).await.unwrap().dispatched, 1);
+    purging.batch_execute("COMMIT").await.unwrap();
+
+    old(&db, 1).await;
+    let pending = db.enqueue([message(), message()]).await;
+    let marking = db.connect().await;
+    marking.batch_execute("BEGIN").await.unwrap();
+    let dispatched =
+        format!("UPDATE outbox.message SET dispatched_at = now() WHERE id = {}", pending[0]);
+    marking.batch_execute(&dispatched).await.unwrap();
+    let leased = format!(
+        "UPDATE outbox.message SET locked_until = now() + interval '1 minute' WHERE id = {}",
+        pending[1]
+    );
+    marking.batch_execute(&leased).await.unwrap();
+    let report = run(&store, TimeLimits::default()).await.unwrap();
+    assert_eq!((report.purged, report.drained), (3, true));
+    marking.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(left(&db).await, pending);
+}
+
+/// Case R17: each failure rolls back its own batch, and the run goes on: a deadlock, a lock that is not had, a fail-over
+/// to a server that is still read-only, a shutdown, a connection that is cut.
+#[tokio::test]
+async fn a_failure_that_passes_is_tried_again_and_what_was_deleted_before_stays_deleted() {
+    for so in [
+        "RAISE 'fault' USING ERRCODE = '40P01'",
+        "RAISE 'fault' USING ERRCODE = '55P03'",
+        "RAISE 'fault' USING ERRCODE = '25006'",
+        "RAISE 'fault' USING ERRCODE = '57P01'",
+        "PERFORM pg_terminate_backend(pg_backend_pid()); PERFORM pg_sleep(5)",
+    ] {
+        let db = Database::fresh().await;
+        old(&db, 1_000).await;
+        fail_deletes(&db, "IN (3, 4)", so).await;
+        let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+        assert_eq!((report.purged, report.drained), (1_000, true), "{so}");
+    }
+}
+
+#[tokio::test]
+async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
+    for (state, is_retried) in [("40P01", true), ("23514", false)] {
+        with_enough_time(Duration::from_secs(2), async |time| {
+            let db = Database::fresh().await;
+            old(&db, 1_000).await;
+            fail_deletes(&db, ">= 2", &format!("RAISE 'fault' USING ERRCODE = '{state}'")).await;
+            let until = Instant::now() + time;
+            let purged =
+                run(&db.store(), TimeLimits { start_until: Some(until), end_by: None }).await;
+            // Without the limit it would retry for two minutes.
+            assert!(until.elapsed() < Duration::from_secs(30), "{:?} late", until.elapsed());
+            let n_tries: i64 = db.value("SELECT last_value - 1 FROM deletes").await;
+            if n_tries < 1 + i64::from(is_retried) {
+                return Limit::TooShort;
+            }
+            assert!(is_retried || n_tries == 1, "{n_tries}");
+            let PurgeError { report, failure } = purged.unwrap_err();
+            assert!(
+                matches!(&failure, PurgeFailure::Store(error) if error.code() == state),
+                "{failure}"
+            );
+            assert_eq!((report.purged, report.drained), (100, false));
+            assert_eq!(db.count("dispatched").await, 900);
+            Limit::LongEnough
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_statement_that_outlasts_the_time_is_given_up_and_the_next_purge_goes_on() {
+    with_enough_time(Duration::from_secs(2), async |time| {
+        let db = Database::fresh().await;
+        old(&db, 1_000).await;
+        fail_deletes(&db, "= 2", "PERFORM pg_sleep(60)").await;
+        let soon = Some(Instant::now() + time);
+        let limits = TimeLimits { start_until: soon, end_by: soon };
+        let purged = run(&db.store(), limits).await;
+        if db.value::<i64>("SELECT last_value FROM deletes").await < 2 {
+            return Limit::TooShort;
+        }
+        let report = purged.unwrap();
+        assert_eq!((report.purged, report.drained), (100, false));
+        Limit::LongEnough
+    })
+    .await;
+}
+
+/// A batch doubles only after a statement of less than 250 ms, so a busy machine may need several purges to show that.
+#[tokio::test]
+async fn what_was_done_so_far_is_told_after_each_batch() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    let purge =
+        Purge { store: &store, retention: WEEK, batch_size: 300, archive: None, run_by: "test" };
+    let has_growing_batches = async || {
+        old(&db, 750).await;
+        let told = std::cell::RefCell::new(Vec::new());
+        let tell = |report: &PurgeReport| told.borrow_mut().push(report.purged);
+        assert_eq!(purge.run(TimeLimits::default(), tell).await.unwrap().purged, 750);
+        let told = told.take();
+        assert!(
+            told[0] == 100 && told.ends_with(&[750, 750]),
+            "the last step finds nothing: {told:?}"
+        );
+        (told == [100, 300, 600, 750, 750]).then_some(())
+    };
+    eventually("a purge in batches of 100, 200 and 300", has_growing_batches).await;
+    assert!(claim(&store, &[quota("orders", 9)]).await.is_empty());
+}

@@ -1,0 +1,27 @@
+//! The relay claims, sends and marks messages, and keeps its guarantees through faults.
+
+pub(crate) mod bookmark;
+mod breaker;
+mod busy_group;
+mod chaos;
+pub(crate) mod claim;
+mod crash;
+mod dead_message_in_group;
+mod doorbell;
+mod end_to_end;
+mod expiry;
+mod fairness;
+mod kill_matrix;
+mod linger;
+mod mark;
+mod model_conformance;
+mod order;
+mod outage;
+mod poison_message;
+mod rejected_messages;
+mod run;
+mod service_and_function;
+mod unordered_groups;
+mod unsent_claims;
+mod unsent_reasons;
+pub(crate) mod wake;

@@ -1,0 +1,13 @@
+//! Installing, upgrading, copying and repairing the schema.
+
+mod copied_database;
+mod existing_database;
+mod identity;
+mod install_file;
+mod migrate;
+mod migrate_in;
+mod released_data;
+mod renamed_schema;
+mod repair;
+mod restricted_database;
+pub(crate) mod upgrade;

@@ -1,0 +1,136 @@
+//! The moment at which the name of the old table becomes that of the view, and producers write on.
+
+use outbox_tests::{Database, eventually};
+
+use super::{ALL, EF_CORE, ROUTER, SNAKE_CASE, Shape, failure, numbers};
+use crate::schema::upgrade::client_program;
+
+/// Waits until a session waits for a lock of that table, or of what was it.
+async fn somebody_waits(db: &Database) {
+    let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted AND database =
+                   (SELECT oid FROM pg_database WHERE datname = current_database())";
+    let is_waiting = async || (db.value::<i64>(waiting).await > 0).then_some(());
+    eventually("a session waits", is_waiting).await;
+}
+
+fn in_steps(shape: Shape) -> String {
+    shape.sql("-switch").trim_end_matches("COMMIT").to_owned()
+}
+
+/// With a statement that the session has prepared and planned while the table was one.
+#[tokio::test]
+async fn a_producer_that_waits_for_the_switch_writes_through_the_view() {
+    for shape in ALL {
+        let db = shape.prepared().await;
+        let (switching, producer) = (db.connect().await, db.connect().await);
+        let insert = if shape.create.contains("timestamp") {
+            shape.insert(1, 1)
+        } else {
+            shape.insert(1, 1).replace(", \"timestamp\"", "").replace(", now()", "")
+        };
+        let insert = producer.prepare(&insert).await.unwrap();
+        for _ in 0..6 {
+            producer.execute(&insert, &[]).await.unwrap();
+        }
+        switching.batch_execute(&in_steps(shape)).await.unwrap();
+        let (written, ()) = tokio::join!(producer.execute(&insert, &[]), async {
+            somebody_waits(&db).await;
+            switching.batch_execute("COMMIT").await.unwrap();
+        });
+        assert_eq!(written.unwrap(), 1);
+        assert_eq!(db.count("pending").await, 1);
+        let before = format!("SELECT count(*) FROM {}", shape.old_table);
+        assert_eq!(db.value::<i64>(&before).await, 6);
+    }
+}
+
+#[tokio::test]
+async fn a_second_table_of_a_shape_needs_functions_of_its_own() {
+    for shape in [ROUTER, EF_CORE, SNAKE_CASE] {
+        let db = shape.prepared().await;
+        let other = shape.sql("").replace("public.", "sales.");
+        let error = failure(&db.client, &other).await;
+        assert!(error.message().contains("serves another table already"), "{error}");
+        db.run(&shape.sql("")).await;
+    }
+}
+
+#[tokio::test]
+async fn a_table_without_any_route_is_not_switched() {
+    let db = EF_CORE.prepared().await;
+    db.run("UPDATE migrate_in.route SET old_table = replace(old_table, '\"', '')").await;
+    let error = failure(&db.client, &EF_CORE.sql("-switch")).await;
+    assert!(error.message().starts_with("not switched"), "{error}");
+    db.run(&EF_CORE.insert(1, 1)).await;
+}
+
+#[tokio::test]
+async fn the_switch_gives_up_behind_a_long_transaction_and_nothing_is_lost() {
+    let db = EF_CORE.prepared().await;
+    let mut producer = db.connect().await;
+    let writing = producer.transaction().await.unwrap();
+    writing.batch_execute(&EF_CORE.insert(1, 1)).await.unwrap();
+    let patient = EF_CORE.sql("-switch");
+    let impatient = patient.replace("lock_timeout = '3s'", "lock_timeout = '50ms'");
+    assert_ne!(patient, impatient);
+    let error = failure(&db.client, &impatient).await;
+    assert_eq!(error.code(), &tokio_postgres::error::SqlState::LOCK_NOT_AVAILABLE);
+    db.run(&EF_CORE.insert(2, 2)).await;
+    writing.commit().await.unwrap();
+
+    db.run(&patient).await;
+    db.run(&EF_CORE.insert(3, 3)).await;
+    EF_CORE.import(&db, 10).await;
+    let mut all = numbers(&db).await;
+    assert_eq!(all.pop(), Some(3), "what came through the view is behind the backlog");
+    all.sort_unstable();
+    assert_eq!(all, [1, 2]);
+}
+
+#[tokio::test]
+async fn a_table_of_another_shape_is_refused_by_the_name_of_its_column_and_stays() {
+    for (alter, message) in [
+        (
+            "ALTER TABLE outbox_messages RENAME payload TO content",
+            "public.outbox_messages_old has no column payload",
+        ),
+        (
+            "ALTER TABLE outbox_messages ALTER payload TYPE bytea USING ''::bytea",
+            "column payload of public.outbox_messages_old is a bytea; allowed: text, varchar, json, jsonb, xml",
+        ),
+    ] {
+        let db = SNAKE_CASE.prepared().await;
+        db.run(&format!("{alter}; SET search_path = ''")).await;
+        let error = failure(&db.client, &SNAKE_CASE.sql("-switch")).await;
+        assert_eq!(error.message(), format!("not switched: {message}"));
+        assert_eq!(db.value::<i64>("SELECT count(*) FROM public.outbox_messages").await, 0);
+        assert!(db.value::<bool>("SELECT to_regclass('public.outbox_messages_old') IS NULL").await);
+    }
+}
+
+/// What the optional columns of the router are for is not there in this table: the view has them all the same.
+#[tokio::test]
+async fn the_view_has_the_types_of_the_table() {
+    for shape in ALL {
+        let db = shape.switched().await;
+        let differing = format!(
+            "SELECT count(*) FROM pg_attribute AS a LEFT JOIN pg_attribute AS v
+             ON v.attrelid = '{}'::regclass AND v.attname = a.attname AND v.atttypid = a.atttypid AND v.atttypmod = a.atttypmod
+             WHERE a.attrelid = '{}'::regclass AND a.attnum > 0 AND v.attname IS NULL",
+            shape.table, shape.old_table
+        );
+        assert_eq!(db.value::<i64>(&differing).await, 0);
+    }
+    assert!(ROUTER.is_debezium());
+}
+
+#[tokio::test]
+async fn the_switch_warns_of_a_destination_that_would_send_before_doctor_has_checked_it() {
+    let db = SNAKE_CASE.prepared().await;
+    db.run("INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('orders', now(), 'ada')")
+        .await;
+    let mut psql = client_program("psql");
+    let output = psql.args([&db.url(), "-c", &SNAKE_CASE.sql("-switch")]).output().await.unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("unchecked: customers\n"), "{said}");
+}

@@ -1,0 +1,147 @@
+//! A database that is replicated by a publication FOR ALL TABLES, on a server with `wal_level = logical`.
+
+use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
+use outbox_tests::{Ended, Process, eventually};
+use url::Url;
+
+use super::{ENQUEUE, run_psql};
+use crate::cli::command;
+use crate::database::connect::server::{Authority, Server};
+
+/// Two databases, `pub` and `sub`, with an outbox each.
+struct Pair(Server);
+
+impl Pair {
+    async fn at_version(version: i32) -> Self {
+        let authority = Authority::new();
+        let certificate = authority.certify("localhost", &rcgen::PKCS_ECDSA_P256_SHA256);
+        let settings = ["wal_level=logical", "wal_retrieve_retry_interval=100ms"];
+        let pair = Self(Server::start_with(&authority, &certificate, &settings).await);
+        for name in ["pub", "sub"] {
+            let create =
+                format!("CREATE DATABASE {name} TEMPLATE template0 ENCODING UTF8 LOCALE 'C'");
+            pair.sql("postgres", &create).await;
+            pair.sql(name, &upgrade_sql(&Schema::default(), 0, version)).await;
+            pair.sql(name, "CREATE TABLE outbox.migration_history (version integer PRIMARY KEY)")
+                .await;
+        }
+        pair.sql(
+            "pub",
+            &format!(
+                "{ENQUEUE}; CREATE PUBLICATION everything FOR ALL TABLES;
+                 SELECT pg_create_logical_replication_slot('copy', 'pgoutput')"
+            ),
+        )
+        .await;
+        let publisher = pair.url("pub");
+        pair.sql(
+            "sub",
+            &format!("CREATE SUBSCRIPTION copy CONNECTION '{publisher}' PUBLICATION everything WITH (create_slot = false)"),
+        )
+        .await;
+        pair.wait_for("SELECT bool_and(srsubstate IN ('r', 's')) FROM pg_subscription_rel").await;
+        pair
+    }
+
+    fn url(&self, database: &str) -> String {
+        let mut url = Url::parse(&self.0.url("localhost")).unwrap();
+        url.set_path(database);
+        url.set_query(Some("sslmode=require"));
+        url.into()
+    }
+
+    async fn sql(&self, database: &str, sql: &str) -> String {
+        run_psql(&self.url(database), sql, &["-At"]).await.unwrap()
+    }
+
+    async fn migrate(&self, database: &str, options: &[&str]) -> Ended {
+        let mut migrate = command(&self.url(database), &[&["migrate"], options].concat());
+        migrate.env("OUTBOX_DATABASE_CA_FILE", self.0.ca_file());
+        Process::start(migrate).ended().await
+    }
+
+    async fn wait_for(&self, condition: &str) {
+        let holds = async || (self.sql("sub", condition).await == "t\n").then_some(());
+        eventually(condition, holds).await;
+    }
+
+    /// Enqueues a payload that TOAST stores, marks its message, and waits until the subscriber has both.
+    async fn assert_replicates(&self, mark: &str) {
+        self.sql(
+            "pub",
+            &format!(
+                "SELECT outbox.enqueue('orders', '{mark}', repeat('{mark}', 99));
+                 UPDATE outbox.message SET dispatched_at = now() WHERE message_type = '{mark}'"
+            ),
+        )
+        .await;
+        self.wait_for(&format!(
+            "SELECT count(*) = 1 FROM outbox.message_with_payload WHERE payload = repeat('{mark}', 99) AND dispatched_at IS NOT NULL"
+        ))
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_subscription_outlasts_the_upgrade_from_version_8_or_19() {
+    tokio::join!(upgrade_both(8, "applied V16"), upgrade_both(19, "applied V20"));
+}
+
+async fn upgrade_both(version: i32, applied: &str) {
+    let pair = Pair::at_version(version).await;
+    for database in ["sub", "pub"] {
+        let ended = pair.migrate(database, &[]).await;
+        assert!(ended.stdout.contains(applied), "{}", ended.output);
+        pair.assert_replicates(database).await;
+    }
+    // The subscriber draws no id of its own, and gets the publisher's.
+    for database in ["sub", "pub"] {
+        let mut migrate = command(&pair.url(database), &["migrate"]);
+        migrate.env("OUTBOX_DATABASE_CA_FILE", pair.0.ca_file());
+        migrate.env("OUTBOX_SOURCES", r#"[{"name": "default"}]"#);
+        let ended = Process::start(migrate).ended().await;
+        assert_eq!(ended.code, Some(0), "{}", ended.output);
+    }
+    pair.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;
+    let id = pair.sql("pub", "SELECT id FROM outbox.identity").await;
+    pair.wait_for(&format!("SELECT id = '{}' FROM outbox.identity", id.trim())).await;
+}
+
+#[tokio::test]
+async fn a_subscriber_of_version_15_waits_for_its_publisher_and_loses_no_payload() {
+    let pair = Pair::at_version(15).await;
+    let ended = pair.migrate("sub", &[]).await;
+    assert!(ended.stdout.contains("Migrate the publisher"), "{}", ended.output);
+    assert_eq!(ended.code, Some(0));
+    // The printed SQL stops at the same point, and skips the later migrations.
+    pair.sql("sub", &upgrade_sql(&Schema::default(), 15, SCHEMA_VERSION)).await;
+    assert_eq!(pair.sql("sub", "SELECT outbox.schema_version()").await, "15\n");
+    assert_eq!(pair.migrate("sub", &["--check"]).await.code, Some(1));
+    pair.assert_replicates("before").await;
+
+    assert_eq!(pair.migrate("pub", &[]).await.code, Some(0));
+    let columns = "SELECT table_name, column_name FROM information_schema.columns NATURAL JOIN information_schema.tables
+                   WHERE table_schema = 'outbox' AND table_type = 'BASE TABLE'";
+    let prepared = pair.sql("sub", columns).await;
+    for column in pair.sql("pub", columns).await.lines() {
+        assert!(
+            prepared.lines().any(|it| it == column),
+            "add {column} to sql/upgrade/subscriber.sql"
+        );
+    }
+    for sql in [
+        "SELECT setval('outbox.late_below', max(id)) FROM outbox.message",
+        "SELECT outbox.move_bookmark()",
+        "INSERT INTO outbox.destination (name, commit_order) VALUES ('orders', true)",
+    ] {
+        pair.sql("pub", sql).await;
+    }
+    pair.assert_replicates("between").await;
+
+    pair.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;
+    let ended = pair.migrate("sub", &[]).await;
+    assert!(ended.stdout.contains("applied V16"), "{}", ended.output);
+    pair.assert_replicates("after").await;
+    let payloads = "SELECT id, payload FROM outbox.message ORDER BY id";
+    assert_eq!(pair.sql("sub", payloads).await, pair.sql("pub", payloads).await);
+}

@@ -1,0 +1,160 @@
+//! A relay that can't sign its requests: it says what mends it, and neither messages nor other relays notice it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use outbox::{Destination, RunPolicy, Target};
+use outbox_tests::endpoint::{Answer, Endpoint};
+use outbox_tests::{Database, Function, Process, destinations, queue_at, relay};
+use serde_json::json;
+use tokio::process::Command;
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::sentence;
+use crate::function::{MINUTE, set_up};
+
+/// Every message waits as if nobody had touched it, and no relay is told that a destination fails.
+async fn nothing_has_happened(db: &Database, n_messages: i64) {
+    let untouched = "SELECT count(*) FROM outbox.message
+        WHERE attempts = 0 AND available_at IS NULL AND locked_until IS NULL AND last_error IS NULL";
+    assert_eq!(db.value::<i64>(untouched).await, n_messages);
+    let told = "SELECT count(*) FROM outbox.destination WHERE failed_requests > 0 OR breaker_opened_at IS NOT NULL";
+    assert_eq!(db.value::<i64>(told).await, 0);
+}
+
+#[tokio::test]
+async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_were() {
+    for (status, code) in [
+        (403, "ExpiredToken"),
+        (403, "InvalidClientTokenId"),
+        (403, "SignatureDoesNotMatch"),
+        (400, "UnrecognizedClientException"),
+    ] {
+        let db = Database::fresh().await;
+        let endpoint = Endpoint::start();
+        endpoint.answer_always(move |_| Answer::error(status, code, "not yours"));
+        db.insert(60, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 10 END").await;
+        // It would poll on for a minute.
+        let policy = RunPolicy { linger: MINUTE, ..RunPolicy::default() };
+        let to = destinations(
+            ["orders", "idle"].map(|name| queue_at(name, &endpoint.queue_url("q.fifo"))),
+        );
+        let relay = relay(&db, &endpoint.sdk_config(), to, policy);
+        let report = relay.run_for(MINUTE, None, &CancellationToken::new()).await.unwrap();
+        let fault = report.own_fault.unwrap();
+        assert!(code.starts_with(&fault.code) && fault.detail.contains("renew them"), "{fault:?}");
+        assert!(endpoint.calls() <= 3, "{}", endpoint.calls());
+        nothing_has_happened(&db, 60).await;
+
+        endpoint.answer_always(|_| Answer::Accept);
+        let report = relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
+        assert_eq!((report.counts.dispatched, report.own_fault), (60, None), "{code}");
+    }
+}
+
+/// A region that does not know the account. Its breaker is open and due for a probe, as an older relay left it.
+#[tokio::test]
+async fn a_destination_that_alone_refuses_the_credentials_holds_up_no_other() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    endpoint.answer_always(|request| {
+        let is_abroad = request.target.ends_with("abroad");
+        if is_abroad { Answer::error(403, "InvalidClientTokenId", "?") } else { Answer::Accept }
+    });
+    let abroad =
+        Target::Queue { url: endpoint.queue_url("abroad"), region: Some("af-south-1".into()) };
+    let to =
+        [Destination::new("abroad", abroad), queue_at("orders", &endpoint.queue_url("orders"))];
+    let relay = relay(&db, &endpoint.sdk_config(), destinations(to), RunPolicy::default());
+    for n_accepted in [30, 0] {
+        db.run(
+            "INSERT INTO outbox.destination (name, failed_requests, last_error_code, breaker_opened_at, probe_at)
+             VALUES ('abroad', 3, 'InvalidClientTokenId', now(), now())
+             ON CONFLICT (name) DO UPDATE SET probe_at = now()",
+        )
+        .await;
+        db.insert(30, "'abroad'", "NULL").await;
+        db.insert(n_accepted, "'orders'", "NULL").await;
+        let report = relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
+        assert_eq!(report.counts.dispatched, n_accepted.unsigned_abs(), "{report:?}");
+        assert_eq!((report.own_fault, report.counts.retried, report.counts.dead), (None, 0, 0));
+    }
+    assert!(endpoint.calls() <= 9, "{}", endpoint.calls());
+}
+
+#[tokio::test]
+async fn a_function_with_an_expired_token_fails_its_invocation_with_the_code() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    endpoint.answer_always(|_| Answer::error(403, "ExpiredToken", "it has expired"));
+    db.pending(3).await;
+    let relay = Function::start(set_up("relay", &db.url(), &endpoint)).await;
+    let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
+    assert_eq!(error["errorType"], "ExpiredToken", "{error}");
+    nothing_has_happened(&db, 3).await;
+}
+
+/// A machine without credentials of its own, with these profiles. It asks no metadata service.
+pub(crate) fn at_a_desk(mut command: Command, profile: &str) -> Command {
+    let home = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("it/targets/missing_credentials");
+    command
+        .env_remove("AWS_ACCESS_KEY_ID")
+        .env_remove("AWS_SECRET_ACCESS_KEY")
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env("HOME", &home)
+        .env("AWS_CONFIG_FILE", home.join("config"))
+        .env("AWS_PROFILE", profile);
+    command
+}
+
+#[tokio::test]
+async fn without_credentials_no_command_begins_and_each_says_how_to_sign_in() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    db.pending(3).await;
+    for (profile, advice) in [
+        ("sso", "aws sso login --profile sso"),
+        ("console", "aws login --profile console"),
+        ("broken", "credential_process of the AWS profile \"broken\""),
+        ("nonesuch", "has no such profile"),
+        ("default", "there are no AWS credentials"),
+    ] {
+        for args in [&["relay"][..], &["relay", "--until-drained"]] {
+            let mut command = at_a_desk(set_up("outbox", &db.url(), &endpoint), profile);
+            command.args(args).env("OUTBOX_LOG_LEVEL", "error");
+            let ended = Process::start(command).ended().await;
+            assert_eq!(ended.code, Some(2), "{}", ended.output);
+            assert!(sentence(&ended).contains(advice), "{}", ended.output);
+            assert!(!ended.output.contains("s3cret"), "{}", ended.output);
+        }
+        let mut command = at_a_desk(set_up("outbox", &db.url(), &endpoint), profile);
+        command.args(["doctor", "--as", "relay"]);
+        let said = Process::start(command).ended().await.output;
+        assert_eq!(said.matches(advice).count(), 1, "{said}");
+    }
+    assert_eq!(endpoint.calls(), 0);
+    nothing_has_happened(&db, 3).await;
+}
+
+#[tokio::test]
+async fn a_relay_signs_in_by_the_credential_process_of_a_profile() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    db.pending(3).await;
+    let mut command = at_a_desk(set_up("outbox", &db.url(), &endpoint), "process");
+    command.args(["relay", "--until-drained"]).env_remove("AWS_REGION");
+    let ended = Process::start(command).ended().await;
+    assert_eq!((ended.code, endpoint.accepted().len()), (Some(0), 3), "{}", ended.output);
+}
+
+#[tokio::test]
+async fn a_relay_without_a_region_names_the_destination_that_needs_one() {
+    let db = Database::fresh().await;
+    let endpoint = Endpoint::start();
+    let mut command = set_up("outbox", &db.url(), &endpoint);
+    command.arg("relay").env("AWS_REGION", " ").env("AWS_CONFIG_FILE", "/dev/null");
+    let ended = Process::start(command).ended().await;
+    assert_eq!(ended.code, Some(2), "{}", ended.output);
+    let said = sentence(&ended);
+    assert!(said.contains("destination orders") && said.contains("set AWS_REGION"), "{said}");
+}
