@@ -116,7 +116,7 @@ impl AdminHandler {
             request: &request,
             source: source.as_deref(),
             actor: &actor(&event.context, operator.as_deref()),
-            // A reader sends nothing to the wake queue, not even the doctor's probe.
+            // A reader sends nothing to the wake queue, not even the doctor's test message.
             queue: self.queue.as_ref().filter(|_| !invoked.ends_with(READ_ONLY)),
             deadline,
         };

@@ -38,7 +38,7 @@ pub(crate) struct Leased {
 }
 
 impl<P: Publish, S: RelayStore> Calls<P, S> {
-    /// Leases messages. A breaker probe that got no message is released at once.
+    /// Leases messages. A breaker trial that got no message is released at once.
     pub(crate) async fn claim(
         &self,
         wanted: &Wanted,
@@ -60,7 +60,7 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         drop(span);
         let mut unused = claim.probes.clone();
         unused.retain(|name| !claim.has_any_of(name));
-        mark::release_probes(&self.store, claim.token, &unused, times.claim_until).await;
+        mark::release_trials(&self.store, claim.token, &unused, times.claim_until).await;
         let deadlines = Deadlines::of(&claim.messages, &ages, &self.destinations, started);
         let cutoff = times.cutoff(claim.leased_until.into());
         match within(Some(cutoff.answer), Box::pin(self.record_places(&claim))).await {

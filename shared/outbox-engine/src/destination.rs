@@ -166,7 +166,7 @@ impl DestinationState {
     /// Adds this destination's share to a claim. If it has messages both with and without groups, each kind gets half.
     pub(crate) fn ask(&self, share: u32, room: Room, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
-        let share = ask_probe(due, wanted).unwrap_or(share);
+        let share = request_trial(due, wanted).unwrap_or(share);
         let n_grouped = match (due.has_groups && self.groups.has_free(), due.has_ungrouped) {
             // Chance decides which kind gets the odd message.
             (true, true) => share / 2 + fastrand::u32(..=share % 2),
@@ -194,7 +194,7 @@ impl DestinationState {
     /// Adds suspects to a claim: the groups whose first message is at that level, or else messages without a group.
     pub(crate) fn ask_suspects(&mut self, groups: Option<&Level>, share: u32, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
-        let n_messages = ask_probe(due, wanted).unwrap_or(share);
+        let n_messages = request_trial(due, wanted).unwrap_or(share);
         let destination = due.destination.clone();
         let after = before_first(due);
         match groups {
@@ -234,8 +234,8 @@ impl DestinationState {
         let batch = end_call(&mut self.queue, token, Amount::of_all(&entries));
         self.groups.sent(entries.len());
         let now = Instant::now();
-        if self.breaker.answered(&outcomes, batch.is_probe.then_some(token), now) {
-            batch.is_probe = false;
+        if self.breaker.answered(&outcomes, batch.is_trial.then_some(token), now) {
+            batch.is_trial = false;
         }
         self.breaker.assign_blame(&mut outcomes, now);
         let on_dead = self.settings.on_dead;
@@ -327,8 +327,8 @@ fn nothing_due(name: &str) -> DueDestination {
     }
 }
 
-/// Adds a breaker probe to the claim if one is due, and returns its size: one message.
-fn ask_probe(due: &DueDestination, wanted: &mut Wanted) -> Option<u32> {
+/// Adds a breaker trial to the claim if one is due, and returns its size: one message.
+fn request_trial(due: &DueDestination, wanted: &mut Wanted) -> Option<u32> {
     (due.breaker == Breaker::ProbeDue).then(|| {
         wanted.probes.push(due.destination.clone());
         1

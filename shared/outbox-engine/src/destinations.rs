@@ -192,8 +192,8 @@ impl RunDestinations {
         }
     }
 
-    /// Stops asking for a destination once it is being probed, by this claim or by another relay.
-    pub(crate) fn probed(&mut self, wanted: &Wanted, claim: &Claim) {
+    /// Stops asking for a destination once this claim or another relay has its trial request.
+    pub(crate) fn note_trials(&mut self, wanted: &Wanted, claim: &Claim) {
         for name in &wanted.probes {
             if claim.has_any_of(name) || !claim.probes.contains(name) {
                 self.all[self.indexes[name]].due = None;

@@ -27,35 +27,36 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
-/// Which producers the run would hear.
+/// How far the run can rely on the doorbell.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Hearing {
+pub(crate) enum DoorbellMode {
     /// There is no session.
     #[default]
-    Nobody,
+    Off,
     /// A producer may commit without ringing.
-    Some,
-    Everybody,
+    Listening,
+    /// Every producer rings.
+    Armed,
 }
 
 #[derive(Default)]
 pub(crate) struct DoorbellWatch {
-    state: Mutex<Heard>,
+    state: Mutex<State>,
     changed: Notify,
     is_awaited: Notify,
 }
 
 #[derive(Default)]
-struct Heard {
-    hearing: Hearing,
+struct State {
+    mode: DoorbellMode,
     rings: BTreeSet<Ring>,
     muted_until: Option<Instant>,
 }
 
 /// The run's side.
 impl DoorbellWatch {
-    pub(crate) fn hearing(&self) -> Hearing {
-        self.state().hearing
+    pub(crate) fn mode(&self) -> DoorbellMode {
+        self.state().mode
     }
 
     pub(crate) fn has_rung(&self) -> bool {
@@ -72,13 +73,13 @@ impl DoorbellWatch {
         self.state().muted_until = until;
     }
 
-    /// Waits for a ring, or for a change of [`Hearing`].
+    /// Waits for a ring, or for a change of [`DoorbellMode`].
     pub(crate) async fn changed(&self) {
         self.is_awaited.notify_one();
         self.changed.notified().await;
     }
 
-    fn state(&self) -> MutexGuard<'_, Heard> {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -163,7 +164,7 @@ impl DoorbellWatch {
     }
 
     async fn replace<L: Listen>(&self, session: &mut Option<L>, successor: Option<L>) {
-        self.hear(Hearing::Nobody);
+        self.set_mode(DoorbellMode::Off);
         if let Some(old) = std::mem::replace(session, successor) {
             old.close().await;
         }
@@ -176,16 +177,16 @@ impl DoorbellWatch {
             let now = Instant::now();
             let muted_until = self.state().muted_until.filter(|&until| now < until);
             if let Some(until) = muted_until {
-                self.hear(Hearing::Some);
+                self.set_mode(DoorbellMode::Listening);
                 session.disarm().await?;
                 // Another relay may keep the producers ringing.
                 while self.wait_for_ring(session, until.min(now + KEEP_ALIVE)).await? {}
             } else if session.arm().await? {
-                self.hear(Hearing::Everybody);
+                self.set_mode(DoorbellMode::Armed);
                 self.wait_for_ring(session, now + KEEP_ALIVE).await?;
                 pause = FIRST_PAUSE;
             } else {
-                self.hear(Hearing::Some);
+                self.set_mode(DoorbellMode::Listening);
                 self.wait_for_ring(session, now + pause).await?;
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }
@@ -197,19 +198,19 @@ impl DoorbellWatch {
         let Ok(rings) = timeout_at(until, session.rings()).await else { return Ok(false) };
         let mut rings = BTreeSet::from_iter(rings?);
         if rings.remove(&Ring::Disarmed) {
-            self.hear(Hearing::Some);
+            self.set_mode(DoorbellMode::Listening);
         }
         self.state().rings.extend(rings);
         self.changed.notify_one();
         Ok(Instant::now() < until)
     }
 
-    fn hear(&self, hearing: Hearing) {
+    fn set_mode(&self, mode: DoorbellMode) {
         let mut state = self.state();
-        if std::mem::replace(&mut state.hearing, hearing) == hearing {
+        if std::mem::replace(&mut state.mode, mode) == mode {
             return;
         }
-        if hearing == Hearing::Everybody {
+        if mode == DoorbellMode::Armed {
             // One more scan must find what the silent producers have committed.
             state.rings.insert(Ring::Anything);
         }

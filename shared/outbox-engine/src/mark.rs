@@ -152,8 +152,8 @@ pub(crate) async fn write_breakers(
     }
 }
 
-/// Releases probes that showed nothing about their destinations. Otherwise the next probe would wait a minute.
-pub(crate) async fn release_probes(
+/// Releases trials that showed nothing about their destinations. Otherwise the next trial would wait a minute.
+pub(crate) async fn release_trials(
     store: &impl RelayStore,
     token: ClaimToken,
     unused: &[String],

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::doorbell::Hearing;
+use crate::doorbell::DoorbellMode;
 use load::Load;
 
 /// The result of a scan is used for at most this long.
@@ -37,7 +37,7 @@ const MARK_BEFORE_POLL: Duration = Duration::from_millis(500);
 /// What a run knows when it has nothing to claim.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Situation {
-    pub(crate) hearing: Hearing,
+    pub(crate) doorbell: DoorbellMode,
     pub(crate) has_rung: bool,
     pub(crate) leftovers: Leftovers,
     pub(crate) sending: Sending,
@@ -133,7 +133,7 @@ impl Pace {
     }
 
     fn may_sleep(&self, situation: Situation, now: Instant) -> bool {
-        situation.hearing == Hearing::Everybody && !self.is_busy(now)
+        situation.doorbell == DoorbellMode::Armed && !self.is_busy(now)
     }
 
     fn has_lingered(&self) -> bool {
@@ -191,7 +191,7 @@ impl Pace {
     }
 
     fn gap_between_rounds(&self, situation: Situation, now: Instant) -> Duration {
-        let has_doorbell = situation.hearing != Hearing::Nobody;
+        let has_doorbell = situation.doorbell != DoorbellMode::Off;
         if has_doorbell && self.is_busy(now) { self.short_gap() } else { self.gap() }
     }
 

@@ -222,8 +222,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         } else {
             self.sender.marking_since().map_or(Sending::Requests, Sending::Marks)
         };
-        let (hearing, has_rung) = (self.doorbell.hearing(), self.doorbell.has_rung());
-        Situation { hearing, has_rung, leftovers, sending }
+        let (doorbell, has_rung) = (self.doorbell.mode(), self.doorbell.has_rung());
+        Situation { doorbell, has_rung, leftovers, sending }
     }
 
     async fn wait(&mut self, until: Option<Instant>) {
@@ -272,7 +272,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         let call = self.calls.claim(wanted, lost, self.sender.room().bytes_for_claim(), self.times);
         let leased = self.while_sending(call.boxed()).await?;
         let claim = &leased.claim;
-        self.sender.destinations.probed(wanted, claim);
+        self.sender.destinations.note_trials(wanted, claim);
         if !claim.messages.is_empty() {
             self.retries.succeeded();
             self.sender.report.counts.claimed += claim.messages.len() as u64;

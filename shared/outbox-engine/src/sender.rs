@@ -202,7 +202,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 open.cutoff,
                 &deadlines,
             );
-            batch.is_probe = claim.probes.contains(&state.settings.name);
+            batch.is_trial = claim.probes.contains(&state.settings.name);
             batch.busy_groups = busy.remove(&state.settings.name).unwrap_or_default();
             if state.batches_groups {
                 batch.packer.batch_groups();
@@ -222,7 +222,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     pub(crate) fn release(&mut self, claim: Claim) {
         let mut open = OpenClaim::new(&claim, self.times.cutoff(claim.leased_until.into()));
         open.add(claim.messages.iter().map(|message| (message.id, Mark::Released)));
-        open.unused_probes = claim.probes;
+        open.unused_trials = claim.probes;
         self.claims.insert(claim.token, open);
         self.start_calls();
     }
@@ -402,10 +402,10 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             let Some(marks) = claim.take_due_marks(overdue == Some(token)) else { continue };
             let cutoff = claim.cutoff;
             let freed = std::mem::take(&mut claim.freed);
-            let unused_probes = std::mem::take(&mut claim.unused_probes);
+            let unused_trials = std::mem::take(&mut claim.unused_trials);
             self.running.push(Box::pin(async move {
                 let written = mark::write(store, token, marks, cutoff).await;
-                mark::release_probes(store, token, &unused_probes, Some(cutoff.mark)).await;
+                mark::release_trials(store, token, &unused_trials, Some(cutoff.mark)).await;
                 CallEnd::Marked { token, freed, written }
             }));
             self.mark_started_at = now;

@@ -65,7 +65,7 @@ impl Received {
             let body: Body = serde_json::from_str(text).unwrap_or_default();
             if let Some(slice) = body.sweep {
                 slices.push(slice);
-            } else if wake != Wake::Own(OwnWake::Probe {})
+            } else if wake != Wake::Own(OwnWake::SelfTest {})
                 && let Some(source) = source_in(text)
             {
                 let (wakes, n_failures) = by_source.entry(source).or_insert((Vec::new(), u8::MAX));

@@ -38,7 +38,8 @@ pub(crate) enum Wake {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum OwnWake {
     /// Only tests the queue.
-    Probe {},
+    #[serde(rename = "probe")]
+    SelfTest {},
     Delayed(DelayedWake),
 }
 
@@ -51,9 +52,9 @@ pub(crate) struct DelayedWake {
 }
 
 impl RelayEvent {
-    /// Whether only the timer asked for this run: directly, by its probe, or by the wake that it sends when the database fails.
+    /// Whether only the timer asked for this run: directly, by its test of the wake queue, or by the wake that it sends when the database fails.
     pub(crate) fn is_of_timer(&self) -> bool {
-        let own = [OwnWake::Probe {}, OwnWake::Delayed(DelayedWake::default())].map(Wake::Own);
+        let own = [OwnWake::SelfTest {}, OwnWake::Delayed(DelayedWake::default())].map(Wake::Own);
         !self.is_extra_relay && self.wakes.iter().all(|wake| own.contains(wake))
     }
 }

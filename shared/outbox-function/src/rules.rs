@@ -27,7 +27,7 @@ impl Wakes {
                 Wake::Commit { sent_ms } => {
                     sorted.needs_run |= sent_ms.saturating_add(CLOCK_ERROR_MS) >= served_until_ms;
                 }
-                Wake::Own(OwnWake::Probe {}) => {}
+                Wake::Own(OwnWake::SelfTest {}) => {}
                 Wake::Own(OwnWake::Delayed(wake)) if is_early(wake, now_ms) => {
                     sorted.early.push(wake);
                 }
@@ -102,8 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn a_probe_needs_nothing() {
-        assert_eq!(Wakes::sort(&[Wake::Own(OwnWake::Probe {})], NOW_MS, 0), Wakes::default());
+    fn a_self_test_needs_no_run() {
+        assert_eq!(Wakes::sort(&[Wake::Own(OwnWake::SelfTest {})], NOW_MS, 0), Wakes::default());
     }
 
     #[test]

@@ -230,7 +230,7 @@ impl<'a> Visits<'a> {
     /// Runs beside the timer's visits. A single outbox also gets a wake in case its run dies, since no message would come back.
     async fn test_wake_queue(&self, ended: &CancellationToken) {
         if let Some(wake_sender) = self.instance.wake_sender.as_ref().filter(|_| self.is_timer)
-            && wake_sender.send(&OwnWake::Probe {}, Duration::ZERO).await
+            && wake_sender.send(&OwnWake::SelfTest {}, Duration::ZERO).await
             && self.instance.catalogue.is_single()
             && !self.plan_beside_run(wake_sender, ended).await
         {

@@ -13,7 +13,7 @@ pub(crate) mod explain;
 mod failure;
 pub(crate) mod hashed_login;
 mod idle;
-pub(crate) mod lender;
 mod lifetime;
 mod refusal;
+pub(crate) mod relay_pool;
 pub(crate) mod tls;

@@ -1,6 +1,6 @@
 //! Whether the relay is alive and ready. Also `outbox health`, and the listener in `outbox relay` that answers it with one word.
 //!
-//! A failed liveness probe restarts the relay, so it fails only if a restart can help. It uses a port and not a
+//! A failed liveness check restarts the relay, so it fails only if a restart can help. It uses a port and not a
 //! file, because containers often have no writable folder.
 
 mod writable;
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What the relay answers to a probe.
+/// What the relay answers to a health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelayState {
     /// It has not reached a writable database yet.
@@ -42,7 +42,7 @@ impl RelayState {
     const ALL: [Self; 5] =
         [Self::Starting, Self::Running, Self::CannotWrite, Self::Disabled, Self::Stuck];
 
-    /// What the relay sends to a probe.
+    /// What the relay sends to a health check.
     pub fn word(self) -> &'static str {
         match self {
             Self::Starting => "starting",
@@ -77,7 +77,7 @@ impl RelayState {
 }
 
 /// Asks the relay on this machine.
-pub fn probe(port: u16) -> Result<RelayState, Failure> {
+pub fn check(port: u16) -> Result<RelayState, Failure> {
     let no_relay = |why: &str| {
         Failure::problem(format!("no relay answers on port {port} ({why})"))
             .and(&format!("check that it runs with --health-port {port}"))
@@ -96,7 +96,7 @@ fn request_state(port: u16) -> io::Result<String> {
     io::read_to_string(stream.take(16))
 }
 
-/// Answers probes until the process ends. It has its own thread, so that a busy relay answers in time.
+/// Answers health checks until the process ends. It has its own thread, so that a busy relay answers in time.
 pub(crate) fn listen(port: u16, heartbeat: Heartbeat) -> Result<(), Failure> {
     let cannot = |error| Failure::usage(format!("cannot listen on --health-port {port}: {error}"));
     let listener = TcpListener::bind(loopback(port)).map_err(cannot)?;

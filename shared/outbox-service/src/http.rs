@@ -87,7 +87,7 @@ impl Pages {
             return refusal;
         }
         let state = self.heartbeat.state(Instant::now());
-        let probe = |passes| {
+        let health_check = |passes| {
             let status = if passes { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
             response(status, PLAIN_TEXT, state.sentence() + "\n")
         };
@@ -95,8 +95,8 @@ impl Pages {
             "/metrics" => {
                 response(StatusCode::OK, prometheus_text::CONTENT_TYPE, self.metrics.text())
             }
-            "/livez" => probe(state.is_alive()),
-            "/readyz" => probe(state.is_ready()),
+            "/livez" => health_check(state.is_alive()),
+            "/readyz" => health_check(state.is_ready()),
             _ => response(StatusCode::NOT_FOUND, PLAIN_TEXT, "try /metrics, /livez or /readyz\n"),
         }
     }

@@ -30,7 +30,7 @@ pub struct Service<'a> {
     pub name: String,
     /// For `outbox health`.
     pub health_port: Option<u16>,
-    /// For metrics and probes.
+    /// For metrics and health checks.
     pub listen: Option<SocketAddr>,
 }
 

@@ -100,9 +100,10 @@ impl Catalogue {
             _ => outbox_runtime::store,
         };
         let store = open(&database, schema.clone())?.with_doorbell_setting(has_doorbell);
-        let kept = Some(store.for_source(listed.clone()));
+        let permanent_store = Some(store.for_source(listed.clone()));
         let (source, resembles) = (SourceEntry::default(), Resembles::default());
-        let outbox = Arc::new(Outbox { source, database, schema, listed, resembles, kept });
+        let outbox =
+            Arc::new(Outbox { source, database, schema, listed, resembles, permanent_store });
         let listing =
             Listing { outboxes: [(UNNAMED.to_owned(), outbox)].into(), ..Listing::default() };
         Ok(Self {
@@ -120,7 +121,7 @@ impl Catalogue {
 
     /// A single outbox, on the connections that it keeps.
     pub fn single_store(&self) -> Option<Store> {
-        self.last().outboxes.get(UNNAMED)?.kept.clone()
+        self.last().outboxes.get(UNNAMED)?.permanent_store.clone()
     }
 
     /// Reads the list now.

@@ -50,8 +50,8 @@ pub struct Slot<'a> {
     /// Don't use it after leaving the slot.
     pub store: Store,
     /// `None` for a single outbox, which keeps its own connections.
-    lent: Option<(Pool, OwnedSemaphorePermit)>,
-    lender: &'a Connections,
+    pooled: Option<(Pool, OwnedSemaphorePermit)>,
+    owner: &'a Connections,
 }
 
 impl Connections {
@@ -67,12 +67,12 @@ impl Connections {
 
     /// Waits for a slot on the outbox's server, and connects.
     pub async fn enter(&self, outbox: &Outbox) -> Result<Slot<'_>, Failure> {
-        if let Some(store) = &outbox.kept {
-            return Ok(Slot { store: store.clone(), lent: None, lender: self });
+        if let Some(store) = &outbox.permanent_store {
+            return Ok(Slot { store: store.clone(), pooled: None, owner: self });
         }
         let (pool, permit) = Box::pin(self.connect(&outbox.database)).await?;
         let store = pool.connections.store(outbox.schema.clone()).for_source(outbox.listed.clone());
-        Ok(Slot { store, lent: Some((pool, permit)), lender: self })
+        Ok(Slot { store, pooled: Some((pool, permit)), owner: self })
     }
 
     pub(crate) async fn connect(
@@ -133,15 +133,15 @@ impl Slot<'_> {
     pub async fn leave(self, failure: Option<&Failure>) {
         // After most failures, a statement may still be running.
         let is_usable = failure.is_none_or(|it| FAILED_CHECKS.contains(&it.code.as_str()));
-        if !is_usable || self.lender.idle.borrow().len() >= MOST_IDLE_POOLS {
+        if !is_usable || self.owner.idle.borrow().len() >= MOST_IDLE_POOLS {
             return self.close().await;
         }
-        self.lender.idle.borrow_mut().extend(self.lent.map(|(pool, _permit)| pool));
+        self.owner.idle.borrow_mut().extend(self.pooled.map(|(pool, _permit)| pool));
     }
 
     /// Frees the slot and closes its connections.
     pub async fn close(self) {
-        if let Some((pool, _permit)) = self.lent {
+        if let Some((pool, _permit)) = self.pooled {
             pool.connections.close().await;
         }
     }

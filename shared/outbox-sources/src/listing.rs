@@ -44,7 +44,7 @@ pub struct Outbox {
     pub listed: Option<Arc<dyn ListedSource>>,
     pub(crate) resembles: Resembles,
     /// Set for a single outbox, which keeps its connections.
-    pub(crate) kept: Option<Store>,
+    pub(crate) permanent_store: Option<Store>,
 }
 
 /// All sources.
@@ -62,7 +62,7 @@ impl Outbox {
     }
 
     pub fn is_single(&self) -> bool {
-        self.kept.is_some()
+        self.permanent_store.is_some()
     }
 
     /// Where it is, for the scheduler.
@@ -93,7 +93,7 @@ impl Outbox {
             schema,
             listed: None,
             resembles: Resembles::default(),
-            kept: None,
+            permanent_store: None,
         })
     }
 

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use outbox_advice::Failure;
 use outbox_runtime::settings::{SourceList, Sources};
 use outbox_runtime::{Database, describe};
-use outbox_store::{Admitted, ListedSource, LiveTable, Refused, Schema, Sighting};
+use outbox_store::{Admitted, ListedSource, LiveTable, Observation, Refused, Schema};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -84,9 +84,9 @@ impl Rivals {
         &self,
         database: &Database,
         schema: Schema,
-    ) -> Result<Option<Sighting>, Failure> {
+    ) -> Result<Option<Observation>, Failure> {
         let (pool, permit) = self.spare.pool(database).await?;
-        let seen = pool.store(schema).sighting().await;
+        let seen = pool.store(schema).observe().await;
         pool.close().await;
         seen.map_err(|error| describe(database, &error).into())
             .inspect_err(|failure| permit.report(database, failure))
@@ -98,7 +98,7 @@ impl ListedSource for Candidate {
         &self.name
     }
 
-    fn admit<'a>(&'a self, outbox: &'a Sighting) -> BoxFuture<'a, Result<Admitted, Refused>> {
+    fn admit<'a>(&'a self, outbox: &'a Observation) -> BoxFuture<'a, Result<Admitted, Refused>> {
         Box::pin(async move {
             if self.resembles.main_outbox {
                 self.leave_main_outbox_alone(outbox).await?;
@@ -121,7 +121,7 @@ impl ListedSource for Candidate {
 
 impl Candidate {
     /// The source `default` has the first right to an outbox that has recorded no source.
-    async fn admit_to_unnamed(&self, outbox: &Sighting) -> Result<Admitted, Refused> {
+    async fn admit_to_unnamed(&self, outbox: &Observation) -> Result<Admitted, Refused> {
         let mut admitted = Admitted::Unrivalled;
         if self.resembles.default_source || outbox.id.is_some() {
             admitted = self.compare_with(DEFAULT_SOURCE, outbox).await?;
@@ -133,7 +133,7 @@ impl Candidate {
         Ok(admitted)
     }
 
-    async fn compare_with(&self, rival: &str, outbox: &Sighting) -> Result<Admitted, Refused> {
+    async fn compare_with(&self, rival: &str, outbox: &Observation) -> Result<Admitted, Refused> {
         let name = &self.name;
         // Without a recorded source the rival is only a guess, so its outage stops nobody.
         let unknown = |Failure { message, is_transient, .. }| {
@@ -164,7 +164,7 @@ impl Candidate {
                  correct or remove one of them in OUTBOX_SOURCES"
             ))),
             Ok(Some(other)) if other.id.is_some() && other.id == outbox.id => Ok(Admitted::AsCopy),
-            Ok(Some(Sighting { source: Some(owner), .. }))
+            Ok(Some(Observation { source: Some(owner), .. }))
                 if owner != rival && outbox.source.is_some() =>
             {
                 Ok(Admitted::IfSwapIsConfirmed)
@@ -174,7 +174,7 @@ impl Candidate {
         }
     }
 
-    async fn leave_main_outbox_alone(&self, outbox: &Sighting) -> Result<(), Refused> {
+    async fn leave_main_outbox_alone(&self, outbox: &Observation) -> Result<(), Refused> {
         let ListReader { sources, base, schema, .. } = &self.rivals.reader;
         let has_catalogue = matches!(sources.list(), Ok(SourceList::Query(_)));
         let Ok(schema) = Schema::new(schema) else { return Ok(()) };

@@ -13,7 +13,7 @@ use outbox_engine::{Error, FinishedRun, FullReport, Relay, RunProgress, RunRepor
 use outbox_publish::Publish;
 use outbox_runtime::Database;
 use outbox_runtime::settings::run_interval;
-use outbox_store::{EndedRun, Function, NextWake, Sighting, Store};
+use outbox_store::{EndedRun, Function, NextWake, Observation, Store};
 use tokio_util::sync::CancellationToken;
 
 use crate::connections::{Connections, Slot};
@@ -38,7 +38,7 @@ pub const TIME_TO_CANCEL: Duration = Duration::from_secs(1);
 const MOST_PATIENCE: u32 = 4;
 
 /// Engines that are kept between turns. Each remembers which groups are next, so that none starves in a backlog.
-const ENGINES_KEPT: usize = 256;
+const MAX_CACHED_ENGINES: usize = 256;
 
 const ROLE: Option<&str> = Some("outbox_relay");
 
@@ -55,13 +55,13 @@ pub struct Visitor<P> {
     policy: RunPolicy,
     claimed_by: String,
     /// The one used last is at the end.
-    engines: RefCell<VecDeque<KeptEngine<P>>>,
+    engines: RefCell<VecDeque<CachedEngine<P>>>,
 }
 
-struct KeptEngine<P> {
+struct CachedEngine<P> {
     outbox: Arc<Outbox>,
     /// The outbox that the source led to.
-    seen: Option<Sighting>,
+    seen: Option<Observation>,
     engine: Relay<P>,
 }
 
@@ -196,12 +196,12 @@ impl<P: Publish + Clone> Visitor<P> {
             self.take_turn(&mut engine, outbox, store, terms).await
         };
         let mut engines = self.engines.borrow_mut();
-        engines.push_back(KeptEngine {
+        engines.push_back(CachedEngine {
             outbox: Arc::clone(outbox),
             seen: last_seen(store),
             engine,
         });
-        if engines.len() > ENGINES_KEPT {
+        if engines.len() > MAX_CACHED_ENGINES {
             engines.pop_front();
         }
         Ok(visited)
@@ -270,10 +270,10 @@ impl<P: Publish + Clone> Visitor<P> {
     /// The engine of the outbox's last turn, unless its source has changed or leads to another outbox now.
     fn engine(&self, outbox: &Outbox, store: &Store) -> Result<Relay<P>, Failure> {
         let mut engines = self.engines.borrow_mut();
-        let index = engines.iter().position(|kept| kept.outbox.source == outbox.source);
-        let kept = index.and_then(|index| engines.remove(index));
-        if let Some(kept) = kept.filter(|kept| kept.seen == last_seen(store)) {
-            return Ok(kept.engine);
+        let index = engines.iter().position(|cached| cached.outbox.source == outbox.source);
+        let cached = index.and_then(|index| engines.remove(index));
+        if let Some(cached) = cached.filter(|cached| cached.seen == last_seen(store)) {
+            return Ok(cached.engine);
         }
         let mut destinations = if outbox.is_single() {
             self.destinations.clone()
@@ -384,7 +384,7 @@ fn failed(outbox: &Outbox, error: &outbox_store::Error) -> VisitOutcome {
     VisitOutcome::Failed(outbox.database.failure(error, ROLE))
 }
 
-fn last_seen(store: &Store) -> Option<Sighting> {
+fn last_seen(store: &Store) -> Option<Observation> {
     store.last_adopted().map(|(_, seen)| seen)
 }
 

@@ -2,10 +2,10 @@
 //! statistics.
 
 mod direct;
-mod kept;
-pub(crate) mod lender;
-pub(crate) mod lent;
-pub mod probe;
+pub mod ping;
+pub(crate) mod pooled;
+mod prepared;
+pub(crate) mod renewing_pool;
 mod route;
 pub(crate) mod session;
 mod session_pooler;
@@ -24,7 +24,7 @@ use crate::statement::{FromRows, Param, Statement, sql};
 use crate::store::Store;
 use crate::time_limits::within;
 
-use lent::{IfAbandoned, Lent};
+use pooled::{IfAbandoned, PooledConnection};
 use route::Route;
 
 /// Longer than any healthy call takes, and shorter than the default lease. The engine allows less near a deadline.
@@ -41,13 +41,13 @@ impl Store {
     #[doc(hidden)]
     pub async fn query<T: FromRows>(&self, (file, params): Statement<'_>) -> Result<T, Error> {
         let sql = self.schema.statement(file);
-        let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
+        let mut connection = PooledConnection::acquire(self, IfAbandoned::Cancel).await?;
         let answer = within_time(async {
             reset_settings(&mut connection).await?;
             Ok(connection.query_typed(&sql, params).await?)
         })
         .await;
-        connection.give_back(answer).map(T::from_rows)
+        connection.release(answer).map(T::from_rows)
     }
 
     /// Takes a connection and runs one statement in a transaction that [`BEGIN_GUARDED`] opens.
@@ -73,9 +73,9 @@ impl Store {
         &self,
         statements: &[Statement<'_>],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let mut connection = Lent::of(self, IfAbandoned::Cancel).await?;
+        let mut connection = PooledConnection::acquire(self, IfAbandoned::Cancel).await?;
         let answer = within_time(Box::pin(self.plan_and_run(&mut connection, statements))).await;
-        connection.give_back(answer)
+        connection.release(answer)
     }
 
     /// Runs guarded statements with short time limits, so that a source whose table is locked soon frees its connection.
@@ -93,7 +93,7 @@ impl Store {
 
     async fn plan_and_run(
         &self,
-        connection: &mut Lent<'_>,
+        connection: &mut PooledConnection<'_>,
         statements: &[Statement<'_>],
     ) -> Result<Vec<Vec<Row>>, Error> {
         reset_settings(connection).await?;
@@ -109,7 +109,11 @@ impl Store {
         rows
     }
 
-    fn render(&self, connection: &Lent<'_>, statements: &[Statement<'_>]) -> Vec<String> {
+    fn render(
+        &self,
+        connection: &PooledConnection<'_>,
+        statements: &[Statement<'_>],
+    ) -> Vec<String> {
         // Where each statement is planned again, `outbox.bounds` is cheaper, because the pooler's sessions keep that function's plans.
         let is_worth_inlining = connection.session.route != Some(Route::OtherPooler);
         let may_inline = is_worth_inlining && self.has_no_bookmark.load(Ordering::Relaxed);
@@ -121,8 +125,8 @@ impl Store {
     }
 }
 
-/// Resets the settings of kept statements, so that they affect no other statement.
-async fn reset_settings(connection: &mut Lent<'_>) -> Result<(), Error> {
+/// Resets the settings of prepared statements, so that they affect no other statement.
+async fn reset_settings(connection: &mut PooledConnection<'_>) -> Result<(), Error> {
     if connection.session.has_settings {
         connection.batch_execute("RESET ALL").await?;
         connection.session.has_settings = false;

@@ -1,13 +1,13 @@
 //! Which source this outbox belongs to, and which places in S3 hold its data.
 //!
 //! ```text
-//! sighting.rs   what an outbox says about itself
-//! check.rs      the check before every run and verb, which finds moves, new names and copies
-//! history.rs    the names, ids and places, and what each change makes of them
-//! record.rs     reads and writes those
+//! observation.rs   what an outbox says about itself
+//! check.rs         the check before every run and verb, which finds moves, new names and copies
+//! history.rs       the names, ids and places, and what each change makes of them
+//! record.rs        reads and writes those
 //! ```
 
 mod check;
 pub(crate) mod history;
+pub(crate) mod observation;
 mod record;
-pub(crate) mod sighting;

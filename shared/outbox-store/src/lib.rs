@@ -43,18 +43,18 @@ mod store;
 mod time_limits;
 
 #[doc(hidden)]
-pub use connection::lender::{Lender, Unrenewed};
+pub use connection::ping;
 #[doc(hidden)]
-pub use connection::lent::Cancel;
+pub use connection::pooled::Cancel;
 #[doc(hidden)]
-pub use connection::probe;
+pub use connection::renewing_pool::{RenewingPool, Unrenewed};
 pub use error::Error;
 #[doc(hidden)]
 pub use error::found_no_writer;
 #[doc(hidden)]
 pub use identity::history::{Identity, PlacesInS3};
 #[doc(hidden)]
-pub use identity::sighting::{Admitted, ListedSource, LiveTable, Refused, Sighting};
+pub use identity::observation::{Admitted, ListedSource, LiveTable, Observation, Refused};
 #[doc(hidden)]
 pub use operator::PROBE_DESTINATION;
 pub use operator::audit::AuditedOperation;

@@ -6,11 +6,11 @@ use std::time::SystemTime;
 
 use deadpool_postgres::Pool;
 
-use crate::connection::lender::Lender;
-use crate::connection::lent::Canceller;
+use crate::connection::pooled::Canceller;
+use crate::connection::renewing_pool::RenewingPool;
 use crate::connection::session::Sessions;
 use crate::error::Error;
-use crate::identity::sighting::{ListedSource, Sighting};
+use crate::identity::observation::{ListedSource, Observation};
 use crate::relay::doorbell::Doorbell;
 use crate::schema::name::Schema;
 use crate::statement::sql;
@@ -37,7 +37,7 @@ pub struct Store {
     /// Set for `outbox migrate`, which confirms that two sources have swapped their outboxes.
     pub(crate) confirms_swap: bool,
     /// See [`Store::last_adopted`].
-    pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Sighting)>>>,
+    pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Observation)>>>,
     /// The destinations whose groups are unordered. See [`Store::for_destinations`].
     pub(crate) unordered: Arc<BTreeSet<String>>,
     /// See [`Store::cancelling_with`].
@@ -46,8 +46,8 @@ pub struct Store {
     pub(crate) doorbell: Option<Arc<Doorbell>>,
     /// See [`Store::with_doorbell_setting`].
     pub(crate) is_doorbell_wanted: bool,
-    /// See [`Store::borrowing_from`].
-    pub(crate) lender: Option<Arc<dyn Lender>>,
+    /// See [`Store::with_renewing_pool`].
+    pub(crate) renewing_pool: Option<Arc<dyn RenewingPool>>,
 }
 
 impl Store {
@@ -68,7 +68,7 @@ impl Store {
             canceller: None,
             doorbell: None,
             is_doorbell_wanted: true,
-            lender: None,
+            renewing_pool: None,
         }
     }
 
@@ -86,7 +86,7 @@ impl Store {
         Self {
             sessions: Arc::clone(&self.sessions),
             owns_pool: self.owns_pool,
-            lender: self.lender.clone(),
+            renewing_pool: self.renewing_pool.clone(),
             ..Self::new(self.pool.clone(), schema)
         }
     }

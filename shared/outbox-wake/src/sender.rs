@@ -1,4 +1,4 @@
-//! The background task. It works in rounds, and each round sends one wake for every source that asked since the last one.
+//! The background task. It works in batches, and each batch sends one wake for every source that asked since the last one.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +11,13 @@ use tokio::time::sleep;
 
 use crate::queue::{MAX_BATCH, WakeError, WakeQueue};
 
-/// The pause after a round. All calls during it share the next round.
+/// The pause after a batch. All calls during it share the next batch.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// How many requests a round has open at once.
+/// How many requests a batch has open at once.
 const MAX_REQUESTS: usize = 8;
 
-/// The bodies of the wakes that no round has taken yet.
+/// The bodies of the wakes that no batch has taken yet.
 type Pending = Arc<Mutex<HashSet<String>>>;
 
 /// The callers' end of the task, which ends when this is dropped.
@@ -38,7 +38,7 @@ impl WakeTask {
     }
 
     pub(crate) fn ask(&self, body: &str) {
-        // The body goes first, so that a round which sees the new count has the body too.
+        // The body goes first, so that a batch which sees the new count has the body too.
         self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(body.to_owned());
         self.n_asked.send_modify(|n| *n += 1);
     }
@@ -72,7 +72,7 @@ async fn serve(
         let n_asked = *asked.borrow_and_update();
         let bodies = std::mem::take(&mut *pending.lock().unwrap_or_else(PoisonError::into_inner));
         if !bodies.is_empty() {
-            let result = send_round(&queue, bodies.into_iter().collect()).await;
+            let result = send_batch(&queue, bodies.into_iter().collect()).await;
             // An outage is logged once, not for every commit.
             if let (Err(error), true) = (&result, result != last_result) {
                 tracing::warn!(error.r#type = error.code(), "could not send to the wake queue");
@@ -85,7 +85,7 @@ async fn serve(
 }
 
 /// Tries every batch, and returns the first failure.
-async fn send_round(queue: &WakeQueue, bodies: Vec<String>) -> Result<(), WakeError> {
+async fn send_batch(queue: &WakeQueue, bodies: Vec<String>) -> Result<(), WakeError> {
     let mut batches = bodies.chunks(MAX_BATCH);
     let mut requests = JoinSet::new();
     let mut result = Ok(());

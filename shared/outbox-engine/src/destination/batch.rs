@@ -29,8 +29,8 @@ pub(crate) struct Batch {
     /// In one pass, a batch sends the entries that were ready at its start. Then the next batch goes.
     n_left_in_pass: usize,
     has_made_pass: bool,
-    /// Whether it probes an open breaker and has no result yet.
-    pub(crate) is_probe: bool,
+    /// Whether it is an open breaker's trial request and has no result yet.
+    pub(crate) is_trial: bool,
     pub(crate) has_groups: bool,
     /// Groups to claim again without searching for them.
     pub(crate) busy_groups: Vec<String>,
@@ -70,7 +70,7 @@ impl Batch {
             n_calls: 0,
             n_left_in_pass: 0,
             has_made_pass: false,
-            is_probe: false,
+            is_trial: false,
             has_groups,
             busy_groups: Vec::new(),
         };
@@ -134,11 +134,11 @@ impl Batch {
     }
 
     pub(crate) fn may_send(&self, breaker: &RunBreaker, now: Instant) -> bool {
-        now < self.send_until && breaker.allows(self.is_probe)
+        now < self.send_until && breaker.allows(self.is_trial)
     }
 
     pub(crate) fn may_upload(&self, breaker: &RunBreaker, now: Instant) -> bool {
-        now < self.cutoff.send && breaker.allows(self.is_probe)
+        now < self.cutoff.send && breaker.allows(self.is_trial)
     }
 }
 

@@ -1,7 +1,7 @@
 //! A run's copy of a destination's circuit breaker.
 //!
 //! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its trial requests. The SQL and
-//! the code call those *probes*. The copy reacts to answers at once, and keeps the changes that are still to be written.
+//! the store's released items call those *probes*. The copy reacts to answers at once, and keeps the changes that are still to be written.
 
 mod request_limit;
 
@@ -42,7 +42,7 @@ struct Changes {
     has_recovered: bool,
     n_failed: u32,
     code: String,
-    failed_probe: Option<ClaimToken>,
+    failed_trial: Option<ClaimToken>,
 }
 
 impl RunBreaker {
@@ -58,9 +58,9 @@ impl RunBreaker {
         self.limit.into_tested()
     }
 
-    /// Whether requests may be sent at all. Only a probe passes an open breaker.
-    pub(crate) fn allows(&self, is_probe: bool) -> bool {
-        self.own_fault.is_none() && (is_probe || !self.is_open)
+    /// Whether requests may be sent at all. Only a trial passes an open breaker.
+    pub(crate) fn allows(&self, is_trial: bool) -> bool {
+        self.own_fault.is_none() && (is_trial || !self.is_open)
     }
 
     /// Why this relay can't send there for the rest of the run.
@@ -113,7 +113,7 @@ impl RunBreaker {
     pub(crate) fn answered(
         &mut self,
         outcomes: &[Outcome],
-        probe: Option<ClaimToken>,
+        trial: Option<ClaimToken>,
         now: Instant,
     ) -> bool {
         let is_throttled =
@@ -145,7 +145,7 @@ impl RunBreaker {
             self.unwritten.n_failed = 0;
             return false;
         }
-        if is_throttled && probe.is_none() && self.limit.was_too_high(now) {
+        if is_throttled && trial.is_none() && self.limit.was_too_high(now) {
             self.is_backing_off = true;
             return false;
         }
@@ -153,7 +153,7 @@ impl RunBreaker {
         self.is_open |= self.failed_in_row >= FAILURES_TO_OPEN;
         self.unwritten.n_failed += 1;
         self.unwritten.code.clone_from(&failures[0].code);
-        self.unwritten.failed_probe = probe.or(self.unwritten.failed_probe);
+        self.unwritten.failed_trial = trial.or(self.unwritten.failed_trial);
         true
     }
 
@@ -190,7 +190,7 @@ impl RunBreaker {
                 destination: name.to_owned(),
                 n_requests: changes.n_failed,
                 code: changes.code,
-                probe: changes.failed_probe,
+                probe: changes.failed_trial,
             });
         }
     }

@@ -75,11 +75,11 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         let dead: HashSet<i64> = expired.iter().map(|(id, _)| *id).collect();
         claim.messages.retain(|message| !dead.contains(&message.id));
 
-        // A probe whose message has expired shows nothing. The next message may probe at once.
+        // A trial whose message has expired shows nothing. The next message may be tried at once.
         let mut unused = claim.probes.clone();
         unused.retain(|name| !claim.has_any_of(name));
         let until = self.times.claim_until;
-        let release = mark::release_probes(&self.calls.store, claim.token, &unused, until);
+        let release = mark::release_trials(&self.calls.store, claim.token, &unused, until);
         self.while_sending(release).await;
         Ok(leased)
     }

@@ -35,7 +35,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         }
         for ring in rings {
             if let Ring::Message { destination, has_group } = ring
-                && !self.last_scan.as_ref().is_some_and(|last| last.is_closed(&destination))
+                && !self.last_scan.as_ref().is_some_and(|last| last.is_blocked(&destination))
             {
                 self.sender.destinations.rang(&destination, has_group, &self.calls.destinations);
             }
@@ -121,7 +121,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
 
 impl LastScan {
     /// Whether a claim would get nothing of that destination.
-    fn is_closed(&self, name: &str) -> bool {
+    fn is_blocked(&self, name: &str) -> bool {
         self.due.iter().any(|it| it.destination == name && (it.paused || it.breaker.is_open()))
     }
 }
@@ -132,7 +132,7 @@ pub(crate) fn time_to_rescan(scan_took: Duration) -> Duration {
     pause.clamp(RESCAN, SLOWEST_RESCAN)
 }
 
-/// A probe must be made only once, so a scan that calls for one never counts as the same.
+/// A trial must be made only once, so a scan that calls for one never counts as the same.
 fn is_same_work(before: &[DueDestination], now: &[DueDestination]) -> bool {
     let is_same = |(before, now): (&DueDestination, &DueDestination)| {
         before.destination == now.destination

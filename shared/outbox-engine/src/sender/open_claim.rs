@@ -25,7 +25,7 @@ pub(super) struct OpenClaim {
     /// The id of each group's last message in this claim.
     group_ends: HashSet<i64>,
     pub(super) freed: FreedGroups,
-    pub(super) unused_probes: Vec<String>,
+    pub(super) unused_trials: Vec<String>,
     marks: Vec<(i64, Mark)>,
     write_at: Option<Instant>,
     n_writing: usize,
@@ -43,7 +43,7 @@ impl OpenClaim {
             group_ends: last_ids.into_values().collect(),
             n_unmarked: claim.messages.len(),
             freed: Vec::new(),
-            unused_probes: Vec::new(),
+            unused_trials: Vec::new(),
             marks: Vec::new(),
             write_at: None,
             n_writing: 0,
@@ -69,10 +69,10 @@ impl OpenClaim {
         self.marks.len() + self.n_writing
     }
 
-    /// Releases what a batch did not use: its unsent messages and its probe.
+    /// Releases what a batch did not use: its unsent messages and its trial.
     pub(super) fn close_batch(&mut self, batch: Batch, to: usize, name: &str) {
-        if batch.is_probe {
-            self.unused_probes.push(name.to_owned());
+        if batch.is_trial {
+            self.unused_trials.push(name.to_owned());
         }
         self.release(batch.packer.into_unsent());
         if !batch.busy_groups.is_empty() {

@@ -24,7 +24,7 @@ fn changes(breaker: &mut RunBreaker) -> (bool, u32) {
 }
 
 #[test]
-fn three_failures_open_it_and_an_accepted_probe_closes_it() {
+fn three_failures_open_it_and_an_accepted_trial_closes_it() {
     assert!(failed_times(2).allows(false));
     let mut breaker = failed_times(3);
     assert!(!breaker.allows(false) && breaker.allows(true));

@@ -82,14 +82,14 @@ fn a_destination_that_returned_less_than_its_share_is_used_up_unless_the_claim_w
 }
 
 #[test]
-fn an_open_breaker_allows_one_message_when_a_probe_is_due() {
+fn an_open_breaker_allows_one_message_when_a_trial_is_due() {
     let with = |breaker| scanned(&[DueDestination { breaker, ..due("a") }]);
     assert!(with(Breaker::Open).divide(10, room()).is_empty());
     let mut states = with(Breaker::ProbeDue);
     let wanted = states.divide(10, room());
     assert_eq!((wanted.ungrouped[0].n_messages, wanted.probes.len()), (1, 1));
-    states.probed(&wanted, &claim_of(0));
-    assert!(states.divide(10, room()).is_empty(), "another relay has the probe");
+    states.note_trials(&wanted, &claim_of(0));
+    assert!(states.divide(10, room()).is_empty(), "another relay has the trial");
 }
 
 #[test]

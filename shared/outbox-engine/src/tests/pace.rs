@@ -1,19 +1,19 @@
 //! The rule for when the next round starts, case by case. Times are milliseconds after the last scan.
 
 use super::*;
-use crate::doorbell::Hearing;
+use crate::doorbell::DoorbellMode;
 use crate::pace::{Leftovers, Next, Pace, Sending, Situation};
 
 const POLL: Duration = Duration::from_millis(200);
 const MANY: usize = 250;
 
 const POLLING: Situation = Situation {
-    hearing: Hearing::Nobody,
+    doorbell: DoorbellMode::Off,
     has_rung: false,
     leftovers: Leftovers::None,
     sending: Sending::Idle,
 };
-const ASLEEP: Situation = Situation { hearing: Hearing::Everybody, ..POLLING };
+const ASLEEP: Situation = Situation { doorbell: DoorbellMode::Armed, ..POLLING };
 const RUNG: Situation = Situation { has_rung: true, ..ASLEEP };
 
 /// The clock stands still, so this is the same moment in each call.
@@ -47,7 +47,7 @@ async fn without_a_doorbell_polls_are_eager_for_five_seconds_after_a_find() {
 #[tokio::test(start_paused = true)]
 async fn a_gap_follows_a_small_round_and_is_shorter_for_a_busy_run_with_a_doorbell() {
     let stale = Situation { leftovers: Leftovers::New, ..POLLING };
-    let muted = Situation { hearing: Hearing::Some, has_rung: true, ..stale };
+    let muted = Situation { doorbell: DoorbellMode::Listening, has_rung: true, ..stale };
     assert_eq!(after_claim(30).next(stale, at(5)), Next::Scan(at(40)));
     assert_eq!(after_claim(30).next(muted, at(5)), Next::Scan(at(28)));
     assert_eq!(after_claim(MANY).next(stale, at(5)), Next::Scan(at(5)));
@@ -72,7 +72,7 @@ async fn a_ring_is_answered_at_once_but_never_puts_a_poll_off() {
 #[tokio::test(start_paused = true)]
 async fn answers_put_no_poll_off_while_a_producer_is_silent() {
     for sending in [Sending::BackedUp, Sending::Requests] {
-        let rung = Situation { hearing: Hearing::Some, sending, ..RUNG };
+        let rung = Situation { doorbell: DoorbellMode::Listening, sending, ..RUNG };
         let mut pace = after_claim(1);
         pace.queried(at(190));
         assert_eq!(pace.next(rung, at(195)), Next::Answer);

@@ -13,7 +13,7 @@ use deadpool_postgres::{
     ClientWrapper, Connect, Hook, HookError, Manager, ManagerConfig, Metrics, Pool, QueueMode,
     RecyclingMethod, Runtime,
 };
-use outbox_store::probe::is_alive;
+use outbox_store::ping::is_alive;
 use outbox_store::{Cancel, Schema, Store};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
@@ -47,9 +47,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// A pool of at most two connections, with the settings' login. It connects and fetches credentials
 /// only on first use.
 ///
-/// A connection that was idle for a second is probed before it is used. During a function's freeze,
+/// A connection that was idle for a second is pinged before it is used. During a function's freeze,
 /// the server or a firewall may have closed it, and that must not cost a run. A busy connection is
-/// not probed, because that would double the round trips of each claim and mark.
+/// not pinged, because that would double the round trips of each claim and mark.
 ///
 /// Connections are replaced after 30 seconds, so that they follow the host name to another
 /// database. They stay in use while no new one can be opened.
@@ -105,7 +105,7 @@ pub(super) fn check_before_use(
 ) -> Hook {
     let idle = Idle::new(database.idle_timeout);
     Hook::async_fn(move |client: &mut ClientWrapper, metrics: &Metrics| {
-        let was_idle = idle.needs_probe(metrics);
+        let was_idle = idle.needs_ping(metrics);
         let is_closed = client.is_closed() || (was_idle && idle.has_expired(metrics));
         let lifetime = lifetime.clone();
         Box::pin(async move {
@@ -138,8 +138,8 @@ pub(super) fn wait_timeout(database: &Database) -> Duration {
 }
 
 pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static, check: Hook) -> Pool {
-    let without_probe = ManagerConfig { recycling_method: RecyclingMethod::Fast };
-    let manager = Manager::from_connect(database.connection.clone(), connector, without_probe);
+    let without_ping = ManagerConfig { recycling_method: RecyclingMethod::Fast };
+    let manager = Manager::from_connect(database.connection.clone(), connector, without_ping);
     // The connector sets the time limit for opening one, because it knows which step hung.
     Pool::builder(manager)
         .max_size(CONNECTIONS)

@@ -7,7 +7,7 @@ use outbox_store::{Schema, Store};
 use crate::connect::credentials;
 use crate::connect::database::Connector;
 use crate::connect::error::Error;
-use crate::connect::lender::relay_store_on;
+use crate::connect::relay_pool::relay_store_on;
 use crate::connect::tls;
 use crate::settings::Database;
 

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::Metrics;
-use outbox_store::probe::TRUSTED_FOR;
+use outbox_store::ping::TRUSTED_FOR;
 
 /// When the pool was used last, by the clock that goes on while a function is frozen.
 #[derive(Debug, Default)]
@@ -30,8 +30,8 @@ impl Idle {
         Self { timeout, ..Self::default() }
     }
 
-    /// Whether the server has closed the connection for being idle. A frozen function may have missed that, and a probe would then
-    /// wait for its time limit. Call [`Self::needs_probe`] first, which notes pauses.
+    /// Whether the server has closed the connection for being idle. A frozen function may have missed that, and a ping would then
+    /// wait for its time limit. Call [`Self::needs_ping`] first, which notes pauses.
     pub(crate) fn has_expired(&self, metrics: &Metrics) -> bool {
         let used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         used.expired_at.is_some_and(|at| metrics.recycled.unwrap_or(metrics.created) < at)
@@ -39,7 +39,7 @@ impl Idle {
     }
 
     /// Whether a connection must show that it is alive before it is used, now.
-    pub(crate) fn needs_probe(&self, metrics: &Metrics) -> bool {
+    pub(crate) fn needs_ping(&self, metrics: &Metrics) -> bool {
         self.is_stale(
             metrics.recycled.unwrap_or(metrics.created),
             Instant::now(),

@@ -9,7 +9,7 @@
 //! - If the sign-in fails, they stay. The pool logs why and tries again, and a relay reports it.
 //! - At the login's own limit, one of two connections makes room. At any other limit both stay,
 //!   because the application would take the free slot.
-//! - A running relay waits for no sign-in while it has a connection (`lender.rs`). A thawed relay
+//! - A running relay waits for no sign-in while it has a connection (`relay_pool.rs`). A thawed relay
 //!   function waits briefly for the successor. An application's pool waits for it after a pause.
 //!
 //! Within a run, the doorbell's session follows the same rule (`outbox-engine/src/doorbell.rs`).
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::{Connect, Metrics, Pool, WeakPool};
 use outbox_store::Unrenewed;
-use outbox_store::probe::{TRUSTED_FOR, is_alive};
+use outbox_store::ping::{TRUSTED_FOR, is_alive};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
@@ -40,8 +40,8 @@ pub(super) const LIFETIME: Duration = Duration::from_secs(30);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// How often to look for an idle connection that can make room.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(5);
-const MOST_LOOKS: usize = 200;
+const BETWEEN_TRIES: Duration = Duration::from_millis(5);
+const MAX_TRIES: usize = 200;
 
 /// Opens the connections of one pool, and retires them.
 pub(super) struct Lifetime {
@@ -174,13 +174,13 @@ impl Lifetime {
             return pool.status().size > 0 && self.close_spare();
         }
         // Both may be held by callers that wait for this sign-in.
-        for _ in 0..MOST_LOOKS {
+        for _ in 0..MAX_TRIES {
             let mut has_closed_one = false;
             pool.retain(|_, _| std::mem::replace(&mut has_closed_one, true));
             if pool.status().size < CONNECTIONS {
                 return true;
             }
-            sleep(BETWEEN_LOOKS).await;
+            sleep(BETWEEN_TRIES).await;
         }
         false
     }

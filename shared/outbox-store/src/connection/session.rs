@@ -8,8 +8,8 @@ use deadpool_postgres::{Object, StatementCache};
 use super::route::Route;
 use super::session_pooler::SessionPooler;
 
-/// A connection keeps plans once it was used this often. One that serves a single short run would never use them again.
-const USES_BEFORE_KEEPING: usize = 10;
+/// A connection prepares statements once it was used this often. One that serves a single short run would never use them again.
+const USES_BEFORE_PREPARING: usize = 10;
 
 /// Testing a pooler prepares a statement, for which RDS Proxy may pin the connection. So a failed test isn't repeated at once.
 const BETWEEN_POOLER_TESTS: Duration = Duration::from_mins(10);
@@ -21,7 +21,7 @@ pub(super) struct Session {
     pub(super) is_busy: bool,
     /// `None` until it is needed.
     pub(super) route: Option<Route>,
-    /// Whether the settings of kept statements are in force for the whole session.
+    /// Whether the settings of prepared statements are in force for the whole session.
     pub(super) has_settings: bool,
     /// By the wall clock, because the monotonic one may stand still in a frozen function.
     pub(super) used_at: Option<SystemTime>,
@@ -51,11 +51,11 @@ impl Sessions {
         let mut known = self.known();
         let closed = known.connections.extract_if(.., |it| it.identity.strong_count() == 0);
         if let Some(n_uses) = closed.map(|it| it.n_uses).max() {
-            known.were_busy = n_uses >= USES_BEFORE_KEEPING;
+            known.were_busy = n_uses >= USES_BEFORE_PREPARING;
         }
         let new = Session { is_busy: known.were_busy, ..Session::default() };
         let mut session = known.find(object).map_or(new, |it| it.session);
-        session.is_busy |= Object::metrics(object).recycle_count >= USES_BEFORE_KEEPING;
+        session.is_busy |= Object::metrics(object).recycle_count >= USES_BEFORE_PREPARING;
         session
     }
 

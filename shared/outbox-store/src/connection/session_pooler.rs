@@ -6,15 +6,15 @@
 use tokio_postgres::Client;
 
 use super::direct::is_direct;
-use super::{IfAbandoned, Lent, within_time};
+use super::{IfAbandoned, PooledConnection, within_time};
 use crate::error::Error;
 use crate::statement::{Statement, sql};
 use crate::store::Store;
 
 const BACKEND: Statement<'_> = sql!("../operator/doctor/backend.sql");
 
-/// A busy transaction pooler may pass one round by chance.
-const ROUNDS: usize = 4;
+/// A busy transaction pooler may pass one comparison by chance.
+const COMPARISONS: usize = 4;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum SessionPooler {
@@ -45,9 +45,9 @@ impl Store {
 impl Store {
     /// Whether the pool's connections lead straight to the server.
     pub(crate) async fn is_direct(&self) -> Result<bool, Error> {
-        let connection = Lent::of(self, IfAbandoned::Cancel).await?;
+        let connection = PooledConnection::acquire(self, IfAbandoned::Cancel).await?;
         let answer = within_time(is_direct(&connection)).await;
-        connection.give_back(answer)
+        connection.release(answer)
     }
 
     /// Whether that connection, which is not the pool's, has a session to itself.
@@ -66,7 +66,7 @@ impl Store {
     async fn test_session_pooler(&self, client: &Client) -> Result<SessionPooler, Error> {
         let of_client = || within_time(async { Ok(self.schema.query(client, BACKEND).await?) });
         let first: i32 = of_client().await?;
-        for _ in 0..ROUNDS {
+        for _ in 0..COMPARISONS {
             if self.query::<i32>(BACKEND).await? == first || of_client().await? != first {
                 tracing::warn!(
                     "OUTBOX_SESSION_POOLER is ignored, because the pooler shares sessions"

@@ -5,15 +5,15 @@
 //!
 //! Whole bounds cover every message, so they are right even if a bookmark appears.
 
-use crate::statement::marks::Spot;
+use crate::statement::marks::Section;
 
 const WHOLE_BOUNDS: &str = include_str!("../relay/whole_bounds.sql");
 const ALL_NAMES: &str =
     concat!("ARRAY(\n", include_str!("../relay/unfinished_destinations.sql"), ")");
 
-/// The file with a subquery in its spot `bounds`, if it has one. The mark names the destinations: a parameter, or `NULL` for all.
+/// The file with a subquery in its section `bounds`, if it has one. The mark names the destinations: a parameter, or `NULL` for all.
 pub(super) fn inlined(file: &str) -> Option<String> {
-    let spot = Spot::find(file, "bounds")?;
-    let names = if spot.argument == "NULL" { ALL_NAMES } else { spot.argument };
-    Some(spot.fill(&format!("FROM (\n{})", WHOLE_BOUNDS.replace("$1::text[]", names))))
+    let section = Section::find(file, "bounds")?;
+    let names = if section.argument == "NULL" { ALL_NAMES } else { section.argument };
+    Some(section.fill(&format!("FROM (\n{})", WHOLE_BOUNDS.replace("$1::text[]", names))))
 }

@@ -6,7 +6,7 @@ use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
 use super::history::IdentityChange;
-use super::sighting::{Admitted, Location, Refused, Sighting};
+use super::observation::{Admitted, Location, Observation, Refused};
 use crate::error::Error;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::statement::sql;
@@ -36,9 +36,9 @@ impl Store {
 
     /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old to have one.
     #[doc(hidden)]
-    pub async fn sighting(&self) -> Result<Option<Sighting>, Error> {
+    pub async fn observe(&self) -> Result<Option<Observation>, Error> {
         match self.query::<Vec<Row>>(sql!("sighting.sql")).await {
-            Ok(rows) => Ok(Some(Sighting::of(&rows, self.schema()))),
+            Ok(rows) => Ok(Some(Observation::of(&rows, self.schema()))),
             Err(error) if is_missing(&error) => Ok(None),
             Err(error) if error.code() == SqlState::INVALID_CATALOG_NAME.code() => Ok(None),
             Err(error) => Err(error),
@@ -46,7 +46,7 @@ impl Store {
     }
 
     /// Also returns what has happened to the outbox since its identity was recorded.
-    pub(super) async fn check(&self) -> Result<(Sighting, Option<IdentityChange>), Error> {
+    pub(super) async fn check(&self) -> Result<(Observation, Option<IdentityChange>), Error> {
         let rows: Vec<Row> = match self.query(sql!("check_version.sql")).await {
             Err(error) if is_missing(&error) => {
                 self.accept_version(self.version_alone().await?).await?;
@@ -55,7 +55,7 @@ impl Store {
             rows => rows?,
         };
         self.accept_version(rows[0].get("version")).await?;
-        let seen = Sighting::of(&rows, self.schema());
+        let seen = Observation::of(&rows, self.schema());
         let change = Box::pin(self.find_change(&seen)).await?;
         Ok((seen, change))
     }
@@ -93,7 +93,7 @@ impl Store {
         Error::NoOutbox { schema: self.schema().to_owned() }
     }
 
-    async fn find_change(&self, seen: &Sighting) -> Result<Option<IdentityChange>, Error> {
+    async fn find_change(&self, seen: &Observation) -> Result<Option<IdentityChange>, Error> {
         let admitted = self.admit_new_source(seen).await?;
         let Some(home) = &seen.home else {
             let had_own_folders = admitted == Some(Admitted::Unrivalled);
@@ -115,7 +115,7 @@ impl Store {
     }
 
     /// `None` if the store has no source, or the one that the outbox has recorded.
-    async fn admit_new_source(&self, seen: &Sighting) -> Result<Option<Admitted>, Error> {
+    async fn admit_new_source(&self, seen: &Observation) -> Result<Option<Admitted>, Error> {
         let source = self.source.as_ref().filter(|it| Some(it.name()) != seen.source.as_deref());
         let Some(source) = source else { return Ok(None) };
         let is_home = seen.home.as_ref().is_some_and(|home| home.is_same_table(&seen.here));
@@ -137,7 +137,7 @@ impl Store {
     /// Recognises a copy without the list of sources, because its original is on the same server.
     async fn has_original_nearby(
         &self,
-        seen: &Sighting,
+        seen: &Observation,
         home: &Location,
         keeps_source: bool,
     ) -> Result<bool, Error> {
@@ -146,7 +146,7 @@ impl Store {
         let has_new_name = !keeps_source && home.schema != seen.here.schema;
         for name in &schemas {
             let Ok(schema) = Schema::new(name) else { continue };
-            let twin = match self.neighbour(schema).sighting().await {
+            let twin = match self.neighbour(schema).observe().await {
                 Ok(other) => other.filter(|other| other.id == seen.id),
                 Err(error) if !error.is_forbidden() => return Err(error),
                 Err(_) if has_new_name && !home.is_same_table(&seen.here) => return Ok(true),

@@ -7,7 +7,7 @@ use tokio_postgres::types::Json;
 use uuid::Uuid;
 
 use super::history::{Identity, IdentityChange, PlacesInS3};
-use super::sighting::{Location, Refused, Sighting};
+use super::observation::{Location, Observation, Refused};
 use crate::error::Error;
 use crate::statement::sql;
 use crate::store::Store;
@@ -69,7 +69,7 @@ impl Store {
     }
 
     /// When [`Store::adopt`] last succeeded, and the outbox as it left it.
-    pub fn last_adopted(&self) -> Option<(SystemTime, Sighting)> {
+    pub fn last_adopted(&self) -> Option<(SystemTime, Observation)> {
         self.adopted.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -113,7 +113,7 @@ impl Store {
     }
 
     /// It does nothing if somebody else has changed the identity since it was `seen`.
-    async fn try_to_record(&self, seen: &Sighting, change: IdentityChange) -> Result<(), Error> {
+    async fn try_to_record(&self, seen: &Observation, change: IdentityChange) -> Result<(), Error> {
         let Some((new, disowned)) = self.history_after(seen, Some(change)).await? else {
             return Ok(());
         };
@@ -152,7 +152,7 @@ impl Store {
     /// The identity after that change, and the places that it disowns. `None` if the id is no longer the one that was `seen`.
     async fn history_after(
         &self,
-        seen: &Sighting,
+        seen: &Observation,
         change: Option<IdentityChange>,
     ) -> Result<Option<(Identity, Vec<String>)>, Error> {
         let history = sql!("identity_history.sql");

@@ -1,5 +1,5 @@
 //! The circuit breaker of a destination, which all relays share. It opens after [`FAILURES_TO_OPEN`] failed requests
-//! in a row. An accepted probe closes it.
+//! in a row. An accepted trial closes it.
 
 use outbox::{ClaimToken, FAILURES_TO_OPEN};
 
@@ -16,12 +16,12 @@ pub struct FailedRequests {
     pub n_requests: u32,
     /// Error code of the latest.
     pub code: String,
-    /// The claim's token, if one of the requests was its probe.
+    /// The claim's token, if one of the requests was its trial.
     pub probe: Option<ClaimToken>,
 }
 
 impl Store {
-    /// Counts failed requests, which may open a breaker. After a failed probe, the next is due in
+    /// Counts failed requests, which may open a breaker. After a failed trial, the next is due in
     /// 10 seconds, then 20, 40, and then every minute. Returns the destinations whose breaker it
     /// opened.
     ///
@@ -43,11 +43,11 @@ impl Store {
         self.guarded(sql!("requests_failed.sql", names, n_requests, codes, probes, to_open)).await
     }
 
-    /// Releases the probes of destinations for which this claim got no message, so that any relay
-    /// can probe them at once.
+    /// Releases the trials of destinations for which this claim got no message, so that any relay
+    /// can try them at once.
     ///
     /// # Errors
-    /// After an error, no relay probes them for a minute.
+    /// After an error, no relay tries them for a minute.
     pub async fn probe_unused(
         &self,
         token: ClaimToken,

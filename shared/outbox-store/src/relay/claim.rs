@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::unordered::CLAIM_UNORDERED;
 use crate::connection;
-use crate::connection::lent::IfAbandoned;
+use crate::connection::pooled::IfAbandoned;
 use crate::error::Error;
 use crate::statement::{FromRow, Param, Statement, param, params, sql};
 use crate::store::Store;
@@ -55,8 +55,8 @@ pub struct Wanted {
     pub ungrouped: Vec<Quota>,
     /// The first messages of groups, each group once.
     pub groups: Vec<GroupQuota>,
-    /// Destinations with an open breaker that the claim should probe. It gets their messages only
-    /// if a probe is due and no other relay is making one.
+    /// Destinations with an open breaker that the claim should try. It gets their messages only
+    /// if a trial is due and no other relay is making one.
     pub probes: Vec<String>,
 }
 
@@ -88,7 +88,7 @@ pub struct Claim {
     pub token: ClaimToken,
     /// The messages, in order of their ids.
     pub messages: Vec<Message>,
-    /// The requested destinations that it may probe. It may still have no message for them.
+    /// The requested destinations that it may try. It may still have no message for them.
     pub probes: Vec<String>,
     /// Each destination's highest id among the fresh messages without a group. The next claim may
     /// continue there.
@@ -111,15 +111,15 @@ impl Claim {
 #[doc(hidden)]
 pub type Ages = BTreeMap<i64, Duration>;
 
-/// How long a relay may take to probe a destination: one call with all its attempts, and one more
+/// How long a relay may take to try a destination: one call with all its attempts, and one more
 /// call for each entry.
-const PROBE: Duration = Duration::from_mins(1);
+const TRIAL_LEASE: Duration = Duration::from_mins(1);
 
 impl Store {
     /// Leases due messages in one transaction. For each destination, it takes up to its quota of
     /// messages without a group, alternating between fresh and retrying ones. For each group, it
     /// takes up to its quota from the start, without a gap. It skips paused destinations, and those
-    /// with an open breaker unless it probes them.
+    /// with an open breaker unless it tries them.
     ///
     /// A claim raises `attempts`, so that a message which crashes its relay reaches the limit.
     /// `lost_claims` selects messages by how many of their latest claims in a row ended without an
@@ -153,8 +153,8 @@ impl Store {
         let WantedArrays { of_groups, groups, n_of_groups, probes } = WantedArrays::from(wanted);
         let (unordered, ungrouped): (Quotas<'_>, Quotas<'_>) =
             wanted.ungrouped.iter().partition(|it| self.unordered.contains(&it.destination));
-        let probe_ms = connection::milliseconds(PROBE);
-        let probe = sql!("probe.sql", uuid, probes, probe_ms);
+        let trial_ms = connection::milliseconds(TRIAL_LEASE);
+        let trial = sql!("probe.sql", uuid, probes, trial_ms);
         let (fewest_lost, most_lost) = lost_claims.into_inner();
         let common = params![uuid, terms.claimed_by, lease_ms, fewest_lost, most_lost];
         // The statements share the bytes.
@@ -169,7 +169,7 @@ impl Store {
         // A statement runs only if something is requested of it.
         let mut statements: Vec<Statement<'_>> = Vec::with_capacity(4);
         if !probes.is_empty() {
-            statements.push(probe);
+            statements.push(trial);
         }
         if !ungrouped.is_empty() {
             statements.push((include_str!("claim.sql"), &of_ungrouped));
@@ -185,9 +185,9 @@ impl Store {
         // The server starts the lease at its `now()`, which is later than this, so our lease ends
         // first.
         let leased_until = Instant::now() + terms.lease;
-        let answers = self.kept_all(&statements, IfAbandoned::Cancel).await?;
-        let is_probe = usize::from(!probes.is_empty());
-        let (granted, claimed) = answers.split_at(is_probe);
+        let answers = self.prepared_all(&statements, IfAbandoned::Cancel).await?;
+        let is_trial = usize::from(!probes.is_empty());
+        let (granted, claimed) = answers.split_at(is_trial);
         let ungrouped_rows = claimed.first().filter(|_| !ungrouped.is_empty());
         let unordered_rows = claimed.last().filter(|_| !unordered.is_empty());
         let ends = ends(ungrouped_rows.into_iter().chain(unordered_rows).flatten());
@@ -228,7 +228,7 @@ impl<'a> Extend<&'a Quota> for Quotas<'a> {
     }
 }
 
-/// The wanted groups and probes, as the arrays that the statements take.
+/// The wanted groups and trials, as the arrays that the statements take.
 struct WantedArrays<'a> {
     of_groups: Vec<&'a str>,
     groups: Vec<&'a str>,

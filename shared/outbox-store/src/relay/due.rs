@@ -50,12 +50,12 @@ pub enum Breaker {
     Closed,
     /// A claim gets nothing.
     Open,
-    /// Only a claim that probes gets messages.
+    /// Only the claim of a trial request gets messages.
     ProbeDue,
 }
 
 impl Breaker {
-    /// Whether it is open, even if a probe is due.
+    /// Whether it is open, even if a trial is due.
     pub fn is_open(self) -> bool {
         self != Self::Closed
     }
@@ -87,7 +87,7 @@ impl Store {
     /// Lists the destinations with due messages, sorted by name. Leased, retrying and held messages
     /// count too. It costs a few index lookups for each destination, however long the backlog is.
     pub async fn due(&self) -> Result<Vec<DueDestination>, Error> {
-        let [rows] = self.kept([DUE]).await?;
+        let [rows] = self.prepared([DUE]).await?;
         Ok(Vec::from_rows(rows))
     }
 

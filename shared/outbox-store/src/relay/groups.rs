@@ -36,7 +36,7 @@ impl Store {
         let destinations: Vec<&str> = from.iter().map(|from| from.destination.as_str()).collect();
         let groups: Vec<&str> = from.iter().map(|from| from.group.as_str()).collect();
         let n_groups = i32::try_from(n_groups).unwrap_or(i32::MAX);
-        let [rows] = self.kept([sql!("groups.sql", destinations, groups, n_groups)]).await?;
+        let [rows] = self.prepared([sql!("groups.sql", destinations, groups, n_groups)]).await?;
         Ok(Vec::from_rows(rows))
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use outbox::{ClaimToken, Mark};
 use tokio_postgres::Row;
 
-use crate::connection::lent::IfAbandoned;
 use crate::connection::milliseconds;
+use crate::connection::pooled::IfAbandoned;
 use crate::error::Error;
 use crate::statement::sql;
 use crate::store::Store;
@@ -133,7 +133,7 @@ impl Store {
         // Skip the statements without rows. Usually only the first has any.
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
         let statements: Vec<_> = places.iter().map(|&place| all[place]).collect();
-        let marked = self.kept_all(&statements, IfAbandoned::LetFinish).await?;
+        let marked = self.prepared_all(&statements, IfAbandoned::LetFinish).await?;
         let mut written = [0; 4];
         for (&place, rows) in places.iter().zip(&marked) {
             written[place] = n_distinct(rows);

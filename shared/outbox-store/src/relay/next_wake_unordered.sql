@@ -4,7 +4,7 @@
 -- Returns what next_wake.sql returns. The earlier of the two wakes counts.
 -- Uses message_age_idx, a limited number of steps for each destination.
 --
--- This file has only the lines that replace the spots marked in next_wake.sql. That statement has already forgotten the old wakes.
+-- This file has only the lines that replace the sections marked in next_wake.sql. That statement has already forgotten the old wakes.
 -- begin forgotten
 -- end forgotten
 -- begin waiting

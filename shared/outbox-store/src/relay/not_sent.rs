@@ -57,7 +57,7 @@ pub enum NotSentReason {
     Paused,
     /// All destinations are paused.
     AllPaused,
-    /// Requests to the destination fail, so that its breaker is open until a probe is accepted.
+    /// Requests to the destination fail, so that its breaker is open until a trial is accepted.
     BreakerOpen,
     /// A dead message holds their group.
     BehindDead,

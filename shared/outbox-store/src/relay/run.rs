@@ -157,7 +157,7 @@ impl Store {
         let function = run.function.name();
         let record =
             sql!("record_run.sql", function, run.run_by, duration_ms, run.error_code, report);
-        let [rows] = within(WRITTEN_WITHIN, self.kept([record])).await?;
+        let [rows] = within(WRITTEN_WITHIN, self.prepared([record])).await?;
         Ok(rows[0].get("recorded"))
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::unordered::NEXT_WAKE_UNORDERED;
-use crate::connection::lent::IfAbandoned;
+use crate::connection::pooled::IfAbandoned;
 use crate::error::Error;
 use crate::statement::{params, sql};
 use crate::store::Store;
@@ -40,7 +40,7 @@ impl Store {
         if !unordered.is_empty() {
             statements.push((&NEXT_WAKE_UNORDERED, of_unordered));
         }
-        let answers = self.kept_all(&statements, IfAbandoned::Cancel).await?;
+        let answers = self.prepared_all(&statements, IfAbandoned::Cancel).await?;
         let earliest = answers.iter().flatten().min_by_key(|row| row.get::<_, i64>("key"));
         Ok(earliest.map(|row| NextWake {
             delay: Duration::from_secs(row.get::<_, i64>("delay_seconds").unsigned_abs()),
@@ -50,6 +50,6 @@ impl Store {
 
     /// Records a wake. Call it after sending: a crash in between then costs an extra wake, not a missing one.
     pub async fn wake_sent(&self, wake: NextWake) -> Result<(), Error> {
-        self.kept([sql!("wake_sent.sql", wake.key)]).await.map(drop)
+        self.prepared([sql!("wake_sent.sql", wake.key)]).await.map(drop)
     }
 }

@@ -17,8 +17,8 @@ use crate::schema::script::install_sql;
 use crate::statement::sql;
 use crate::store::Store;
 
-/// An object may need one that is created later in the round. A new one may have the wrong owner, which the next round changes.
-const MOST_ROUNDS: usize = 4;
+/// An object may need one that is created later in the pass. A new one may have the wrong owner, which the next pass changes.
+const MAX_PASSES: usize = 4;
 
 /// Something that is missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,7 +94,7 @@ pub(crate) async fn repair(client: &Client, schema: &Schema) -> Result<Repairs, 
         client.batch_execute(&install_sql(schema)).await?;
         done.objects.push(all_functions(schema));
     }
-    for _ in 0..MOST_ROUNDS {
+    for _ in 0..MAX_PASSES {
         if !repair_objects(client, schema, &mut done).await? {
             break;
         }

@@ -1,10 +1,10 @@
-//! Where a statement varies, its file marks the spot with the lines `-- begin NAME` and `-- end NAME`.
+//! Where a statement varies, its file marks the section with the lines `-- begin NAME` and `-- end NAME`.
 //!
 //! The lines between them are the usual form, so the file runs as it is. The marks are comments, and aren't sent.
 //! Another file can include those lines, with the line `-- include NAME of FILE`.
 
 /// A file, divided at a pair of marks.
-pub(crate) struct Spot<'a> {
+pub(crate) struct Section<'a> {
     before: &'a str,
     /// What follows the name in the first mark.
     pub(crate) argument: &'a str,
@@ -12,7 +12,7 @@ pub(crate) struct Spot<'a> {
     after: &'a str,
 }
 
-impl<'a> Spot<'a> {
+impl<'a> Section<'a> {
     pub(crate) fn find(file: &'a str, name: &str) -> Option<Self> {
         let (before, rest) = file.split_once(&format!("-- begin {name}"))?;
         let (argument, rest) = rest.split_once('\n')?;
@@ -20,28 +20,28 @@ impl<'a> Spot<'a> {
         Some(Self { before, argument: argument.trim(), inside, after })
     }
 
-    /// The file with other lines in this spot.
+    /// The file with other lines in this section.
     pub(crate) fn fill(&self, lines: &str) -> String {
         [self.before, lines, self.after].concat()
     }
 }
 
-/// The file with each spot that the variant has. The first line names a statement, so it comes from the variant too.
+/// The file with each section that the variant has. The first line names a statement, so it comes from the variant too.
 pub(crate) fn with_variant(file: &str, variant: &str) -> String {
     let mut statement = format!("{}\n{file}", variant.lines().next().unwrap_or_default());
     for name in variant.lines().filter_map(|line| line.strip_prefix("-- begin ")) {
-        let find = |text| Spot::find(text, name).expect("both files have both marks");
+        let find = |text| Section::find(text, name).expect("both files have both marks");
         statement = find(&statement).fill(find(variant).inside);
     }
     statement
 }
 
-/// The file with the source's spot in place of each line that includes one.
+/// The file with the source's section in place of each line that includes one.
 pub(crate) fn with_included(file: &str, source: &str) -> String {
     let lines = file.lines().map(|line| {
         let mark = line.trim_start().strip_prefix("-- include ");
         let Some((name, _)) = mark.and_then(|it| it.split_once(" of ")) else { return line };
-        Spot::find(source, name).expect("the source has both marks").inside.trim_end()
+        Section::find(source, name).expect("the source has both marks").inside.trim_end()
     });
     lines.collect::<Vec<_>>().join("\n")
 }

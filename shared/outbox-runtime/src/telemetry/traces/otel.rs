@@ -66,7 +66,7 @@ impl Exporter {
     }
 
     pub(super) async fn flush(&self, deadline: Instant) {
-        let Kept { spans, n_dropped } = self.ended.take();
+        let Buffer { spans, n_dropped } = self.ended.take();
         if n_dropped > 0 {
             tracing::warn!(n_dropped, "too many spans in one run; the rest were dropped");
         }
@@ -99,16 +99,16 @@ fn resource(program: Program) -> Resource {
 
 /// The spans that have ended and are not exported yet.
 #[derive(Clone, Debug, Default)]
-struct Ended(Arc<Mutex<Kept>>);
+struct Ended(Arc<Mutex<Buffer>>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Buffer {
     spans: Vec<SpanData>,
     n_dropped: usize,
 }
 
 impl Ended {
-    fn take(&self) -> Kept {
+    fn take(&self) -> Buffer {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -129,11 +129,11 @@ impl SpanProcessor for Ended {
         if !span.span_context.is_sampled() {
             return;
         }
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.spans.len() < MOST_SPANS {
-            kept.spans.push(span);
+        let mut buffer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if buffer.spans.len() < MOST_SPANS {
+            buffer.spans.push(span);
         } else {
-            kept.n_dropped += 1;
+            buffer.n_dropped += 1;
         }
     }
 

@@ -11,15 +11,15 @@ pub const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// Sends a probe, and waits for its answer.
+/// Sends a ping, and waits for its answer.
 pub async fn is_alive(client: &Client) -> bool {
-    Probe::send(client).await.gets_answer().await
+    Ping::send(client).await.gets_answer().await
 }
 
 /// An empty query. Statements can follow it in the same round trip.
-pub(super) struct Probe(Option<SimpleQueryStream>);
+pub(super) struct Ping(Option<SimpleQueryStream>);
 
-impl Probe {
+impl Ping {
     pub(super) async fn send(client: &Client) -> Self {
         Self(client.simple_query_raw("").await.ok())
     }

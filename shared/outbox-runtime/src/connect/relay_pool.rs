@@ -1,4 +1,4 @@
-//! Lends a relay's connections to its store, by the rule of `lifetime.rs`.
+//! Hands out a relay's connections to its store, by the rule of `lifetime.rs`.
 //!
 //! If its only connection is in use, a plain pool makes the caller sign in, and fails it if that is
 //! refused. Here the caller gets whichever is ready first: the one in use, or a new one.
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use deadpool_postgres::{Hook, HookError, Object, Pool, PoolError, TimeoutType};
-use outbox_store::{Lender, Schema, Store, Unrenewed};
+use outbox_store::{RenewingPool, Schema, Store, Unrenewed};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -36,16 +36,16 @@ pub(super) fn relay_store_on(database: &Database, schema: Schema, connector: Con
     let cancel = connector.cancel();
     let lifetime = Lifetime::new(database, connector);
     let idle = Idle::new(database.idle_timeout);
-    // The store probes an idle connection itself.
+    // The store pings an idle connection itself.
     let check = Hook::sync_fn(move |_, metrics| {
-        let has_expired = idle.needs_probe(metrics) && idle.has_expired(metrics);
+        let has_expired = idle.needs_ping(metrics) && idle.has_expired(metrics);
         if has_expired { Err(HookError::message("idle for too long")) } else { Ok(()) }
     });
     let pool = pool_on(database, Supplier(Arc::clone(&lifetime)), check);
     lifetime.attach(&pool);
     let store = store_on(database, schema, pool.clone(), cancel);
     let wait_timeout = wait_timeout(database);
-    store.borrowing_from(Arc::new(RelayPool {
+    store.with_renewing_pool(Arc::new(RelayPool {
         pool,
         lifetime,
         wait_timeout,
@@ -78,8 +78,8 @@ impl RelayPool {
     }
 }
 
-impl Lender for RelayPool {
-    fn lend(&self) -> Pin<Box<dyn Future<Output = Result<Object, PoolError>> + Send + '_>> {
+impl RenewingPool for RelayPool {
+    fn acquire(&self) -> Pin<Box<dyn Future<Output = Result<Object, PoolError>> + Send + '_>> {
         Box::pin(async {
             let ready = timeout(self.wait_timeout, self.ready()).await;
             ready.map_err(|_| PoolError::Timeout(TimeoutType::Wait))?;
@@ -87,7 +87,7 @@ impl Lender for RelayPool {
         })
     }
 
-    fn returned(&self) {
+    fn released(&self) {
         self.lifetime.changed.notify_waiters();
     }
 

@@ -15,77 +15,78 @@ use futures_util::{FutureExt, future};
 use tokio_postgres::Row;
 use tokio_postgres::error::{Severity, SqlState};
 
-use super::probe::{Probe, is_alive};
+use super::ping::{Ping, is_alive};
 use super::route::Route;
 use super::session_pooler::SessionPooler;
-use super::{IfAbandoned, Lent, Param, run_then, signature, within_time};
+use super::{IfAbandoned, Param, PooledConnection, run_then, signature, within_time};
 use crate::error::Error;
 use crate::queries::{BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
 use crate::store::Store;
 
 /// One outbox needs about a dozen. The limit is for a connection that serves many, because each plan takes memory on the server.
-const MOST_KEPT: usize = 100;
+const MAX_PREPARED: usize = 100;
 
 impl Store {
     /// Like [`Store::guarded`], for frequent statements whose plans don't depend on their parameters.
-    pub(crate) async fn kept<const N: usize>(
+    pub(crate) async fn prepared<const N: usize>(
         &self,
         statements: [(&str, &[Param<'_>]); N],
     ) -> Result<[Vec<Row>; N], Error> {
-        let rows = self.kept_all(&statements, IfAbandoned::Cancel).await?;
+        let rows = self.prepared_all(&statements, IfAbandoned::Cancel).await?;
         Ok(one_each(rows))
     }
 
-    /// Like [`Store::kept`], for statements that only read. They share the round trip of an idle
-    /// connection's probe, because they can be repeated if it fails.
+    /// Like [`Store::prepared`], for statements that only read. They share the round trip of an idle
+    /// connection's ping, because they can be repeated if it fails.
     pub(crate) async fn polled<const N: usize>(
         &self,
         statements: [(&str, &[Param<'_>]); N],
     ) -> Result<[Vec<Row>; N], Error> {
         loop {
-            let mut connection = Lent::unprobed(self, IfAbandoned::Cancel).await?;
-            let mut probe = None;
-            if connection.needs_probe() {
-                // A transaction pooler may give the session away after the probe's answer.
+            let mut connection =
+                PooledConnection::acquire_without_ping(self, IfAbandoned::Cancel).await?;
+            let mut ping = None;
+            if connection.needs_ping() {
+                // A transaction pooler may give the session away after the ping's answer.
                 if self.has_session_to_itself(&connection) {
-                    probe = Some(Probe::send(&connection).await);
+                    ping = Some(Ping::send(&connection).await);
                 } else if !is_alive(&connection).await {
                     connection.close();
                     continue;
                 }
             }
-            let answered = OptionFuture::from(probe.map(Probe::gets_answer));
-            let probed = answered.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
-            let answer = within_time(Box::pin(self.run_kept(&mut connection, &statements)));
-            match future::try_join(probed, answer.map(Ok)).await {
-                Ok(((), answer)) => return connection.give_back(answer).map(one_each),
+            let answered = OptionFuture::from(ping.map(Ping::gets_answer));
+            let pinged = answered.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
+            let answer = within_time(Box::pin(self.run_prepared(&mut connection, &statements)));
+            match future::try_join(pinged, answer.map(Ok)).await {
+                Ok(((), answer)) => return connection.release(answer).map(one_each),
                 Err(()) => connection.close(),
             }
         }
     }
 
-    /// Like [`Store::kept`], for a number of statements that is known only at run time.
-    pub(crate) async fn kept_all(
+    /// Like [`Store::prepared`], for a number of statements that is known only at run time.
+    pub(crate) async fn prepared_all(
         &self,
         statements: &[(&str, &[Param<'_>])],
         if_abandoned: IfAbandoned,
     ) -> Result<Vec<Vec<Row>>, Error> {
-        let mut connection = Lent::of(self, if_abandoned).await?;
-        let answer = within_time(Box::pin(self.run_kept(&mut connection, statements))).await;
-        connection.give_back(answer)
+        let mut connection = PooledConnection::acquire(self, if_abandoned).await?;
+        let answer = within_time(Box::pin(self.run_prepared(&mut connection, statements))).await;
+        connection.release(answer)
     }
 
-    fn has_session_to_itself(&self, connection: &Lent<'_>) -> bool {
+    fn has_session_to_itself(&self, connection: &PooledConnection<'_>) -> bool {
         connection.session.route == Some(Route::Direct)
             || self.sessions.session_pooler() == SessionPooler::Confirmed
     }
 
-    async fn run_kept(
+    async fn run_prepared(
         &self,
-        connection: &mut Lent<'_>,
+        connection: &mut PooledConnection<'_>,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
-        if connection.statement_cache.size() > MOST_KEPT {
+        if connection.statement_cache.size() > MAX_PREPARED {
             connection.statement_cache.clear();
         }
         if connection.session.is_busy && connection.session.route.is_none() {
@@ -117,7 +118,7 @@ impl Store {
     /// prepared yet therefore run without a name this time. Preparing can wait for a lock, so it happens within the transaction's limits.
     async fn prepare_and_run(
         &self,
-        connection: &Lent<'_>,
+        connection: &PooledConnection<'_>,
         statements: &[(&str, &[Param<'_>])],
     ) -> Result<Vec<Vec<Row>>, Error> {
         let texts = self.render(connection, statements);

@@ -14,14 +14,14 @@ use crate::store::Store;
 /// fire, because the old database has no backlog.
 const ALARM_AFTER: Duration = Duration::from_mins(5);
 
-/// Lends the connections of a store's pool, and signs in in the background.
+/// Hands out the connections of a store's pool, and signs in in the background.
 #[doc(hidden)]
-pub trait Lender: Send + Sync {
-    /// A connection, which the store must probe if it has been idle.
-    fn lend(&self) -> BoxFuture<'_, Result<Object, PoolError>>;
+pub trait RenewingPool: Send + Sync {
+    /// A connection, which the store must ping if it has been idle.
+    fn acquire(&self) -> BoxFuture<'_, Result<Object, PoolError>>;
 
     /// The store has returned a connection to the pool, or has closed it.
-    fn returned(&self);
+    fn released(&self);
 
     /// Closes the connection that the pool has not taken yet, if there is one.
     fn close_spare(&self);
@@ -50,17 +50,17 @@ pub struct Unrenewed {
 
 #[doc(hidden)]
 impl Store {
-    /// Takes the pool's connections through this lender.
+    /// Takes the pool's connections through this wrapper.
     #[must_use]
-    pub fn borrowing_from(self, lender: Arc<dyn Lender>) -> Self {
-        Self { lender: Some(lender), ..self }
+    pub fn with_renewing_pool(self, pool: Arc<dyn RenewingPool>) -> Self {
+        Self { renewing_pool: Some(pool), ..self }
     }
 
     /// Replaces the connections if they are old, and waits up to that long. Call it after a freeze.
     /// Returns false if the sign-in is still under way.
     pub async fn renew_connections(&self, within: Duration) -> bool {
-        if let Some(lender) = &self.lender {
-            lender.renew_if_due();
+        if let Some(pool) = &self.renewing_pool {
+            pool.renew_if_due();
         }
         self.finish_sign_in(within).await
     }
@@ -68,13 +68,13 @@ impl Store {
     /// Waits up to that long for a sign-in that is under way. Call it before a freeze.
     /// Returns false if it has not ended.
     pub async fn finish_sign_in(&self, within: Duration) -> bool {
-        let Some(lender) = &self.lender else { return true };
-        tokio::time::timeout(within, lender.settled()).await.is_ok()
+        let Some(pool) = &self.renewing_pool else { return true };
+        tokio::time::timeout(within, pool.settled()).await.is_ok()
     }
 
-    /// See [`Lender::unrenewed`].
+    /// See [`RenewingPool::unrenewed`].
     pub fn unrenewed(&self) -> Option<Unrenewed> {
-        self.lender.as_ref()?.unrenewed()
+        self.renewing_pool.as_ref()?.unrenewed()
     }
 
     /// Set if renewals have failed for so long that an alarm should fire.
@@ -85,19 +85,19 @@ impl Store {
 
 impl Store {
     pub(super) async fn borrow(&self) -> Result<Object, Error> {
-        let object = match &self.lender {
-            Some(lender) => lender.lend().await,
+        let object = match &self.renewing_pool {
+            Some(pool) => pool.acquire().await,
             None => self.pool.get().await,
         };
         object.map_err(|source| Error::Connection { source })
     }
 
-    /// After a failover, idle connections lead to the old server. They pass every probe, and each
+    /// After a failover, idle connections lead to the old server. They pass every ping, and each
     /// would cost a run.
     pub(crate) fn close_idle(&self) {
         self.pool.retain(|_, _| false);
-        if let Some(lender) = &self.lender {
-            lender.close_spare();
+        if let Some(pool) = &self.renewing_pool {
+            pool.close_spare();
         }
     }
 }

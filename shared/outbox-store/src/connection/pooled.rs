@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::CancelToken;
 
 use super::ANSWER_WITHIN;
-use super::probe::{TRUSTED_FOR, is_alive};
+use super::ping::{TRUSTED_FOR, is_alive};
 use super::session::Session;
 use crate::error::Error;
 use crate::store::Store;
@@ -62,7 +62,7 @@ impl Store {
 }
 
 /// A connection of the pool. It goes back only with an answer, because the next caller would wait behind an abandoned statement.
-pub(super) struct Lent<'a> {
+pub(super) struct PooledConnection<'a> {
     object: Option<Object>,
     pub(super) session: Session,
     store: &'a Store,
@@ -70,18 +70,21 @@ pub(super) struct Lent<'a> {
     since: Instant,
 }
 
-impl<'a> Lent<'a> {
-    pub(super) async fn of(store: &'a Store, if_abandoned: IfAbandoned) -> Result<Self, Error> {
+impl<'a> PooledConnection<'a> {
+    pub(super) async fn acquire(
+        store: &'a Store,
+        if_abandoned: IfAbandoned,
+    ) -> Result<Self, Error> {
         loop {
-            let connection = Self::unprobed(store, if_abandoned).await?;
-            if !connection.needs_probe() || is_alive(&connection).await {
+            let connection = Self::acquire_without_ping(store, if_abandoned).await?;
+            if !connection.needs_ping() || is_alive(&connection).await {
                 return Ok(connection);
             }
             connection.close();
         }
     }
 
-    pub(super) async fn unprobed(
+    pub(super) async fn acquire_without_ping(
         store: &'a Store,
         if_abandoned: IfAbandoned,
     ) -> Result<Self, Error> {
@@ -90,10 +93,10 @@ impl<'a> Lent<'a> {
         Ok(Self { object: Some(object), session, store, if_abandoned, since: Instant::now() })
     }
 
-    /// Without a lender, probing is the pool's job.
-    pub(super) fn needs_probe(&self) -> bool {
+    /// An application's pool pings its connections itself.
+    pub(super) fn needs_ping(&self) -> bool {
         let is_recent = |at: SystemTime| at.elapsed().is_ok_and(|idle| idle <= TRUSTED_FOR);
-        self.store.lender.is_some() && !self.session.used_at.is_none_or(is_recent)
+        self.store.renewing_pool.is_some() && !self.session.used_at.is_none_or(is_recent)
     }
 
     pub(super) fn close(mut self) {
@@ -101,7 +104,7 @@ impl<'a> Lent<'a> {
     }
 
     /// Returns the connection to its pool, or closes it if it must not be used again.
-    pub(super) fn give_back<T>(mut self, answer: Result<T, Error>) -> Result<T, Error> {
+    pub(super) fn release<T>(mut self, answer: Result<T, Error>) -> Result<T, Error> {
         self.session.used_at = Some(SystemTime::now());
         self.store.sessions.save(&self, self.session);
         match &answer {
@@ -116,19 +119,19 @@ impl<'a> Lent<'a> {
     }
 }
 
-impl Deref for Lent<'_> {
+impl Deref for PooledConnection<'_> {
     type Target = Object;
 
     fn deref(&self) -> &Object {
-        self.object.as_ref().expect("it is there until it is given back")
+        self.object.as_ref().expect("it is there until it is released")
     }
 }
 
-impl Drop for Lent<'_> {
+impl Drop for PooledConnection<'_> {
     fn drop(&mut self) {
         let abandoned = self.object.take().map(Object::take);
-        if let Some(lender) = &self.store.lender {
-            lender.returned();
+        if let Some(pool) = &self.store.renewing_pool {
+            pool.released();
         }
         let Some(client) = abandoned else { return };
         let (false, Ok(runtime)) = (client.is_closed(), Handle::try_current()) else { return };

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 /// An outbox at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sighting {
+pub struct Observation {
     /// `None` before its first use.
     pub id: Option<Uuid>,
     /// The source that it has recorded.
@@ -46,7 +46,7 @@ pub trait ListedSource: Send + Sync {
     fn name(&self) -> &str;
 
     /// Decides whether it may have an outbox that has recorded another source, or none.
-    fn admit<'a>(&'a self, outbox: &'a Sighting) -> BoxFuture<'a, Result<Admitted, Refused>>;
+    fn admit<'a>(&'a self, outbox: &'a Observation) -> BoxFuture<'a, Result<Admitted, Refused>>;
 
     /// The id of another source's outbox. `None` if that source is not listed, or can't be reached.
     fn id_of<'a>(&'a self, other: &'a str) -> BoxFuture<'a, Option<Uuid>>;
@@ -74,7 +74,7 @@ pub struct Refused {
     pub is_transient: bool,
 }
 
-impl Sighting {
+impl Observation {
     pub(super) fn of(rows: &[Row], schema: &str) -> Self {
         let first_use = |row: &&Row| row.get::<_, Option<SystemTime>>("first_used_at");
         let row = rows.iter().min_by_key(first_use).expect("the view always has a row");
@@ -156,13 +156,13 @@ mod tests {
 
     use super::*;
 
-    fn seen(server: &str, started: u64, is_standby: bool) -> Sighting {
+    fn seen(server: &str, started: u64, is_standby: bool) -> Observation {
         let (server_since, database_oid, table_oid) =
             (UNIX_EPOCH + Duration::from_secs(started), 1, 2);
         let (server, schema) = (server.to_owned(), "outbox".to_owned());
         let here = Location { server, server_since, database_oid, schema, table_oid };
         let table = LiveTable { server_since, database_oid, table_oid };
-        Sighting { id: Some(Uuid::max()), source: None, table, home: None, here, is_standby }
+        Observation { id: Some(Uuid::max()), source: None, table, home: None, here, is_standby }
     }
 
     #[test]
