@@ -3,6 +3,7 @@
 pub(crate) mod aws;
 mod carried;
 pub(crate) mod closable;
+mod connector;
 pub(crate) mod credentials;
 pub(crate) mod database;
 pub(crate) mod describe;

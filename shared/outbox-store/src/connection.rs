@@ -1,39 +1,33 @@
 //! Runs statements on a pooled connection, with a time limit and with plans that don't depend on
 //! statistics.
 
+pub(crate) mod cancel;
 mod direct;
 pub mod ping;
 pub(crate) mod pooled;
 mod prepared;
+mod renewal;
 pub(crate) mod renewing_pool;
 mod route;
 pub(crate) mod session;
 mod session_pooler;
+pub(crate) mod settings;
 mod signature;
 mod whole_bounds;
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use futures_util::future::{self, OptionFuture};
 use tokio_postgres::Row;
 
 use crate::error::Error;
-use crate::queries::BEGIN_GUARDED;
-use crate::statement::{FromRows, Param, Statement, sql};
+use crate::statement::{FromRows, Statement, sql};
 use crate::store::Store;
 use crate::time_limits::within;
 
-use pooled::{IfAbandoned, PooledConnection};
-use route::Route;
-
-/// Longer than any healthy call takes, and shorter than the default lease. The engine allows less near a deadline.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-
-/// A duration as the statements take it.
-pub fn milliseconds(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
-}
+use pooled::{ANSWER_WITHIN, IfAbandoned, PooledConnection};
+use session::Route;
+use settings::BEGIN_GUARDED;
 
 /// Each method takes the statements of [`sql!`], and renders them for the store's schema.
 impl Store {

@@ -43,9 +43,9 @@ mod store;
 mod time_limits;
 
 #[doc(hidden)]
-pub use connection::ping;
+pub use connection::cancel::Cancel;
 #[doc(hidden)]
-pub use connection::pooled::Cancel;
+pub use connection::ping;
 #[doc(hidden)]
 pub use connection::renewing_pool::{RenewingPool, Unrenewed};
 pub use error::Error;
@@ -92,7 +92,9 @@ pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};
 #[doc(hidden)]
-pub use relay::doorbell::{Connect, Listener, Ring};
+pub use relay::doorbell::{Listener, Ring};
+#[doc(hidden)]
+pub use relay::doorbell_config::Connect;
 pub use relay::due::{Breaker, DueDestination};
 pub use relay::expire::Candidates;
 pub use relay::figures::Figures;

@@ -9,6 +9,10 @@ use crate::operator::messages::list::{LIST_COPIES, LIST_DEAD, LIST_UNFINISHED};
 use crate::relay::unordered::{CLAIM_UNORDERED, CLAIMABLE_UNORDERED, NEXT_WAKE_UNORDERED};
 use crate::schema::name::Schema;
 
+pub use crate::connection::settings::BEGIN_GUARDED;
+#[doc(hidden)]
+pub use crate::connection::settings::KEEP_PLANS;
+
 /// A statement as its file has it.
 #[derive(Clone, Copy, Debug)]
 pub struct Query {
@@ -24,41 +28,6 @@ pub struct Query {
 
 /// Every statement of this crate.
 pub const ALL: &[Query] = &include!("queries/all.rs");
-
-/// The settings of [`BEGIN_GUARDED`], each after that command.
-#[rustfmt::skip]
-macro_rules! guards {
-    ($set:literal) => {
-        concat!(
-            $set, " enable_seqscan = off; ", $set, " enable_bitmapscan = off; ", $set, " enable_sort = off; ",
-            $set, " enable_hashjoin = off; ", $set, " enable_mergejoin = off; ", $set, " enable_nestloop = on; ",
-            $set, " enable_indexscan = on; ", $set, " enable_indexonlyscan = on; ", $set, " enable_material = off; ",
-            $set, " jit = off; ", $set, " statement_timeout = '15s'; ", $set, " lock_timeout = '2s'; ",
-            $set, " idle_in_transaction_session_timeout = '20s'"
-        )
-    };
-}
-
-/// Opens the transaction of a guarded statement.
-///
-/// The settings allow only index scans and nested loops, because an outbox's statistics mislead.
-/// They are mostly taken while it is drained, and a plan for an empty table takes minutes on a full
-/// one.
-///
-/// The timeouts make the server cancel a statement before we abandon the call, and limit the wait
-/// for a lock. They also free the rows of a relay that vanished before its COMMIT.
-pub const BEGIN_GUARDED: &str =
-    concat!("BEGIN ISOLATION LEVEL READ COMMITTED; ", guards!("SET LOCAL"));
-
-/// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning them for their parameters.
-#[doc(hidden)]
-pub const KEEP_PLANS: &str = "SET LOCAL plan_cache_mode = force_generic_plan";
-
-/// The settings of [`BEGIN_GUARDED`] and [`KEEP_PLANS`], for a whole session.
-pub(crate) const SESSION_SETTINGS: &str = concat!(
-    guards!("SET"),
-    "; SET plan_cache_mode = force_generic_plan; SET default_transaction_isolation = 'read committed'"
-);
 
 impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which names the

@@ -4,6 +4,7 @@ pub(crate) mod bookmark;
 pub(crate) mod breaker;
 pub(crate) mod claim;
 pub(crate) mod doorbell;
+pub(crate) mod doorbell_config;
 pub(crate) mod due;
 pub(crate) mod expire;
 pub(crate) mod figures;

@@ -22,16 +22,22 @@ pub(crate) mod marks;
 mod params;
 mod rows;
 
+use std::time::Duration;
+
 pub use params::{Element, Param, Typed, param};
 pub use rows::{FromRow, FromRows};
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::Json;
 
-pub use crate::connection::milliseconds;
 pub use crate::{FromRow, params, sql};
 
 /// The text of a `.sql` file, and its parameters.
 pub type Statement<'a> = (&'a str, &'a [Param<'a>]);
+
+/// A duration as the statements take it.
+pub fn milliseconds(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}
 
 /// A [`Statement`]: the path of its file from the caller's, and the values of `$1`, `$2` and so on. It borrows the values.
 #[doc(hidden)]

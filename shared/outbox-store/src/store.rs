@@ -6,12 +6,12 @@ use std::time::SystemTime;
 
 use deadpool_postgres::Pool;
 
-use crate::connection::pooled::Canceller;
+use crate::connection::cancel::Canceller;
 use crate::connection::renewing_pool::RenewingPool;
 use crate::connection::session::Sessions;
 use crate::error::Error;
 use crate::identity::observation::{ListedSource, Observation};
-use crate::relay::doorbell::Doorbell;
+use crate::relay::doorbell_config::Doorbell;
 use crate::schema::name::Schema;
 use crate::statement::sql;
 

@@ -14,7 +14,8 @@ use tokio_postgres::Config;
 use tokio_postgres::types::Type;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::connect::database::{CLOSE_WITHIN, Connector, OpenResult, check_before_use, pool_on};
+use crate::connect::connector::{CLOSE_WITHIN, Connector, OpenResult};
+use crate::connect::database::{check_before_use, pool_on};
 use crate::connect::error::Error;
 use crate::connect::lifetime::{LIFETIME, is_within};
 use crate::connect::{credentials, tls};

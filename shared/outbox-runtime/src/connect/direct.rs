@@ -2,8 +2,9 @@
 
 use tokio_postgres::Client;
 
+use crate::connect::connector::{Connector, refuses_options, with_option};
 use crate::connect::credentials;
-use crate::connect::database::{Connector, connect, refuses_options, with_option};
+use crate::connect::database::connect;
 use crate::connect::error::Error;
 use crate::connect::explain::explain_failure;
 use crate::settings::Database;

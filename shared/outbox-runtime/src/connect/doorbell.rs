@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use outbox_store::{Schema, Store};
 
+use crate::connect::connector::Connector;
 use crate::connect::credentials;
-use crate::connect::database::Connector;
 use crate::connect::error::Error;
 use crate::connect::relay_pool::relay_store_on;
 use crate::connect::tls;

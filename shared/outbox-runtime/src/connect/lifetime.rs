@@ -29,7 +29,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Config;
 
-use crate::connect::database::{CLOSE_WITHIN, Connector, OpenResult, Opened};
+use crate::connect::connector::{CLOSE_WITHIN, Connector, OpenResult, Opened};
 use crate::connect::error::Error;
 use crate::connect::explain::{explain_failure, is_login_limit, no_session};
 use crate::settings::{CONNECTIONS, Database};

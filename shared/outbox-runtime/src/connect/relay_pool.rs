@@ -12,8 +12,9 @@ use outbox_store::{RenewingPool, Schema, Store, Unrenewed};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::connect::connector::Connector;
 use crate::connect::credentials;
-use crate::connect::database::{Connector, pool_on, store_on, wait_timeout};
+use crate::connect::database::{pool_on, store_on, wait_timeout};
 use crate::connect::error::Error;
 use crate::connect::idle::Idle;
 use crate::connect::lifetime::{Lifetime, Supplier};

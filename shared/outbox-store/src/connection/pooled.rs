@@ -1,41 +1,21 @@
 //! A connection in use, and what becomes of its statement if the caller stops waiting.
-//!
-//! Closing the socket doesn't end a session that waits for a synchronous standby, and neither does `statement_timeout`. Each try would
-//! leave one more session behind, so the statement is cancelled.
 
 use std::ops::Deref;
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use deadpool_postgres::{ClientWrapper, Object};
-use futures_util::future::{self, BoxFuture};
+use deadpool_postgres::Object;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
-use tokio_postgres::CancelToken;
+use tokio::time::{Instant, timeout};
 
-use super::ANSWER_WITHIN;
+use super::cancel::{Cancel, Canceller, cancel_unless_done};
 use super::ping::{TRUSTED_FOR, is_alive};
 use super::session::Session;
 use crate::error::Error;
 use crate::store::Store;
 
-/// The server ignores a cancel that arrives between two statements, so it is repeated.
-const CANCELS: usize = 4;
-const BETWEEN_CANCELS: Duration = Duration::from_millis(250);
-
-/// Sends a cancel request, in bounded time. That needs the pool's TLS settings, which the store doesn't know.
-#[doc(hidden)]
-pub type Cancel = Arc<dyn Fn(CancelToken) -> BoxFuture<'static, ()> + Send + Sync>;
-
-/// Cancels a store's abandoned statements.
-#[derive(Clone)]
-pub(crate) struct Canceller {
-    cancel: Cancel,
-    /// Each cancel under way holds a receiver.
-    under_way: watch::Sender<()>,
-}
+/// Longer than any healthy call takes, and shorter than the default lease. The engine allows less near a deadline.
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 
 /// What to do with a statement that the caller no longer waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -148,23 +128,5 @@ impl Drop for PooledConnection<'_> {
             cancel_unless_done(&client, &cancel, at).await;
             drop(awaited);
         });
-    }
-}
-
-async fn cancel_unless_done(client: &ClientWrapper, cancel: &Cancel, at: Instant) {
-    let mut done = pin!(async {
-        // The server answers in order. A lost connection doesn't show that the statement has ended.
-        if client.batch_execute("").await.is_err() {
-            future::pending::<()>().await;
-        }
-    });
-    if timeout_at(at, &mut done).await.is_ok() {
-        return;
-    }
-    for _ in 0..CANCELS {
-        cancel(client.cancel_token()).await;
-        if timeout(BETWEEN_CANCELS, &mut done).await.is_ok() {
-            return;
-        }
     }
 }

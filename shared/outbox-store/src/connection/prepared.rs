@@ -16,11 +16,11 @@ use tokio_postgres::Row;
 use tokio_postgres::error::{Severity, SqlState};
 
 use super::ping::{Ping, is_alive};
-use super::route::Route;
-use super::session_pooler::SessionPooler;
-use super::{IfAbandoned, Param, PooledConnection, run_then, signature, within_time};
+use super::session::{Route, SessionPooler};
+use super::settings::{BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
+use super::{IfAbandoned, PooledConnection, run_then, signature, within_time};
 use crate::error::Error;
-use crate::queries::{BEGIN_GUARDED, KEEP_PLANS, SESSION_SETTINGS};
+use crate::statement::Param;
 use crate::store::Store;
 
 /// One outbox needs about a dozen. The limit is for a connection that serves many, because each plan takes memory on the server.

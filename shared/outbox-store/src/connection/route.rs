@@ -4,24 +4,11 @@ use futures_util::future;
 use tokio_postgres::Client;
 
 use super::direct::is_direct;
-use super::session::Sessions;
-use super::session_pooler::SessionPooler;
+use super::session::{Route, SessionPooler, Sessions};
+use super::settings::BEGIN_GUARDED;
 use crate::error::Error;
-use crate::queries::BEGIN_GUARDED;
 
 const IS_RENAMED: &str = include_str!("is_renamed.sql");
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Route {
-    /// The connection has one session of the server to itself.
-    Direct,
-    /// The user says that it has, behind a pooler or gateway.
-    SessionPooler,
-    /// A pooler remembers each client's statements, and prepares them in whichever session it lends out.
-    TrackingPooler,
-    /// A statement's name may be unknown to the next session, or mean another client's statement there.
-    OtherPooler,
-}
 
 impl Route {
     pub(super) async fn of(client: &Client, sessions: &Sessions) -> Result<Self, Error> {

@@ -5,9 +5,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::{Object, StatementCache};
 
-use super::route::Route;
-use super::session_pooler::SessionPooler;
-
 /// A connection prepares statements once it was used this often. One that serves a single short run would never use them again.
 const USES_BEFORE_PREPARING: usize = 10;
 
@@ -25,6 +22,29 @@ pub(super) struct Session {
     pub(super) has_settings: bool,
     /// By the wall clock, because the monotonic one may stand still in a frozen function.
     pub(super) used_at: Option<SystemTime>,
+}
+
+/// What lies between a connection and the server. `route.rs` finds that out.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// The connection has one session of the server to itself.
+    Direct,
+    /// The user says that it has, behind a pooler or gateway.
+    SessionPooler,
+    /// A pooler remembers each client's statements, and prepares them in whichever session it lends out.
+    TrackingPooler,
+    /// A statement's name may be unknown to the next session, or mean another client's statement there.
+    OtherPooler,
+}
+
+/// The state of `OUTBOX_SESSION_POOLER`, which `session_pooler.rs` tests.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum SessionPooler {
+    #[default]
+    NotDeclared,
+    Declared,
+    Confirmed,
+    Refuted,
 }
 
 #[derive(Default)]

@@ -6,6 +6,7 @@
 use tokio_postgres::Client;
 
 use super::direct::is_direct;
+use super::session::SessionPooler;
 use super::{IfAbandoned, PooledConnection, within_time};
 use crate::error::Error;
 use crate::statement::{Statement, sql};
@@ -15,15 +16,6 @@ const BACKEND: Statement<'_> = sql!("../operator/doctor/backend.sql");
 
 /// A busy transaction pooler may pass one comparison by chance.
 const COMPARISONS: usize = 4;
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum SessionPooler {
-    #[default]
-    NotDeclared,
-    Declared,
-    Confirmed,
-    Refuted,
-}
 
 #[doc(hidden)]
 impl Store {

@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use tokio_postgres::types::Type;
 
-use super::Param;
+use crate::statement::Param;
 
 /// One for each octal digit.
 const DIGITS: [Param<'static>; 8] = [

@@ -10,10 +10,9 @@ use tokio_postgres::types::{FromSql, Type};
 use uuid::Uuid;
 
 use super::unordered::CLAIM_UNORDERED;
-use crate::connection;
 use crate::connection::pooled::IfAbandoned;
 use crate::error::Error;
-use crate::statement::{FromRow, Param, Statement, param, params, sql};
+use crate::statement::{FromRow, Param, Statement, milliseconds, param, params, sql};
 use crate::store::Store;
 
 /// How many messages of a destination to lease at most.
@@ -149,11 +148,11 @@ impl Store {
     ) -> Result<(Claim, Ages), Error> {
         let token = ClaimToken::new(Uuid::new_v4());
         let uuid = token.as_uuid();
-        let lease_ms = connection::milliseconds(terms.lease);
+        let lease_ms = milliseconds(terms.lease);
         let WantedArrays { of_groups, groups, n_of_groups, probes } = WantedArrays::from(wanted);
         let (unordered, ungrouped): (Quotas<'_>, Quotas<'_>) =
             wanted.ungrouped.iter().partition(|it| self.unordered.contains(&it.destination));
-        let trial_ms = connection::milliseconds(TRIAL_LEASE);
+        let trial_ms = milliseconds(TRIAL_LEASE);
         let trial = sql!("probe.sql", uuid, probes, trial_ms);
         let (fewest_lost, most_lost) = lost_claims.into_inner();
         let common = params![uuid, terms.claimed_by, lease_ms, fewest_lost, most_lost];

@@ -18,17 +18,17 @@
 //! Only one relay can hold the first lock, and the others rely on it. So a relay that frees it rings
 //! once, and another takes it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row, Statement};
 
+use super::doorbell_config::{Connect, Doorbell};
 use crate::error::Error;
 use crate::store::Store;
 
@@ -43,23 +43,6 @@ const SETTINGS: &str = "SET idle_session_timeout = '5s'; SET tcp_user_timeout = 
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const CLOSE_WITHIN: Duration = Duration::from_millis(200);
-
-/// Opens a connection outside the pool, in bounded time. Its task passes on the payloads of its notifications.
-#[doc(hidden)]
-pub type Connect = Arc<
-    dyn Fn(UnboundedSender<String>) -> BoxFuture<'static, Result<Opened, tokio_postgres::Error>>
-        + Send
-        + Sync,
->;
-
-type Opened = (Client, JoinHandle<()>);
-
-/// What a store needs to open the doorbell, and what it remembers about it.
-pub(crate) struct Doorbell {
-    connect: Connect,
-    has_met_pooler: AtomicBool,
-    logged_obstacle: Mutex<Option<String>>,
-}
 
 /// What a ring says. It is only a hint, because any login can send one.
 #[doc(hidden)]
@@ -102,11 +85,7 @@ impl Store {
     /// Gives the store a doorbell, whose session this opens.
     #[must_use]
     pub fn with_doorbell(self, connect: Connect) -> Self {
-        let (has_met_pooler, logged_obstacle) = Default::default();
-        Self {
-            doorbell: Some(Arc::new(Doorbell { connect, has_met_pooler, logged_obstacle })),
-            ..self
-        }
+        Self { doorbell: Some(Arc::new(Doorbell::new(connect))), ..self }
     }
 
     /// Opens the doorbell's session. Returns `None` if the store has no doorbell, or if it isn't safe here.
@@ -159,31 +138,6 @@ impl Store {
         client.batch_execute(&format!("{SETTINGS}; LISTEN outbox_doorbell_{table}")).await?;
         let arm = self.schema.statement(include_str!("doorbell_arm.sql"));
         Ok(Some((table, client.prepare_typed(&arm, &[Type::OID]).await?)))
-    }
-}
-
-impl Doorbell {
-    fn table_unless_obstacle(&self, rows: &[Row]) -> Option<u32> {
-        let obstacle: Option<&str> = rows[0].get("obstacle");
-        if obstacle.is_some() {
-            self.log(obstacle);
-            return None;
-        }
-        Some(rows[0].get("table_oid"))
-    }
-
-    /// Logs why the doorbell is off, or that it is on again, once for each change.
-    fn log(&self, obstacle: Option<&str>) {
-        let mut logged = self.logged_obstacle.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.as_deref() == obstacle {
-            return;
-        }
-        *logged = obstacle.map(str::to_owned);
-        if let Some(reason) = obstacle {
-            tracing::info!(reason, "the doorbell is off, so new messages wait for a poll");
-        } else {
-            tracing::info!("the doorbell is on again");
-        }
     }
 }
 

@@ -6,10 +6,9 @@ use std::time::Duration;
 use outbox::{ClaimToken, Mark};
 use tokio_postgres::Row;
 
-use crate::connection::milliseconds;
 use crate::connection::pooled::IfAbandoned;
 use crate::error::Error;
-use crate::statement::sql;
+use crate::statement::{milliseconds, sql};
 use crate::store::Store;
 
 /// Caps a retry's delay, so that the resulting time stays within Postgres's range.

@@ -7,9 +7,8 @@ use serde::de::IntoDeserializer;
 use serde::de::value::{self, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-use crate::connection::milliseconds;
 use crate::error::Error;
-use crate::statement::{FromRow, sql};
+use crate::statement::{FromRow, milliseconds, sql};
 use crate::store::Store;
 
 /// The most messages to examine. Each needs a lookup of its group's first message, so this many

@@ -12,9 +12,8 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Json;
 
 use super::figures::{Figures, StoredFigures};
-use crate::connection;
 use crate::error::Error;
-use crate::statement::{FromRow, sql};
+use crate::statement::{FromRow, milliseconds, sql};
 use crate::store::Store;
 use crate::time_limits::within;
 
@@ -153,7 +152,7 @@ impl Store {
             renewal_error: self.unrenewed().map(|it| it.code),
             figures: StoredFigures::beside(run.report, figures),
         });
-        let duration_ms = connection::milliseconds(run.duration);
+        let duration_ms = milliseconds(run.duration);
         let function = run.function.name();
         let record =
             sql!("record_run.sql", function, run.run_by, duration_ms, run.error_code, report);

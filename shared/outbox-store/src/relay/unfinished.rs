@@ -7,9 +7,8 @@ use tokio_postgres::Row;
 
 use super::NEEDS_WRITER;
 use super::bookmark::Bookmark;
-use crate::connection::milliseconds;
 use crate::error::Error;
-use crate::statement::sql;
+use crate::statement::{milliseconds, sql};
 use crate::store::Store;
 
 /// The values of `$1` in `unfinished.sql`.

@@ -13,11 +13,10 @@ use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
 use uuid::Uuid;
 
-use crate::connection;
 use crate::error::Error;
 use crate::operator::status::overview::COUNTED_ROWS;
 use crate::statement::marks::with_included;
-use crate::statement::{FromRow, Param, param, sql};
+use crate::statement::{FromRow, Param, milliseconds, param, sql};
 use crate::store::Store;
 
 const LIST_ANY: &str = include_str!("list.sql");
@@ -298,7 +297,7 @@ impl<'a> Listing<'a> {
 impl When {
     fn at(self, now_ms: i64) -> i64 {
         match self {
-            Self::Ago(age) => now_ms.saturating_sub(connection::milliseconds(age)),
+            Self::Ago(age) => now_ms.saturating_sub(milliseconds(age)),
             Self::At(ms) => ms,
         }
     }

@@ -9,9 +9,8 @@ use serde_json::value::RawValue;
 use tokio_postgres::Row;
 use uuid::Uuid;
 
-use crate::connection;
 use crate::error::Error;
-use crate::statement::{FromRow, sql};
+use crate::statement::{FromRow, milliseconds, sql};
 use crate::store::Store;
 
 /// A dispatched message past its retention. The archive stores it as one JSON object, with the
@@ -96,7 +95,7 @@ impl Store {
         max_messages: u32,
         max_bytes: u32,
     ) -> Result<Vec<PurgeableMessage>, Error> {
-        let retention_ms = connection::milliseconds(retention);
+        let retention_ms = milliseconds(retention);
         let [n_rows, max_messages, max_bytes] = [n_rows, max_messages, max_bytes].map(i64::from);
         self.guarded(sql!("purgeable.sql", retention_ms, from, n_rows, max_messages, max_bytes))
             .await
@@ -117,7 +116,7 @@ impl Store {
         retention: Duration,
         rows: &[ArchivedRow],
     ) -> Result<u64, Error> {
-        let retention_ms = connection::milliseconds(retention);
+        let retention_ms = milliseconds(retention);
         let ids: Vec<i64> = rows.iter().map(|row| row.id).collect();
         let versions: Vec<&str> = rows.iter().map(|row| row.row_version.as_str()).collect();
         let deleted: Vec<i64> =

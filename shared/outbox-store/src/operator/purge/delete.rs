@@ -9,9 +9,8 @@ use std::time::Duration;
 use macro_rules_attribute::derive;
 use serde::Serialize;
 
-use crate::connection::milliseconds;
 use crate::error::Error;
-use crate::statement::{FromRow, sql};
+use crate::statement::{FromRow, milliseconds, sql};
 use crate::store::Store;
 
 /// What one statement of a purge did in its window.
