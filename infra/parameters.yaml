@@ -199,7 +199,7 @@ Groups:
       Terraform:
         Replace:
           'For example, {"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}.':
-            Each is an object with a target. The relay gets permission to send to every target. docs/destinations.md describes the options.
+            Each is an object with a target. The relay gets permission to send to every target. docs/guides/destinations.md describes the options.
         # The options and the other validations come from destinations.yaml.
         Type: any
         Default: "{}"
@@ -288,7 +288,7 @@ Groups:
     Sources:
       Setting: OUTBOX_SOURCES
       Replace: { A query runs on the database of the other settings.: "Give a JSON list of them, or a query that runs on `DatabaseName`." }
-      Add: It must not contain relay_password, admin_password or owner_password, so use secrets. See docs/sources.md.
+      Add: It must not contain relay_password, admin_password or owner_password, so use secrets. See docs/many-outboxes/sources.md.
       Default: ""
       # Anyone who may describe the stack or a function can read the value.
       AllowedPattern: '^(?![\s\S]*((relay|admin|owner)_password|(RELAY|ADMIN|OWNER)_PASSWORD))[\s\S]*$'

@@ -285,7 +285,7 @@ Parameters:
 
   Sources:
     Type: String
-    Description: Serve many outboxes. Give a JSON list of them, or a query that runs on DatabaseName. It must not contain relay_password, admin_password or owner_password, so use secrets. See docs/sources.md.
+    Description: Serve many outboxes. Give a JSON list of them, or a query that runs on DatabaseName. It must not contain relay_password, admin_password or owner_password, so use secrets. See docs/many-outboxes/sources.md.
     Default: ""
     AllowedPattern: '^(?![\s\S]*((relay|admin|owner)_password|(RELAY|ADMIN|OWNER)_PASSWORD))[\s\S]*$'
   SourceSecretPrefix:

@@ -823,7 +823,7 @@ BEGIN
         RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
                      format('%s bytes with all attributes, as outbox.destination.max_bytes has it. ', max_bytes)
                          || 'A queue or topic can get a larger body through S3: give the destination a claim_check, then raise that limit '
-                         || '(docs/deploy.md#large-messages)',
+                         || '(docs/sending/large-messages.md)',
                      $$'{"s3_key": "exports/2031.json"}'$$];
     END IF;
     -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.
@@ -1579,7 +1579,7 @@ ALTER TABLE outbox.message
 -- end sql/schema/triggers.sql
 
 -- begin sql/schema/commit_order.sql
--- Commit order: where a destination has it, transactions that write to the same group take turns. The manual's decisions.md says why.
+-- Commit order: where a destination has it, transactions that write to the same group take turns. contributing/decisions.md says why.
 --
 -- A transaction holds up to three kinds of advisory lock until it ends. Their keys are 64-bit hashes that include the message table's oid.
 --

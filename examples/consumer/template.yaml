@@ -249,7 +249,7 @@ Resources:
   DeadLetterAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Messages could not be consumed (docs/consumers.md#the-dead-letter-queue).
+      AlarmDescription: Messages could not be consumed (docs/guides/consumers.md#the-dead-letter-queue).
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt DeadLetterQueue.QueueName }]

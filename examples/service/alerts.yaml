@@ -9,7 +9,7 @@ groups:
         expr: max by (namespace, job, destination) (outbox_unpaused_age_seconds or outbox_backlog_age_seconds) > 300
         labels: { alarm: backlog-age, severity: critical }
         annotations:
-          summary: Due messages are waiting too long. Run outbox status (docs/service.md#alerts).
+          summary: Due messages are waiting too long. Run outbox status (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='backlog_age', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -22,7 +22,7 @@ groups:
         for: 1m
         labels: { alarm: relay-not-running, severity: critical }
         annotations:
-          summary: No relay run has finished recently. Check the service and the scrape (docs/service.md#alerts).
+          summary: No relay run has finished recently. Check the service and the scrape (docs/deploying/service.md#alerts).
 
       # Three of the last five minutes, so that a failover of the database doesn't fire it. An empty or unreadable list of sources does.
       - alert: OutboxRelayFailures
@@ -32,7 +32,7 @@ groups:
           ) >= 3
         labels: { alarm: relay-failures, severity: critical }
         annotations:
-          summary: Relay runs are failing. Search the log for "run failed" (docs/service.md#alerts).
+          summary: Relay runs are failing. Search the log for "run failed" (docs/deploying/service.md#alerts).
 
       # increase() misses what a process counted before its first scrape, so a young process counts in full.
       - alert: OutboxDeadMessages
@@ -43,7 +43,7 @@ groups:
           ) > 0
         labels: { alarm: dead-messages, severity: warning }
         annotations:
-          summary: Messages have died. Run outbox list --status dead (docs/service.md#alerts).
+          summary: Messages have died. Run outbox list --status dead (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='dead_messages', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -52,7 +52,7 @@ groups:
         expr: sum by (namespace, job) (max by (namespace, job, destination) (outbox_held_groups)) > 0
         labels: { alarm: held-groups, severity: warning }
         annotations:
-          summary: Dead messages are blocking their groups. Redrive or discard them (docs/service.md#alerts).
+          summary: Dead messages are blocking their groups. Redrive or discard them (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='held_groups', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -62,7 +62,7 @@ groups:
         for: 15m
         labels: { alarm: breaker-open, severity: critical }
         annotations:
-          summary: A destination has been failing for 15 minutes. Run outbox status (docs/service.md#alerts).
+          summary: A destination has been failing for 15 minutes. Run outbox status (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='breaker_open', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -71,7 +71,7 @@ groups:
         expr: max by (namespace, job, destination) (outbox_paused_age_seconds) > 3600
         labels: { alarm: long-pause, severity: warning }
         annotations:
-          summary: A pause holds messages that are over an hour old. Run outbox status (docs/service.md#alerts).
+          summary: A pause holds messages that are over an hour old. Run outbox status (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='paused', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -81,7 +81,7 @@ groups:
         for: 9m
         labels: { alarm: sources-unvisited, severity: critical }
         annotations:
-          summary: Some sources are not being served. Run outbox status (docs/service.md#alerts).
+          summary: Some sources are not being served. Run outbox status (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='unvisited', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -91,7 +91,7 @@ groups:
         for: 9m
         labels: { alarm: sources-invalid, severity: warning }
         annotations:
-          summary: Some sources are defined wrongly, so nothing serves them. Run outbox status (docs/service.md#alerts).
+          summary: Some sources are defined wrongly, so nothing serves them. Run outbox status (docs/deploying/service.md#alerts).
           sources: >-
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='invalid', namespace=%q, job=%q}))"
             $labels.namespace $labels.job | query }}{{ .Labels.source }} {{ end }}
@@ -104,17 +104,17 @@ groups:
           ) >= 1
         labels: { alarm: purge-failures, severity: warning }
         annotations:
-          summary: A purge failed, so the table is growing. Search the log for "purge failed" (docs/service.md#alerts).
+          summary: A purge failed, so the table is growing. Search the log for "purge failed" (docs/deploying/service.md#alerts).
 
       - alert: OutboxPurgeNotRunning
         expr: time() - max by (namespace, job) (outbox_last_purge_timestamp_seconds) > 21600
         labels: { alarm: purge-not-running, severity: warning }
         annotations:
-          summary: No purge has finished recently, so the table is growing. Check the log (docs/service.md#alerts).
+          summary: No purge has finished recently, so the table is growing. Check the log (docs/deploying/service.md#alerts).
 
       # The template has no such alarm, because a function never reloads its destinations.
       - alert: OutboxDestinationsFileBroken
         expr: max by (namespace, job) (outbox_destinations_file_broken) > 0
         labels: { severity: warning }
         annotations:
-          summary: The destinations file is broken. Fix it before a relay restarts (docs/service.md#alerts).
+          summary: The destinations file is broken. Fix it before a relay restarts (docs/deploying/service.md#alerts).

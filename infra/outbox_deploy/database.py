@@ -9,7 +9,7 @@ from .plan import Plan, overrides
 
 OLDEST_POSTGRES = 14
 DOWN = ("creating", "deleting", "failed", "inaccessible", "incompatible-network", "starting", "stopped", "stopping", "storage-full")
-BY_HAND = "migrate from your machine (docs/deploy-by-hand.md), and pass --parameter-overrides MigrateInDeploy=false"
+BY_HAND = "migrate from your machine (docs/deploying/deploy-by-hand.md), and pass --parameter-overrides MigrateInDeploy=false"
 
 
 @dataclass

@@ -22,8 +22,8 @@ def size_problem(values: dict[str, str], stack: str, region: str) -> tuple[str, 
         if size > MAX_BYTES:
             cause = f"Lambda allows {MAX_BYTES:,} bytes of settings, and the {function} function would have {size:,}"
             if len(values["Sources"]) > len(values["Destinations"]):
-                return cause, "Keep the sources in a table, and make Sources a short query (docs/sources.md)"
-            return cause, "Move Destinations into a layer, and set DestinationsFile and Layers (docs/parameters.md)"
+                return cause, "Keep the sources in a table, and make Sources a short query (docs/many-outboxes/sources.md)"
+            return cause, "Move Destinations into a layer, and set DestinationsFile and Layers (docs/reference/parameters.md)"
     return None
 
 

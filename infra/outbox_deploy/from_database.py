@@ -133,7 +133,7 @@ class Deployment:
         if program := clone.built_outbox() if self.is_clone else find_outbox(self.folder):
             return program
         if not self.is_clone:
-            raise Error("the program outbox, which verifies the stack, is not on the PATH. Install it first (docs/install.md)")
+            raise Error("the program outbox, which verifies the stack, is not on the PATH. Install it first (docs/start/install.md)")
         self.require_tools()
         return clone.build_outbox()
 

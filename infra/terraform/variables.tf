@@ -333,7 +333,7 @@ variable "consumer_database_users" {
 # --- Destinations ---------------------------------------------------------------------------------
 
 variable "destinations" {
-  description = "The queue, topic or event bus of each destination. Each is an object with a target. The relay gets permission to send to every target. docs/destinations.md describes the options. Lambda limits the whole environment to 4 KB."
+  description = "The queue, topic or event bus of each destination. Each is an object with a target. The relay gets permission to send to every target. docs/guides/destinations.md describes the options. Lambda limits the whole environment to 4 KB."
   type        = any
   default     = {}
   nullable    = false
@@ -885,7 +885,7 @@ variable "claim_check_kms_key_arn" {
 # --- Sources --------------------------------------------------------------------------------------
 
 variable "sources" {
-  description = "Serve many outboxes. Give a JSON list of them, or a query that runs on database_name. It must not contain relay_password, admin_password or owner_password, so use secrets. See docs/sources.md."
+  description = "Serve many outboxes. Give a JSON list of them, or a query that runs on database_name. It must not contain relay_password, admin_password or owner_password, so use secrets. See docs/many-outboxes/sources.md."
   type        = string
   default     = null
 

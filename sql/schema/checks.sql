@@ -131,7 +131,7 @@ BEGIN
         RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
                      format('%s bytes with all attributes, as outbox.destination.max_bytes has it. ', max_bytes)
                          || 'A queue or topic can get a larger body through S3: give the destination a claim_check, then raise that limit '
-                         || '(docs/deploy.md#large-messages)',
+                         || '(docs/sending/large-messages.md)',
                      $$'{"s3_key": "exports/2031.json"}'$$];
     END IF;
     -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.

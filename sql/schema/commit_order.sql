@@ -1,4 +1,4 @@
--- Commit order: where a destination has it, transactions that write to the same group take turns. The manual's decisions.md says why.
+-- Commit order: where a destination has it, transactions that write to the same group take turns. contributing/decisions.md says why.
 --
 -- A transaction holds up to three kinds of advisory lock until it ends. Their keys are 64-bit hashes that include the message table's oid.
 --

@@ -75,7 +75,7 @@ BEGIN
             END LOOP;
         EXCEPTION WHEN dependent_objects_still_exist OR feature_not_supported OR syntax_error_or_access_rule_violation THEN
             RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of the column %s: %s', sampled.attname, SQLERRM),
-                HINT = 'See docs/schema.md#planner-statistics.';
+                HINT = 'See docs/reference/schema.md#planner-statistics.';
         END;
     END LOOP;
 END

@@ -270,7 +270,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: outbox, destination: orders, alarm: backlog-age, severity: critical }
             exp_annotations:
-              summary: Due messages are waiting too long. Run outbox status (docs/service.md#alerts).
+              summary: Due messages are waiting too long. Run outbox status (docs/deploying/service.md#alerts).
               sources: "globex acme "
 
   - name: a broken file fires until it is fixed

@@ -167,7 +167,7 @@ export interface OutboxRelayProps {
 
   /**
    * Serve many outboxes. Give a JSON list of them, or a query that runs on `databaseName`. It must not contain
-   * relay_password, admin_password or owner_password, so use secrets. See docs/sources.md.
+   * relay_password, admin_password or owner_password, so use secrets. See docs/many-outboxes/sources.md.
    */
   readonly sources?: string;
   /**

@@ -98,7 +98,7 @@ pub struct ShownMessage {
 /// The latest failure, and what it means.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastError {
-    /// Its code, as in the manual's `codes.md`.
+    /// Its code, as in `docs/reference/codes.md`.
     pub code: Option<String>,
     /// Its text.
     pub text: Option<String>,

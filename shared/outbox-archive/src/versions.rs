@@ -38,7 +38,7 @@ impl Archive {
         listing.map_err(|cause| {
             // A wrong endpoint gives the same answer as a deleted bucket.
             let advice = if cause == "NoSuchBucket" {
-                " (docs/erasure.md#a-place-that-is-gone)"
+                " (docs/operating/erasure.md#a-deleted-bucket)"
             } else {
                 ""
             };

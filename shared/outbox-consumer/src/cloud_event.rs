@@ -1,4 +1,4 @@
-//! Tells the relay's `CloudEvents` envelope from a producer's own event, and opens it. See the manual's `received-messages.md`.
+//! Tells the relay's `CloudEvents` envelope from a producer's own event, and opens it. See `docs/reference/received-messages.md`.
 
 use std::collections::BTreeMap;
 

@@ -23,7 +23,7 @@
 //!
 //! The event source mapping needs `FunctionResponseTypes: [ReportBatchItemFailures]`. Without it,
 //! Lambda treats every response as a success and deletes the failed messages. `examples/consumer`
-//! is a whole function with its template, and `docs/consumers.md` says what else a consumer needs.
+//! is a whole function with its template, and `docs/guides/consumers.md` says what else a consumer needs.
 //!
 //! If an event bus invokes the function without a queue between them, use [`Inbox::consume_events`].
 //!

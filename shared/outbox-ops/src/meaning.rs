@@ -1,4 +1,4 @@
-//! What each error code means and what to do about it, for `outbox show` and the manual's `codes.md`.
+//! What each error code means and what to do about it, for `outbox show` and `docs/reference/codes.md`.
 //!
 //! This table only explains. The relay decides by `CODES` of `outbox-publish`, which the admin function cannot use without
 //! linking the SDKs. `make docs` fails if the two disagree.
@@ -68,7 +68,7 @@ pub const CLASSES: &[Class] = &[
             },
             Row {
                 codes: BEYOND_REPAIR,
-                meaning: "the message breaks a rule of SQS and SNS (docs/limits.md), usually because a plain INSERT \
+                meaning: "the message breaks a rule of SQS and SNS (docs/reference/limits.md), usually because a plain INSERT \
                           bypassed outbox.enqueue",
                 advice: "fix the producer, enqueue a valid message and discard this one",
             },

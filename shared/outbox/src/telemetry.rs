@@ -1,7 +1,7 @@
 //! The names of spans and their attributes, shared by the code, the manual and the tests.
 //!
 //! They follow OpenTelemetry's semantic conventions for messaging. Our own names start with
-//! `outbox.`. `make docs` lists the spans in the manual's `metrics.md`.
+//! `outbox.`. `make docs` lists the spans in `docs/reference/metrics.md`.
 
 /// The version of the semantic conventions that the names are taken from. Messaging is in development there.
 pub const CONVENTIONS: &str = "1.45.0";
@@ -94,5 +94,5 @@ pub const MARK: SpanKind = SpanKind {
     about: "Recording the outcomes, including retries.",
 };
 
-/// All kinds of spans, in the order of the manual's `metrics.md`.
+/// All kinds of spans, in the order of `docs/reference/metrics.md`.
 pub const SPANS: &[&SpanKind] = &[&RUN, &CLAIM, &SEND, &MARK];

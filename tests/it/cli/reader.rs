@@ -101,7 +101,7 @@ async fn a_member_of_pg_read_all_data_is_pointed_to_the_one_grant_that_it_needs(
     let db = troubled().await;
     let (url, name) = login(&db, "pg_read_all_data").await;
     let refused = outbox(&url, &["status"]).await;
-    assert!(sentence(&refused).contains("docs/console.md#a-database-login"), "{}", refused.output);
+    assert!(sentence(&refused).contains("docs/operating/console.md#a-database-login"), "{}", refused.output);
     db.run(recipe(&name).last().unwrap()).await;
     assert_only_reads(&db, &url).await;
 }

@@ -303,7 +303,7 @@ async fn finish(store: &Store, operation: Uuid) -> Result<(), Error> {
 }
 
 fn old_samples(of: &str) -> String {
-    format!("pg_stats keeps its samples of {of} (docs/erasure.md#planner-statistics)")
+    format!("pg_stats keeps its samples of {of} (docs/operating/erasure.md#planner-statistics)")
 }
 
 /// A redrive with a new message id leaves the body under its old name.

@@ -113,7 +113,7 @@ pub struct ShownMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct LastError {
-    /// Its code, as in the manual's `codes.md`.
+    /// Its code, as in `docs/reference/codes.md`.
     pub code: Option<String>,
     /// Its text.
     pub text: Option<String>,
@@ -191,7 +191,7 @@ fn not_there(audit: &[AuditEntry]) -> String {
         }
         None => {
             "it was never committed, or it was dispatched and then purged. Purged messages are in \
-             the archive if OUTBOX_ARCHIVE was set (docs/archive.md)"
+             the archive if OUTBOX_ARCHIVE was set (docs/operating/archive.md)"
                 .to_owned()
         }
     }

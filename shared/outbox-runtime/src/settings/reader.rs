@@ -219,6 +219,6 @@ fn suggestion(name: &str) -> String {
         Some(known) if strsim::levenshtein(known.name, name) <= 5 => {
             format!("did you mean {}?", known.name)
         }
-        _ => "docs/settings.md lists all settings".to_owned(),
+        _ => "docs/reference/settings.md lists all settings".to_owned(),
     }
 }

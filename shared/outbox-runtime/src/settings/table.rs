@@ -1,6 +1,6 @@
 //! Every setting, once: its name, unit, default, range, example and meaning.
 //!
-//! `make docs` writes `.env.example` and the manual's `settings.md` from this table.
+//! `make docs` writes `.env.example` and `docs/reference/settings.md` from this table.
 
 use std::sync::LazyLock;
 
@@ -322,7 +322,7 @@ pub(super) const METRICS_NAMESPACE: Setting = Setting::text(
 .about("CloudWatch namespace of the metrics, or off to disable them.")
 .default("Outbox");
 
-/// All settings, under their headings in `.env.example` and the manual's `settings.md`.
+/// All settings, under their headings in `.env.example` and `docs/reference/settings.md`.
 pub const SECTIONS: &[(&str, &[&Setting])] = &[
     (
         "Database",

@@ -124,7 +124,7 @@ fn a_misspelt_setting_is_refused_with_the_nearest_name_and_without_its_value() {
     );
     assert_refused(
         &[("OUTBOX_SOMETHING_ELSE_ALTOGETHER", "1")],
-        &["OUTBOX_SOMETHING_ELSE_ALTOGETHER", "docs/settings.md"],
+        &["OUTBOX_SOMETHING_ELSE_ALTOGETHER", "docs/reference/settings.md"],
     );
     assert_refused(&[("OUTBOX_BATCH\nSIZE", "1")], &["OUTBOX_BATCH\\nSIZE", "OUTBOX_BATCH_SIZE"]);
     assert!(read(&[("OUTBOXES", "1"), ("PATH", "/bin")]).is_ok());

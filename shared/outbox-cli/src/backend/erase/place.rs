@@ -37,7 +37,7 @@ impl ErasurePlace {
             format!(
                 "{address} may be another database's: no relay or purge has used it since this database \
                  was started, restored or copied. If it is this database's, add {option} {address}. In a \
-                 copy, leave it alone (docs/erasure.md#an-unconfirmed-location)"
+                 copy, leave it alone (docs/operating/erasure.md#an-unconfirmed-location)"
             )
         })
     }

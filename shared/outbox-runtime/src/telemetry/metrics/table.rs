@@ -1,7 +1,7 @@
 //! Every metric, once: its name, its unit and what it says.
 //!
 //! Names follow OpenTelemetry's form: dots, no unit and no `_total` in the name. `make docs` writes
-//! the manual's `metrics.md` from this table.
+//! `docs/reference/metrics.md` from this table.
 
 /// One metric.
 #[derive(Debug, PartialEq, Eq)]
@@ -160,7 +160,7 @@ pub(super) const INVALID_SOURCES: Metric = count(
 
 pub(super) const PURGED: Metric = count("outbox.purged.messages", PURGE, "Messages deleted.");
 
-/// All metrics, in the order of the manual's `metrics.md`.
+/// All metrics, in the order of `docs/reference/metrics.md`.
 pub const ALL: &[&Metric] = &[
     &RUNS,
     &FAILED_RUNS,

@@ -142,7 +142,7 @@ pub(super) fn extra_grants(grants: &[&CatalogObject]) -> Vec<Difference> {
 
 /// A team may want statistics for its own queries, so this is only a note.
 fn sampled(statistics: &CatalogObject, what: &str) -> Difference {
-    let advice = "An erasure leaves samples in pg_stats. To remove them, see docs/schema.md#planner-statistics";
+    let advice = "An erasure leaves samples in pg_stats. To remove them, see docs/reference/schema.md#planner-statistics";
     difference(statistics, what, false, Cure::ByHand(advice.to_owned()))
 }
 

@@ -94,7 +94,7 @@ impl AlarmHistory {
         let last = self.last_call(target)?;
         (last["actionState"] == "Failed").then(|| {
             Obstacle::Certain(format!(
-                "the last notification to {target} failed ({}). Fix that, and send another (docs/verify.md#test-an-alarm)",
+                "the last notification to {target} failed ({}). Fix that, and send another (docs/deploying/verify.md#test-an-alarm)",
                 last["error"].as_str().unwrap_or("no reason given")
             ))
         })

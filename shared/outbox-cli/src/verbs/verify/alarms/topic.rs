@@ -34,7 +34,7 @@ pub(super) async fn check(
         Obstacle::Possible(doubt) => Finding::note(
             SUBJECT,
             format!(
-                "not proven: {doubt}. To be sure, test an alarm (docs/verify.md#test-an-alarm)"
+                "not proven: {doubt}. To be sure, test an alarm (docs/deploying/verify.md#test-an-alarm)"
             ),
         ),
     });
@@ -81,7 +81,7 @@ async fn find_obstacles(
     obstacles.extend(access.key.map(|key| match Obstacle::in_key(&key, topic, CLOUDWATCH) {
         // A key's default policy doesn't admit CloudWatch, so this needs a proof.
         Obstacle::Possible(need) if history.is_untried(topic, alarms) => Obstacle::Certain(format!(
-            "{need}. No notification has shown that yet: send one (docs/verify.md#test-an-alarm), and verify again"
+            "{need}. No notification has shown that yet: send one (docs/deploying/verify.md#test-an-alarm), and verify again"
         )),
         obstacle => obstacle,
     }));
