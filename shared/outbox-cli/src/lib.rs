@@ -4,6 +4,21 @@
 //!
 //! It reads the same settings as the functions. An answer goes to standard output, and everything else to standard error. It
 //! ends with one of four exit codes, and an error is one sentence.
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! args.rs                  the verbs and their help; verbs/ has a module for each
+//! exit.rs                  the exit codes (all_sources/summary.rs: for all sources at once)
+//! backend.rs               runs a request here, or in the admin function
+//! backend/erase/place.rs   which S3 locations an erasure may change
+//! archive.rs               a source's folders in S3, and which outbox an object belongs to
+//! console/routes.rs        what the console's user may run
+//! ui/problems.js           the console's action for each problem
+//! verbs/doctor.rs          the checks of doctor that call AWS
+//! verbs/enqueue/chunks.rs  where the transactions of an enqueued file end
+//! verbs/verify/alarms.rs   whether the alarms exist, and reach anybody
+//! ```
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

@@ -29,6 +29,18 @@
 //! The engine reads tokio's clock, so the unit tests run whole runs in paused time on a store in memory.
 //!
 //! Start at [`Relay::run`]. ARCHITECTURE.md lists the rules that the engine must keep.
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! destination/batch.rs       no send starts too close to the end of its lease
+//! destination/breaker.rs     when the circuit breaker opens, and whom a failure counts against
+//! breaker/request_limit.rs   how many requests a destination gets at once (sender.rs: in total)
+//! destination/bucket.rs      the wait after a failed upload to S3
+//! destinations.rs            a destination outside the settings is skipped
+//! engine.rs, destination.rs  what a run leaves for the next
+//! room.rs                    the memory limit
+//! ```
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

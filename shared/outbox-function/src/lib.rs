@@ -13,6 +13,9 @@
 //! limits.rs         the numbers for sweeps and wakes
 //! probe.rs          the destination of outbox verify
 //! ```
+//!
+//! Lambda deletes a wake if the invocation succeeds. If the next wake can't be sent, `rules.rs`
+//! decides whether the invocation fails. A source that failed gets a new wake.
 
 mod bodies;
 mod event;

@@ -12,6 +12,20 @@
 //!
 //! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a publisher. The purge and
 //! admin functions leave it off.
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! protocol.rs        which requests only read (via.rs enforces that for read-only operators)
+//! status/verdict.rs  whether the outbox is healthy (status/code.rs: the problems, in order)
+//! status.rs          a problem's cause, which show and doctor repeat
+//! meaning.rs         whether an error code is a problem at once
+//! advice.rs          which command helps a dead message
+//! doctor.rs          gathers the facts, which the files in doctor/ judge
+//! explain.rs         a failed command's sentence
+//! purger/terms.rs    the retention and the archive of a purge by hand
+//! erase.rs           when an erasure is complete
+//! ```
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

@@ -6,6 +6,19 @@
 //!
 //! Nothing here prints a password or a connection URL, at any log level: not in a message, not in an
 //! error's text or source, not in a `Debug` form.
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! settings/table.rs               each setting's text, default and range
+//! settings/source.rs              a source's database and login
+//! connect/database.rs             opening connections, and waiting for a paused database
+//! connect/lifetime.rs             when a connection is replaced
+//! connect/credentials/secret.rs   a rotated password
+//! connect/aws/http.rs             connections to AWS after Lambda has frozen the process
+//! telemetry/metrics/table.rs      each metric's name and unit
+//! telemetry/metrics/selection.rs  which metrics a lean setup writes
+//! ```
 
 pub mod aws_access;
 mod connect;

@@ -18,6 +18,15 @@
 //! ```
 //!
 //! Its futures are not spawned. They run side by side in their caller's task.
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! scheduler/queue.rs    the order of visits, and the cap on connections
+//! scheduler/outages.rs  whether a server is down
+//! scheduler/health.rs   whether a run fails
+//! scheduler/limits.rs   the numbers for sweeps, wakes and outages
+//! ```
 
 #![expect(missing_docs, reason = "an internal crate explains only what its names don't say")]
 

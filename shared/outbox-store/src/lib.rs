@@ -25,6 +25,26 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! claim.sql                   expired leases, paused destinations and a claim's byte limit
+//! claim_groups.sql            a group's first messages, without a gap
+//! mark_dispatched.sql         a mark needs its claim's token
+//! requests_failed.sql         opens a circuit breaker for all relays, and times its trials
+//! missed.sql                  finds a message that the bookmark hides
+//! redrive.sql                 a redrive's rate
+//! relay/doorbell.rs           the doorbell's locks (doorbell_obstacle.sql: where it stays off)
+//! connection/prepared.rs      prepared statements, and a session's settings
+//! connection/pooled.rs        a statement that times out, and a database that became read-only
+//! connection/route.rs         recognises a pooler, and whether it tracks prepared statements
+//! connection/signature.rs     a pooler that stops tracking them
+//! identity/check.rs           accepted schema versions, and a moved, renamed or copied outbox
+//! schema/script.rs            upgrading while producers write
+//! schema/catalog.rs           what doctor compares, and what migrate repairs
+//! schema/set_up/obstacles.rs  missing privileges, found before a deploy
+//! ```
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

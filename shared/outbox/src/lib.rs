@@ -7,6 +7,18 @@
 //! Read in the order of the modules: a [`Message`] is claimed, its [`Destination`] is looked up, it
 //! becomes an [`Entry`] (or is found to have a [`Defect`]), a [`Packer`] hands entries out request by
 //! request, and each [`Outcome`] is turned into a [`Mark`].
+//!
+//! # Where the rules are
+//!
+//! ```text
+//! destinations/given.rs              a destination's options, and which values are refused
+//! destinations/given/conflicts.json  options that don't fit together; deployments follow it too
+//! destinations/shared.rs             destinations that many sources share
+//! entry.rs                           which attributes are left out to make room for headers
+//! packer.rs                          one request of a group in flight
+//! outcome.rs                         retry or dead, and whether a failure uses up an attempt
+//! policy.rs                          the defaults, and how many failures open a circuit breaker
+//! ```
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
