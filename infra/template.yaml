@@ -658,6 +658,7 @@ Conditions:
   HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, ""]]
   RunsEveryMinute: !Equals [!Ref Schedule, rate(1 minute)]
   NotifiesOfMissingData: !And [!Condition HasAlarmTopic, !Condition RunsEveryMinute]
+  DoorbellIsOff: !Equals [!Ref Doorbell, "false"]
   HasReaders: !Equals [!Ref ReadOnlyAccess, "true"]
   WakesUp: !Equals [!Ref WakeUp, "true"]
   ReliesOnWakes: !And [!Condition WakesUp, !Not [!Condition RunsEveryMinute]]
@@ -1247,6 +1248,7 @@ Resources:
           OUTBOX_DATABASE_USER: !If [UsesIam, !Ref AdminDatabaseUser, ""]
           OUTBOX_DATABASE_SECRET_ARN: !If [UsesSecret, !Ref AdminSecretArn, ""]
           OUTBOX_WAKE_QUEUE_URL: !If [WakesUp, !Ref WakeQueue, !Ref AWS::NoValue]
+          OUTBOX_DOORBELL: !If [DoorbellIsOff, "false", !Ref AWS::NoValue] # For doctor.
           OUTBOX_DESTINATIONS: !If [ChecksReceivers, !Ref Destinations, !Ref AWS::NoValue]
           OUTBOX_DESTINATIONS_FILE: !If [AdminReadsDestinationsFile, !Ref DestinationsFile, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_SECRET_ARN: !If [Migrates, !Ref MigrationSecretArn, !Ref AWS::NoValue]

@@ -15,6 +15,7 @@ module "admin" {
 
   environment = merge(local.environment, local.login_environment.admin, {
     OUTBOX_WAKE_QUEUE_URL       = one(aws_sqs_queue.wake[*].url)
+    OUTBOX_DOORBELL             = var.doorbell ? null : "false" # For doctor.
     OUTBOX_DESTINATIONS         = var.check_receivers && length(var.destinations) > 0 ? local.destinations_json : null
     OUTBOX_DESTINATIONS_FILE    = var.check_receivers || var.migrate_in_deploy ? var.destinations_file : null
     OUTBOX_MIGRATION_SECRET_ARN = var.migration_secret_arn

@@ -40,7 +40,8 @@ async fn main() -> anyhow::Result<()> {
         destinations_error.clone().map(ReceiverCheck::with_settings_error).unwrap_or_default();
     logs::init(&settings.logs, logs::Stream::Stdout);
     let schema = Schema::new(&settings.schema)?;
-    let store = outbox_runtime::store(&settings.database, schema.clone())?;
+    let store = outbox_runtime::store(&settings.database, schema.clone())?
+        .with_doorbell_setting(settings.relay.has_doorbell);
     let queue = match wake_queue() {
         Some(url) => {
             let aws = outbox_runtime::with_fresh_connections(&outbox_runtime::aws_config().await);

@@ -153,3 +153,14 @@ async fn the_probes_destination_is_not_offered_and_takes_no_other_message() {
         assert!(refusal.contains("only for the probes"), "{refusal}");
     }
 }
+
+#[tokio::test]
+async fn the_functions_report_a_doorbell_that_is_turned_off() {
+    let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
+    for name in ["relay", "admin"] {
+        let mut function = command(name, &db.url(), &json!({ "orders": queue.url() }));
+        function.env("OUTBOX_DOORBELL", "false");
+        let report = doctor(function).await.to_string();
+        assert!(report.contains("off, because OUTBOX_DOORBELL is false"), "{name}: {report}");
+    }
+}
