@@ -31,7 +31,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// the server or a firewall may have closed it, and that must not cost a run. A busy connection is
 /// not pinged, because that would double the round trips of each claim and mark.
 ///
-/// Connections are replaced after 30 seconds, so that they follow the host name to another
+/// Connections are replaced within 30 seconds, so that they follow the host name to another
 /// database. They stay in use while no new one can be opened.
 ///
 /// # Errors

@@ -34,8 +34,10 @@ use crate::connect::error::Error;
 use crate::connect::explain::{explain_failure, is_login_limit, no_session};
 use crate::settings::{CONNECTIONS, Database};
 
+/// A switchover is followed within 30 seconds. This leaves two for the sign-in and the next poll.
+///
 /// Less than a function's shortest timer, so that each of its timer runs has a new connection.
-pub(super) const LIFETIME: Duration = Duration::from_secs(30);
+pub(super) const LIFETIME: Duration = Duration::from_secs(28);
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
@@ -284,11 +286,11 @@ mod tests {
         let mut generation = Generation::default();
         generation.opened(now(101), clock(100)..clock(101));
         generation.opened(now(135), clock(125)..clock(135));
-        assert!(!generation.is_due(clock(129)) && generation.is_due(clock(130)));
+        assert!(!generation.is_due(clock(127)) && generation.is_due(clock(128)));
         assert!(!generation.has_retired(now(101)));
         generation.opened(now(141), clock(140)..clock(141));
         assert!(generation.has_retired(now(135)) && !generation.has_retired(now(141)));
-        assert!(!generation.is_due(clock(169)) && generation.is_due(clock(170)));
+        assert!(!generation.is_due(clock(167)) && generation.is_due(clock(168)));
     }
 
     #[test]

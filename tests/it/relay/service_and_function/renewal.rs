@@ -122,7 +122,7 @@ async fn the_first_run_after_a_freeze_follows_the_name(scene: &Scene) {
     let Running { host, clock, .. } = running(scene).await;
     scene.proxy.swap_database(scene.db.name(), green.name());
     green.pending(1).await;
-    clock.skip(30);
+    clock.skip(28);
     host.tick().await;
     assert_eq!(green.count("dispatched").await, 1);
 }
