@@ -1,15 +1,13 @@
-//! The events that a bus gives straight to a function, and the error that makes the bus retry them.
+//! The events that a bus delivers straight to a function.
 
 use std::collections::BTreeMap;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use thiserror::Error;
 
 use crate::event::{SqsRecord, SystemAttributes};
 use crate::raw_json::RawObject;
-use crate::response::Counts;
 use crate::transport::is_detail;
 
 /// What an event bus invokes a function with: one event, or an array of events from a Custom Event Bus. A rule may have cut
@@ -51,18 +49,4 @@ fn as_record(json: &RawValue) -> Option<SqsRecord> {
         message_attributes: BTreeMap::new(),
         queue_arn: String::new(),
     })
-}
-
-/// Some events of a batch were not handled. Return this as the function's error, so that the batch is delivered again.
-// Never derive Serialize: a function could then return this as its result, which the bus counts as a success.
-#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-#[error(
-    "the batch must be delivered again ({} failed, {} not tried)",
-    .counts.failed,
-    .counts.not_tried
-)]
-#[non_exhaustive]
-pub struct BatchFailed {
-    /// What happened to the batch's events.
-    pub counts: Counts,
 }

@@ -19,12 +19,12 @@ use tokio::time::timeout_at;
 use tokio_postgres::Transaction;
 
 use crate::batch::{Batch, Consumer, Fate};
-use crate::bus::{BatchFailed, BusEvents};
+use crate::bus::BusEvents;
 use crate::event::SqsEvent;
 use crate::failure::{HandlerError, Told};
 use crate::message::Message;
 use crate::pointer::{Fetch, Pointer};
-use crate::response::{BatchResponse, Counts};
+use crate::response::{BatchFailed, BatchResponse, Counts};
 
 /// This long before the deadline, nothing new starts and running work is abandoned. That leaves
 /// time to respond.

@@ -46,11 +46,11 @@ mod response;
 pub mod sqlx;
 mod transport;
 
-pub use bus::{BatchFailed, BusEvents};
+pub use bus::BusEvents;
 pub use event::{MessageAttribute, SqsEvent, SqsRecord, SystemAttributes};
 pub use failure::{HandlerError, Reason};
 pub use inbox::{DEADLINE_MARGIN, Inbox};
 pub use message::{Message, Unreadable};
 pub use pointer::Pointer;
-pub use response::{BatchItemFailure, BatchResponse, Counts};
+pub use response::{BatchFailed, BatchItemFailure, BatchResponse, Counts};
 pub use tokio_postgres::Transaction;

@@ -1,8 +1,7 @@
-//! What the function answers: which messages SQS must deliver again.
+//! The function's response, which makes SQS or an event bus deliver failed messages again.
 
 use serde::Serialize;
-
-use crate::bus::BatchFailed;
+use thiserror::Error;
 
 /// The response to Lambda for a batch, if the mapping has `ReportBatchItemFailures`. Lambda deletes
 /// every message that it doesn't list.
@@ -35,6 +34,20 @@ pub struct Counts {
     pub failed: usize,
     /// Those that were not tried: behind a failed one of their group, out of time, or without a database.
     pub not_tried: usize,
+}
+
+/// Some events of a batch were not handled. Return this as the function's error, so that the batch is delivered again.
+// Never derive Serialize: a function could then return this as its result, which the bus counts as a success.
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[error(
+    "the batch must be delivered again ({} failed, {} not tried)",
+    .counts.failed,
+    .counts.not_tried
+)]
+#[non_exhaustive]
+pub struct BatchFailed {
+    /// What happened to the batch's events.
+    pub counts: Counts,
 }
 
 impl BatchResponse {

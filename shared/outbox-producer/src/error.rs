@@ -33,7 +33,7 @@ pub enum Error {
     Database(#[from] tokio_postgres::Error),
     /// Any other failure with sqlx.
     #[cfg(feature = "sqlx")]
-    #[error("database error{}", crate::sqlx::driver::describe(.0))]
+    #[error("database error{}", describe_sqlx(.0))]
     Sqlx(#[from] sqlx::Error),
 }
 
@@ -63,7 +63,20 @@ impl Error {
 }
 
 /// A renamed schema's functions fail with this code if nothing has the old name.
-pub(crate) fn advice(code: &str) -> Option<&'static str> {
+fn advice(code: &str) -> Option<&'static str> {
     (code == SqlState::INVALID_SCHEMA_NAME.code())
         .then_some("run `outbox migrate` if the schema is new, or was renamed or copied")
+}
+
+/// The same text as for tokio-postgres.
+#[cfg(feature = "sqlx")]
+fn describe_sqlx(error: &sqlx::Error) -> String {
+    let Some(db) = from_server(error) else { return format!(": {error}") };
+    let (hint, advice) = (in_brackets(db.hint()), in_brackets(advice(db.code())));
+    format!(" {}: {}{hint}{advice}", db.code(), db.message())
+}
+
+#[cfg(feature = "sqlx")]
+pub(crate) fn from_server(error: &sqlx::Error) -> Option<&sqlx::postgres::PgDatabaseError> {
+    error.as_database_error()?.try_downcast_ref()
 }

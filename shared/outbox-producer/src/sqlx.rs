@@ -3,7 +3,7 @@
 //! Each takes a transaction. A pool or a connection doesn't compile, because the message would
 //! commit apart from its data. A failure of the database is [`Error::Sqlx`].
 
-pub(crate) mod driver;
+mod driver;
 
 use std::sync::LazyLock;
 use std::time::SystemTime;

@@ -3,7 +3,7 @@
 import { isClientTimeout, sqlState } from "../database-errors.js";
 import { NotInTransactionError, OutboxError } from "../errors.js";
 import { Call, watchUnhandled } from "./forgotten-calls.js";
-import type { Role, Traits } from "./traits.js";
+import type { Role, StatementTraits } from "./roles.js";
 
 /** A transaction gives up after this many checks, if work that nobody awaits has used it during each. */
 const MOST_CHECKS = 100;
@@ -33,7 +33,7 @@ export class Transaction {
   giveUp: ((error: unknown) => void) | undefined;
 
   constructor(
-    readonly library: { db: unknown; traits?: Pick<Traits<never, never>, "roles" | "queuesStatements"> },
+    readonly library: { db: unknown; traits?: StatementTraits },
     readonly begunBy: BegunBy,
   ) {}
 

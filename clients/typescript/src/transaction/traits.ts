@@ -1,32 +1,12 @@
 // What this package's own adapters know about their library, beyond the public `Adapter`. Their `query` accepts `db` too.
 
 import type { Adapter } from "../adapter.js";
+import type { StatementTraits } from "./roles.js";
 import type { Scope } from "./scope.js";
 
 export type Work<Tx, T> = (tx: Tx) => Promise<T>;
 
-/** What a method of a library's transaction does. */
-export type Role =
-  /** Runs its callback in a savepoint. */
-  | "savepoint"
-  /** Sends a statement that may write. */
-  | "query"
-  /** Returns an object that sends such a statement when it is awaited or executed. */
-  | "builder"
-  /** Returns a promise that sends such a statement once, when it is first awaited. */
-  | "lazy"
-  /** Returns an object whose methods have the same roles, such as a repository. */
-  | "part"
-  /** Starts a read or a stream, which the library would send even after the rollback. */
-  | "read"
-  | "commit"
-  | "rollback";
-
-export interface Traits<Tx, Options> {
-  /** The methods of each role. The name "()" stands for a call of the transaction itself. */
-  roles?: Partial<Record<Role, string[]>>;
-  /** The library takes a statement while the one before it is still running. */
-  queuesStatements?: boolean;
+export interface Traits<Tx, Options> extends StatementTraits {
   /** If its ROLLBACK times out, the library closes the connection. */
   closesStuckConnection?: boolean;
   /** The library makes a new object for each transaction. */

@@ -4,12 +4,12 @@ use bytes::BytesMut;
 use sqlx::encode::IsNull;
 use sqlx::error::BoxDynError;
 use sqlx::postgres::types::Oid;
-use sqlx::postgres::{PgArgumentBuffer, PgDatabaseError, PgRow, PgTypeInfo};
+use sqlx::postgres::{PgArgumentBuffer, PgRow, PgTypeInfo};
 use sqlx::{AssertSqlSafe, Encode, PgConnection, Postgres};
 use tokio_postgres::types;
 
-use crate::error::{Error, advice};
-use crate::sql::{Param, in_brackets};
+use crate::error::{Error, from_server};
+use crate::sql::Param;
 
 /// The statement gets no name, so it works behind any pooler. It must also stay out of sqlx's
 /// cache, whose key is the text alone: one text takes a payload of `text` or of `bytea`.
@@ -59,15 +59,4 @@ pub(super) fn enqueue_error(error: sqlx::Error) -> Error {
     from_server(&error)
         .and_then(|db| Error::refusal(db.code(), db.message(), db.column(), db.hint()))
         .unwrap_or(Error::Sqlx(error))
-}
-
-/// The same text as for tokio-postgres.
-pub(crate) fn describe(error: &sqlx::Error) -> String {
-    let Some(db) = from_server(error) else { return format!(": {error}") };
-    let (hint, advice) = (in_brackets(db.hint()), in_brackets(advice(db.code())));
-    format!(" {}: {}{hint}{advice}", db.code(), db.message())
-}
-
-fn from_server(error: &sqlx::Error) -> Option<&PgDatabaseError> {
-    error.as_database_error()?.try_downcast_ref()
 }

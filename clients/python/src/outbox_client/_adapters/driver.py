@@ -5,16 +5,16 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, context
 from typing import Any
 
 from .._calls import Call, checked_text
-from .._coroutines import resolved, run_now, uninterrupted
+from .._coroutines import run_now, uninterrupted
 from .._errors import NotInTransaction
 from .._scopes import ENDED, current_caller, stack_of
 from .._statements import statement
 from .._wake import Waker
-from .base import Adapter, AsyncAdapter, SyncAdapter, T
-from .block import Block, innermost_block, wake_after
+from .base import AsyncAdapter, SyncAdapter, T
+from .block import Block, BlockDriver, innermost_block, wake_after
 
 
-class Driver(Adapter):
+class Driver(BlockDriver):
     how_to_begin = "put both the change and this call in one outbox.transaction(connection)"
 
     def __init__(self, connection: Any) -> None:
@@ -24,20 +24,6 @@ class Driver(Adapter):
     async def fetch(self, sql: str, values: list[Any]) -> object:
         """Runs the statement, and returns its only value."""
         raise NotImplementedError
-
-    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
-        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
-        raise NotImplementedError
-
-    def locked(self) -> AbstractAsyncContextManager[Any]:
-        """Keeps a block from beginning or ending between a call's check and its statement."""
-        raise NotImplementedError
-
-    async def disconnect(self) -> None:
-        await resolved(self.connection.close())
-
-    async def settle(self) -> None:
-        """Waits for statements that the application has sent ahead, and raises their errors."""
 
     async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
         return checked_text(await self.fetch(*statement(name, arguments, "", self.style)), pattern)
