@@ -16,7 +16,7 @@ struct OrderPlaced {
     cents: i64,
 }
 
-/// The effect.
+/// Handles one message, in the inbox's transaction.
 async fn add_order(
     transaction: &mut Transaction<'_>,
     message: &Message,

@@ -1,6 +1,6 @@
 //! What the user sees: numbered steps, checked claims, a bar where the demo waits, and a closing table.
 //!
-//! On a terminal with colours and bars; into a file or a CI log as plain lines.
+//! A terminal gets colours and progress bars. A file or a CI log gets plain lines.
 
 use std::fmt::Display;
 use std::process::ExitCode;
@@ -11,14 +11,14 @@ use comfy_table::{Table, presets};
 use console::{Term, style};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
-/// The demo's side of the conversation.
+/// Prints the demo's output.
 pub(crate) struct Console {
     out: Term,
     started: Instant,
     n_steps: u32,
     n_checks: u32,
     promises: Table,
-    /// Whether a check has failed, after which there are no more.
+    /// Whether a check has failed, which ends the demo.
     is_untrue: bool,
 }
 
@@ -48,22 +48,22 @@ impl Console {
         self.line(&format!("\n{} {}", style(number).cyan().bold(), style(title).bold()));
     }
 
-    /// Something worth knowing, in one line or more.
+    /// Prints a note of one or more lines.
     pub(crate) fn note(&self, text: &str) {
         for line in text.lines() {
             self.line(&format!("   {}", style(line).dim()));
         }
     }
 
-    /// What a user would type at this point.
+    /// Prints the command that a user would type at this point.
     pub(crate) fn command(&self, command: &str) {
         self.line(&format!("   {} {command}", style("$").cyan()));
     }
 
-    /// Counts what was found, and compares it with what must be.
+    /// Compares a count with the expected one.
     ///
     /// # Errors
-    /// If they differ: the error says both.
+    /// If they differ. The error shows both values.
     pub(crate) fn count<T: Display + Copy>(
         &mut self,
         expected: T,
@@ -74,10 +74,10 @@ impl Console {
         self.verify(&claim, what, &expected.to_string(), &found.to_string())
     }
 
-    /// The same for what is no number.
+    /// The same for a value that is not a number.
     ///
     /// # Errors
-    /// If they differ: the error says both.
+    /// If they differ. The error shows both values.
     pub(crate) fn check(&mut self, what: &str, expected: &str, found: &str) -> Result<()> {
         self.verify(&format!("{what}: {found}"), what, expected, found)
     }
@@ -95,19 +95,19 @@ impl Console {
         bail!("check failed: {what}: {seen}")
     }
 
-    /// A row of the closing table, once all that it rests on is checked.
+    /// Adds a row to the closing table. Call it after the row's checks have passed.
     pub(crate) fn promise(&mut self, promised: &str, seen: &str) {
         self.promises.add_row([promised, seen, "yes"]);
     }
 
-    /// A bar that counts to `n`; it vanishes when it is done or dropped.
+    /// A progress bar that counts to `n`. It disappears when it is done or dropped.
     pub(crate) fn bar(&self, what: &'static str, n: u64) -> ProgressBar {
         let bar = self.waiting(Some(n), "   {msg} {bar:30.cyan/dim} {pos}/{len}");
         bar.set_message(what);
         bar
     }
 
-    /// Something that turns while a thing of unknown length goes on; it vanishes when dropped.
+    /// A spinner for a wait of unknown length. It disappears when it is dropped.
     pub(crate) fn spinner(&self, what: &'static str) -> ProgressBar {
         let spinner = self.waiting(None, "   {spinner:.cyan} {msg}");
         spinner.set_message(what);
@@ -118,13 +118,13 @@ impl Console {
     fn waiting(&self, n: Option<u64>, template: &str) -> ProgressBar {
         let style =
             ProgressStyle::with_template(template).expect("the template is ours, and tried");
-        // Standard output, as all lines: on anything but a terminal indicatif draws nothing there.
+        // Like all lines, it goes to standard output. indicatif draws only on a terminal.
         ProgressBar::with_draw_target(n, ProgressDrawTarget::term(self.out.clone(), 20))
             .with_style(style)
             .with_finish(ProgressFinish::AndClear)
     }
 
-    /// The end of a demo in which all was true.
+    /// Ends a demo whose checks have all passed.
     pub(crate) fn close(self) -> ExitCode {
         self.line(&format!("\n{}", self.promises));
         let (n_checks, seconds) = (self.n_checks, self.started.elapsed().as_secs_f64());
@@ -135,12 +135,12 @@ impl Console {
         ExitCode::SUCCESS
     }
 
-    /// The end of any other.
+    /// Ends a demo that has failed or was stopped.
     pub(crate) fn fail(self, error: &anyhow::Error) -> ExitCode {
         if self.is_untrue {
             self.line(&format!("\n{}", self.promises));
         }
-        // That nobody listens is no further failure, here and below.
+        // Write errors are ignored here and below, because the output may be closed.
         let _ = Term::stderr().write_line(&format!("\ndemo: {error:#}"));
         ExitCode::FAILURE
     }

@@ -14,11 +14,11 @@ pub(crate) struct Billing {
     client: Client,
 }
 
-/// What a message turned out to be.
+/// Whether a message has arrived for the first time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Taken {
+pub(crate) enum Delivery {
     First,
-    Copy,
+    Duplicate,
 }
 
 #[derive(Deserialize)]
@@ -42,10 +42,10 @@ impl Billing {
     }
 
     /// Adds an order to its customer's revenue, unless it has been added before.
-    pub(crate) async fn take(&mut self, message: &Received) -> Result<Taken> {
+    pub(crate) async fn take(&mut self, message: &Received) -> Result<Delivery> {
         let transaction = self.client.transaction().await?;
         if !outbox_store::receive(&transaction, "billing", message.message_id).await? {
-            return Ok(Taken::Copy);
+            return Ok(Delivery::Duplicate);
         }
         let event: OrderPlaced =
             serde_json::from_str(&message.body).context("billing cannot parse an event")?;
@@ -58,6 +58,6 @@ impl Billing {
             )
             .await?;
         transaction.commit().await?;
-        Ok(Taken::First)
+        Ok(Delivery::First)
     }
 }

@@ -1,4 +1,4 @@
-//! A database of this run's own, on the server of `DATABASE_URL`.
+//! This run's temporary database, on the server of `DATABASE_URL`.
 
 use std::env;
 
@@ -7,7 +7,7 @@ use outbox_runtime::{Program, Settings};
 use tokio_postgres::Client;
 use url::Url;
 
-/// Where the database is; [`create`](Self::create) makes it.
+/// The database's address. It exists only after [`create`](Self::create).
 pub(crate) struct Database {
     name: String,
     server: Url,
@@ -38,7 +38,7 @@ impl Database {
         created.context("the demo's database cannot be created")
     }
 
-    /// Drops it, whoever is still connected; that it was never created is well too.
+    /// Drops the database if it exists, even with open connections.
     pub(crate) async fn drop(&self) -> Result<()> {
         let client = connect(self.server.as_str()).await?;
         let sql = format!("DROP DATABASE IF EXISTS {} WITH (FORCE)", self.name);

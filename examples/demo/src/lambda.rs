@@ -34,14 +34,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const INVOKE_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl Emulator {
-    /// Starts it on a free port of the loopback, and on another if somebody takes that one in between.
+    /// Starts the emulator on a free local port, and retries if another process takes that first.
     pub(crate) async fn start(logs: &Logs) -> Result<Self> {
         for _ in 0..3 {
             let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
             let mut watch = programs::cargo_lambda();
             watch.args(["watch", "--only-lambda-apis", "--invoke-address", "127.0.0.1"]);
             watch.args(["--invoke-port", &port.to_string()]);
-            // It asks cargo for the workspace's functions, all of which is on this machine.
+            // The emulator lists the workspace's functions with cargo, which needs no network.
             watch.env("CARGO_NET_OFFLINE", "true");
             logs.take_output(&mut watch, "emulator")?;
             let process =
@@ -54,7 +54,7 @@ impl Emulator {
         bail!("cargo lambda watch ended at once; {}", logs.end_of("emulator"))
     }
 
-    /// Waits until it takes connections; `false` if it has ended.
+    /// Waits until the emulator accepts connections. Returns `false` if it has exited.
     async fn answers(&mut self) -> Result<bool> {
         let started = Instant::now();
         while TcpStream::connect(("127.0.0.1", self.port)).await.is_err() {
@@ -89,7 +89,7 @@ impl Emulator {
         Ok(Function { name, process })
     }
 
-    /// Invokes a function with an empty event, as its timer would, and returns its answer.
+    /// Invokes a function with an empty event, as its timer would, and returns its response.
     pub(crate) async fn invoke<T: DeserializeOwned>(
         &mut self,
         function: &mut Function,
@@ -110,7 +110,7 @@ impl Emulator {
         let mut invoke = programs::cargo_lambda();
         invoke.args(["invoke", name, "--data-ascii", "{}", "--invoke-address", "127.0.0.1"]);
         invoke.args(["--invoke-port", &self.port.to_string()]);
-        // The emulator keeps an event for a function that has died, for as long as it takes.
+        // If the function has crashed, the emulator would wait for it forever.
         let Output { status, stdout, stderr } = tokio::select! {
             output = invoke.output() => output?,
             status = function.process.wait() => {
@@ -133,7 +133,7 @@ impl Emulator {
 }
 
 impl Function {
-    /// Stops it at once, as Lambda may: a relay that is idle holds nothing.
+    /// Kills the function, as Lambda may. An idle relay holds no claims.
     pub(crate) async fn stop(&mut self) -> Result<()> {
         Ok(self.process.kill().await?)
     }

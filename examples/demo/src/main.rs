@@ -1,11 +1,11 @@
-//! `make demo`: the whole way of an order's event, from one transaction to its consumers.
+//! `make demo`: follows an order's event from its transaction to its consumers.
 //!
-//! Nothing here is a stand-in: the database is made by the program `outbox`, the functions are those that are
-//! deployed, run under the Lambda runtime protocol, and the messages travel through the local stack's SQS and SNS.
-//! Whatever is claimed is checked; the first claim that is not true ends the demo with exit status 1.
+//! It uses no mocks. The CLI installs the schema, the real functions run under Lambda's runtime
+//! protocol, and the messages travel through the local stack's SQS and SNS. The demo checks every
+//! result that it prints, and exits with status 1 at the first wrong one.
 //!
-//! [`tell`] is the story, and each of its steps is a file of `steps`. Everything that a run makes has a name of its
-//! own and is removed at the end, so that two demos can run at once and neither leaves anything.
+//! [`run_steps`] lists the steps, whose code is in `steps`. Each run gives its resources unique
+//! names and removes them at the end, so two demos can run at once.
 
 mod console;
 mod consumer;
@@ -34,23 +34,23 @@ use crate::stage::{Scratch, Stage};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let mut console = Console::new();
-    let told = match Scratch::new().await {
-        Ok(scratch) => tell_and_clear(&scratch, &mut console).await,
+    let result = match Scratch::new().await {
+        Ok(scratch) => run_and_clean_up(&scratch, &mut console).await,
         Err(error) => Err(error),
     };
-    match told {
+    match result {
         Ok(()) => console.close(),
         Err(error) => console.fail(&error),
     }
 }
 
-/// However the story ends, its processes are stopped and its database, queues and topic removed.
-async fn tell_and_clear(scratch: &Scratch, console: &mut Console) -> Result<()> {
-    let told = tell_unless_stopped(scratch, console).await;
-    // From here on a further Ctrl-C changes nothing, so this must come to an end.
+/// Runs the demo. Then it always stops the processes, and removes the database, queues and topic.
+async fn run_and_clean_up(scratch: &Scratch, console: &mut Console) -> Result<()> {
+    let result = run_until_stopped(scratch, console).await;
+    // Ctrl-C is ignored from here on, so the cleanup needs a timeout.
     let cleared = timeout(Duration::from_secs(20), scratch.clear()).await;
     let cleared = cleared.unwrap_or_else(|_| Err(anyhow!("timed out after 20 s")));
-    match &told {
+    match &result {
         Err(error) if !error.is::<Stopped>() => {
             if let Some(logs) = scratch.logs.kept() {
                 console.note(&format!("logs of this run: {logs}"));
@@ -58,25 +58,25 @@ async fn tell_and_clear(scratch: &Scratch, console: &mut Console) -> Result<()> 
         }
         _ => scratch.logs.close(),
     }
-    match (told, cleared) {
+    match (result, cleared) {
         (Err(error), Err(left)) => Err(anyhow!("{error:#}\ncleanup failed too: {left:#}")),
         (Err(error), Ok(())) if error.is::<Stopped>() => {
             Err(anyhow!("{error}; the demo's database and queues were removed"))
         }
-        (told, cleared) => told.and(cleared),
+        (result, cleared) => result.and(cleared),
     }
 }
 
-async fn tell_unless_stopped(scratch: &Scratch, console: &mut Console) -> Result<()> {
+async fn run_until_stopped(scratch: &Scratch, console: &mut Console) -> Result<()> {
     let mut stopped = pin!(stopped());
-    let told = tokio::select! {
+    let result = tokio::select! {
         stopped = &mut stopped => return Err(stopped.into()),
-        told = tell(scratch, console) => told,
+        result = run_steps(scratch, console) => result,
     };
     // A Ctrl-C stops the children too, and one of them may be seen to end first.
     let grace = Duration::from_millis(100);
     let mut arguments = std::env::args().skip(1);
-    match told {
+    match result {
         Ok(operator) if arguments.next().as_deref() == Some("--ui") => tokio::select! {
             _ = &mut stopped => Ok(()),
             failed = operator.serve_ui(arguments) => timeout(grace, stopped).await.map_or(failed, |_| Ok(())),
@@ -86,7 +86,7 @@ async fn tell_unless_stopped(scratch: &Scratch, console: &mut Console) -> Result
     }
 }
 
-async fn tell(scratch: &Scratch, console: &mut Console) -> Result<Operator> {
+async fn run_steps(scratch: &Scratch, console: &mut Console) -> Result<Operator> {
     let mut stage = Stage::set(scratch, console).await?;
     let orders = steps::orders::are_placed_with_their_events(&mut stage, console).await?;
     steps::orders::are_enqueued_once(&mut stage, &orders, console).await?;
@@ -98,7 +98,7 @@ async fn tell(scratch: &Scratch, console: &mut Console) -> Result<Operator> {
     Ok(stage.operator)
 }
 
-/// Somebody wants this to stop.
+/// A signal has stopped the demo.
 #[derive(Debug, Error)]
 #[error("stopped by {0}")]
 struct Stopped(&'static str);
@@ -106,7 +106,7 @@ struct Stopped(&'static str);
 async fn stopped() -> Stopped {
     let received = async |kind| match signal(kind) {
         Ok(mut signals) => signals.recv().await,
-        // Then this signal ends the process as it always would.
+        // Without a handler, the signal ends the process as usual.
         Err(_) => std::future::pending().await,
     };
     tokio::select! {

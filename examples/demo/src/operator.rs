@@ -1,4 +1,4 @@
-//! The person on call, who types `outbox ...`: the real program, beside this one.
+//! Runs the real CLI, as an operator would.
 
 use std::process::Output;
 
@@ -13,7 +13,7 @@ pub(crate) struct Operator {
     database_url: String,
 }
 
-/// Found a problem, as `status` does while a message is dead: an answer, not a failure.
+/// The exit status of a command that has found a problem, such as a dead message.
 const PROBLEM_FOUND: i32 = 1;
 
 impl Operator {

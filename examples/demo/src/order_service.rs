@@ -18,7 +18,7 @@ pub(crate) struct Order {
     pub(crate) payment_accepted: bool,
 }
 
-/// An order that is committed, and the event that is on its way because of it.
+/// A committed order and its event.
 pub(crate) struct Placed {
     pub(crate) id: i64,
     pub(crate) customer: String,
@@ -64,15 +64,15 @@ impl OrderService {
                 &[&order.id, &order.customer, &order.cents],
             )
             .await?;
-        // To the warehouse, which must see the orders of one customer in their order.
+        // The warehouse must receive each customer's orders in sequence.
         let to_warehouse = order.message("orders", &event, message_id).in_group(&order.customer);
         outbox_store::enqueue(&transaction, &to_warehouse).await?;
-        // And to whoever subscribed to the topic.
+        // The second message goes to the topic's subscribers.
         let announcement = order.message("events", &event, message_id);
         outbox_store::enqueue(&transaction, &announcement).await?;
 
         if !order.payment_accepted {
-            // The transaction is dropped, and so rolled back: row, message and announcement.
+            // Dropping the transaction rolls back the order and both messages.
             return Err(PlaceError::PaymentDeclined);
         }
         transaction.commit().await?;

@@ -1,4 +1,4 @@
-//! The programs that a run starts: where they are, what of the environment they see, and where they log.
+//! The paths, environment and logs of the programs that the demo starts.
 
 use std::env;
 use std::ffi::OsStr;
@@ -9,7 +9,7 @@ use std::process::Stdio;
 use anyhow::{Context, Result, bail};
 use tokio::process::Command;
 
-/// The checkout, in whose `.local` the local stack keeps what it has.
+/// The repository's root. The local stack keeps its state in `.local` there.
 fn checkout() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this is examples/demo")
 }
@@ -33,7 +33,7 @@ pub(crate) fn cargo_lambda() -> Command {
     command
 }
 
-/// It ends with this process, and sees none of the settings that the user may have for another outbox.
+/// The child is killed when dropped, and inherits none of the user's own outbox settings.
 fn command(program: &OsStr) -> Command {
     let mut command = Command::new(program);
     command.stdin(Stdio::null()).kill_on_drop(true);
@@ -52,7 +52,7 @@ pub(crate) struct Logs {
     run: String,
 }
 
-/// Where they are, in the checkout.
+/// The logs' folder, relative to the repository's root.
 const FOLDER: &str = ".local/log";
 
 impl Logs {
@@ -61,7 +61,7 @@ impl Logs {
         Ok(Self { run: run.to_owned() })
     }
 
-    /// Sends what the command prints to the end of its log.
+    /// Appends the command's output to its log.
     pub(crate) fn take_output(&self, command: &mut Command, program: &str) -> Result<()> {
         let name = self.name(program);
         let file = File::options().create(true).append(true).open(checkout().join(&name));
@@ -79,10 +79,10 @@ impl Logs {
         format!("the end of {name}:\n  | {last}")
     }
 
-    /// When nothing has failed they are of no further use but to look at, and the next run's replace them.
+    /// Renames the logs of a successful run, so that the next run overwrites them.
     pub(crate) fn close(&self) {
         for program in ["emulator", "relay", "purge"] {
-            // What can't be renamed keeps its name, and that harms nobody.
+            // A failed rename is harmless.
             let kept = checkout().join(FOLDER).join(format!("demo-{program}.log"));
             let _ = fs::rename(checkout().join(self.name(program)), kept);
         }

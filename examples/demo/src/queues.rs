@@ -1,4 +1,4 @@
-//! Queues and a topic of this run's own, and what a consumer finds in a queue.
+//! This run's temporary queues and topic, and the messages received from them.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use indicatif::ProgressBar;
 use serde_json::json;
 use uuid::Uuid;
 
-/// SQS and SNS, where this run's things have names of their own.
+/// The SQS and SNS clients. Each run's queues and topic have unique names.
 pub(crate) struct Broker {
     sqs: aws_sdk_sqs::Client,
     sns: aws_sdk_sns::Client,
@@ -33,7 +33,7 @@ pub(crate) struct Received {
     receipt: String,
 }
 
-/// How long a queue may be silent before what has not arrived counts as lost.
+/// How long to wait for the next message before it counts as lost.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 const QUEUES: [&str; 4] = ["orders.fifo", "events-audit", "events-billing", "invoices"];
@@ -75,11 +75,11 @@ impl Broker {
         Ok(topic)
     }
 
-    /// Deletes all of them, those that this run has not come to create too.
+    /// Deletes the queues and the topic, even if the run has created only some of them.
     pub(crate) async fn delete_all(&self) -> Result<()> {
         for name in QUEUES {
             let found = self.sqs.get_queue_url().queue_name(self.name(name)).send().await;
-            // An error says that it is not there, or that the endpoint isn't, which the topic will tell.
+            // The queue may not exist. If the endpoint is down, the topic's deletion reports that.
             if let Some(url) = found.ok().and_then(|found| found.queue_url) {
                 self.sqs.delete_queue().queue_url(url).send().await?;
             }
@@ -118,8 +118,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Receives until `n` messages have come and then none for a second, or none for ten before that, and deletes
-    /// each batch after `effect` was done for all of it.
+    /// Receives messages, runs `effect` on each, and then deletes their batch. It stops once the
+    /// queue has been empty for a second, or for ten if fewer than `n` messages have arrived.
     pub(crate) async fn consume(
         &self,
         n: usize,
@@ -147,7 +147,7 @@ impl Queue {
         }
     }
 
-    /// All that [`consume`](Self::consume) receives, in the order of arrival.
+    /// Returns the messages that [`consume`](Self::consume) receives, in order of arrival.
     pub(crate) async fn collect(&self, n: usize, bar: &ProgressBar) -> Result<Vec<Received>> {
         let mut all = Vec::with_capacity(n);
         self.consume(n, bar, async |message| {

@@ -1,4 +1,4 @@
-//! What a run has: its names, and all that is set up under them.
+//! Sets up and removes the resources of one run.
 
 use anyhow::Result;
 use serde_json::json;
@@ -13,8 +13,8 @@ use crate::operator::Operator;
 use crate::programs::Logs;
 use crate::queues::{Broker, Queue};
 
-/// The names of one run. They are known before anything is made, so that [`clear`](Self::clear) finds all of it,
-/// wherever the run was stopped.
+/// The names of a run's resources. They are chosen first, so [`clear`](Self::clear) finds all
+/// resources even after an interrupted setup.
 pub(crate) struct Scratch {
     pub(crate) logs: Logs,
     database: Database,
@@ -22,10 +22,10 @@ pub(crate) struct Scratch {
     endpoint: String,
 }
 
-/// What the story plays with.
+/// The services and connections that the steps use.
 pub(crate) struct Stage<'a> {
     pub(crate) scratch: &'a Scratch,
-    /// For looking into the database, and for arranging what would take days.
+    /// A connection for checking rows, and for simulating the passing of time.
     pub(crate) client: Client,
     pub(crate) orders: Queue,
     pub(crate) audit: Queue,
@@ -102,7 +102,7 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Deploys the relay anew, with invoices on a plain queue.
+    /// Restarts the relay, with invoices on a plain queue.
     pub(crate) async fn deploy_invoices_without_groups(&mut self) -> Result<()> {
         self.destinations.insert("invoices".to_owned(), self.invoices.url.clone().into());
         self.relay.stop().await?;
@@ -116,12 +116,12 @@ impl<'a> Stage<'a> {
         self.emulator.start_function("purge", &[("OUTBOX_DATABASE_URL", &url)])
     }
 
-    /// How many rows there are of these.
+    /// Counts the matching rows.
     pub(crate) async fn count(&self, rows: &str) -> Result<i64> {
         self.value(&format!("SELECT count(*) FROM {rows}")).await
     }
 
-    /// How many messages are in that state, as everybody can see it.
+    /// Counts the committed messages in that state.
     pub(crate) async fn n_with_status(&self, status: &str) -> Result<i64> {
         self.count(&format!("outbox.message_status WHERE status = '{status}'")).await
     }

@@ -1,4 +1,4 @@
-//! The steps of the story, each of them acted out on the stage and then checked.
+//! The demo's steps. Each performs an action and checks its result.
 
 pub(crate) mod dead_letter;
 pub(crate) mod inbox;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use tokio::time::timeout_at;
 
-use crate::failure::Told;
+use crate::failure::Failure;
 use crate::order::HeldGroups;
 use crate::pointer::Fetch;
 use crate::{BatchResponse, BusEvents, Counts, DEADLINE_MARGIN, Message, SqsEvent, SqsRecord};
@@ -25,13 +25,13 @@ impl Consumer {
     }
 }
 
-/// What became of one message.
-pub(crate) enum Fate {
+/// The result of handling one message.
+pub(crate) enum Outcome {
     Handled,
-    Copy,
-    Failed(Told),
+    Duplicate,
+    Failed(Failure),
     /// It failed, and its connection must not be used again.
-    Disconnected(Told),
+    Disconnected(Failure),
 }
 
 pub(crate) struct Batch<'a> {
@@ -67,13 +67,13 @@ impl<'a> Batch<'a> {
         if self.records.as_slice().is_empty() || Instant::now() >= self.until {
             return None;
         }
-        let failure = match timeout_at(self.until.into(), connecting).await {
+        let code = match timeout_at(self.until.into(), connecting).await {
             Ok(Ok(connection)) => return Some(connection),
             Ok(Err(code)) => code,
             Err(_) => "timeout".to_owned(),
         };
         tracing::error!(
-            error.r#type = failure,
+            error.r#type = code,
             consumer = self.consumer.name,
             "no connection to the database"
         );
@@ -90,18 +90,18 @@ impl<'a> Batch<'a> {
             }
             match self.read_in_time(&record).await {
                 Ok(message) => return Some((record, message)),
-                Err(told) => self.note(record, &Fate::Failed(told)),
+                Err(failure) => self.note(record, &Outcome::Failed(failure)),
             }
         }
         None
     }
 
-    pub(crate) fn note(&mut self, record: SqsRecord, fate: &Fate) {
-        match fate {
-            Fate::Handled => self.response.counts.handled += 1,
-            Fate::Copy => self.response.counts.copies += 1,
-            Fate::Failed(told) | Fate::Disconnected(told) => {
-                log(&record, told);
+    pub(crate) fn note(&mut self, record: SqsRecord, outcome: &Outcome) {
+        match outcome {
+            Outcome::Handled => self.response.counts.handled += 1,
+            Outcome::Duplicate => self.response.counts.copies += 1,
+            Outcome::Failed(failure) | Outcome::Disconnected(failure) => {
+                log(&record, failure);
                 self.held.hold_group_of(&record);
                 self.response.counts.failed += 1;
                 self.response.report(record.sqs_message_id);
@@ -134,19 +134,19 @@ impl<'a> Batch<'a> {
 
     /// A fetch that hangs gets half of the time, so that its neighbours don't follow it to the
     /// dead-letter queue.
-    async fn read_in_time(&self, record: &SqsRecord) -> Result<Message, Told> {
+    async fn read_in_time(&self, record: &SqsRecord) -> Result<Message, Failure> {
         let now = Instant::now();
         let half = now + self.until.saturating_duration_since(now) / 2;
         match timeout_at(half.into(), AssertUnwindSafe(self.read(record)).catch_unwind()).await {
             Ok(Ok(read)) => read,
-            Ok(Err(_panic)) => Err(Told::panicked()),
-            Err(_) => Err(Told::out_of_time()),
+            Ok(Err(_panic)) => Err(Failure::panicked()),
+            Err(_) => Err(Failure::out_of_time()),
         }
     }
 
     /// Reads the message, and fetches its body if that is in S3.
-    async fn read(&self, record: &SqsRecord) -> Result<Message, Told> {
-        let mut message = Message::read(record).map_err(|unreadable| Told {
+    async fn read(&self, record: &SqsRecord) -> Result<Message, Failure> {
+        let mut message = Message::read(record).map_err(|unreadable| Failure {
             code: unreadable.code().to_owned(),
             error: unreadable.to_string(),
         })?;
@@ -155,10 +155,10 @@ impl<'a> Batch<'a> {
     }
 }
 
-fn log(record: &SqsRecord, told: &Told) {
+fn log(record: &SqsRecord, failure: &Failure) {
     tracing::error!(
-        error.r#type = told.code,
-        error = told.error,
+        error.r#type = failure.code,
+        error = failure.error,
         messaging.message.id = record.sqs_message_id,
         queue = record.queue_arn,
         receive_count = record.attributes.approximate_receive_count,

@@ -1,4 +1,4 @@
-//! The event of an SQS event source mapping, as much of it as a consumer needs. Fields beside these are ignored.
+//! The fields of Lambda's SQS event that a consumer needs. Other fields are ignored.
 //!
 //! The types of `aws_lambda_events` do not fit here. Their parse errors quote the event, and Lambda logs those errors.
 //! They also make `messageId` optional, and a failed record without one could not be reported.
@@ -74,7 +74,7 @@ pub struct SystemAttributes {
     pub approximate_receive_count: Option<String>,
 }
 
-/// A value that the sender gave.
+/// An attribute that the sender set.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "SentAttribute")]
 pub struct MessageAttribute {
@@ -95,7 +95,7 @@ impl From<SentAttribute> for MessageAttribute {
     }
 }
 
-/// The text in a `Binary` attribute, if it is one.
+/// The text in a `Binary` attribute, if it is UTF-8.
 pub(crate) fn binary_text(base64: &str) -> Option<String> {
     String::from_utf8(BASE64_STANDARD.decode(base64).ok()?).ok()
 }
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_that_is_none_is_refused_without_what_is_in_it() {
+    fn an_invalid_event_is_refused_without_quoting_it() {
         for event in [
             r#""s3cret""#,
             r#"{"Records": "s3cret"}"#,

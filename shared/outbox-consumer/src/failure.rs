@@ -31,16 +31,16 @@ pub type HandlerError = Box<dyn Error + Send + Sync>;
 #[error("{0}")]
 pub struct Reason(pub &'static str);
 
-/// What is logged of a failure.
+/// The parts of an error that are safe to log.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Told {
-    /// Its kind, of few values.
+pub(crate) struct Failure {
+    /// The kind of error, from a small set.
     pub(crate) code: String,
     /// One sentence.
     pub(crate) error: String,
 }
 
-impl Told {
+impl Failure {
     fn new(code: &str, error: impl Into<String>) -> Self {
         Self { code: code.to_owned(), error: error.into() }
     }
@@ -84,9 +84,9 @@ impl Told {
     }
 }
 
-fn known(error: &(dyn Error + 'static)) -> Option<Told> {
+fn known(error: &(dyn Error + 'static)) -> Option<Failure> {
     if let Some(Reason(reason)) = error.downcast_ref() {
-        return Some(Told::new("handler", *reason));
+        return Some(Failure::new("handler", *reason));
     }
     if let Some(error) = error.downcast_ref::<tokio_postgres::Error>() {
         return Some(of_tokio_postgres(error));
@@ -101,10 +101,10 @@ fn known(error: &(dyn Error + 'static)) -> Option<Told> {
     let text = format!(
         "the body is not the JSON that the handler expects, at line {line}, column {column}"
     );
-    Some(Told::new("body", text))
+    Some(Failure::new("body", text))
 }
 
-fn of_tokio_postgres(error: &tokio_postgres::Error) -> Told {
+fn of_tokio_postgres(error: &tokio_postgres::Error) -> Failure {
     let Some(db) = error.as_db_error() else {
         let is_io = error.source().is_some_and(<dyn Error>::is::<std::io::Error>);
         return of_driver(error.is_closed() || is_io);
@@ -121,16 +121,16 @@ fn of_tokio_postgres(error: &tokio_postgres::Error) -> Told {
 }
 
 #[cfg(feature = "sqlx")]
-fn of_sqlx(error: &sqlx::Error) -> Told {
+fn of_sqlx(error: &sqlx::Error) -> Failure {
     use sqlx::postgres::{PgDatabaseError, PgErrorPosition};
 
     let db = error.as_database_error().and_then(|db| db.try_downcast_ref::<PgDatabaseError>());
     let Some(db) = db else {
         return match error {
             // These texts are constant.
-            sqlx::Error::RowNotFound => Told::new("statement", error.to_string()),
+            sqlx::Error::RowNotFound => Failure::new("statement", error.to_string()),
             sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed => {
-                Told::new("connection", error.to_string())
+                Failure::new("connection", error.to_string())
             }
             _ => of_driver(matches!(error, sqlx::Error::Io(_))),
         };
@@ -146,11 +146,11 @@ fn of_sqlx(error: &sqlx::Error) -> Told {
     })
 }
 
-fn of_driver(is_disconnected: bool) -> Told {
+fn of_driver(is_disconnected: bool) -> Failure {
     if is_disconnected {
-        Told::new("connection", "the database connection was lost")
+        Failure::new("connection", "the database connection was lost")
     } else {
-        Told::new("statement", "the driver refused the statement or its parameters")
+        Failure::new("statement", "the driver refused the statement or its parameters")
     }
 }
 
@@ -166,14 +166,14 @@ struct ServerError<'a> {
 }
 
 /// The server's text may quote the row's values. The names of the objects involved are safe to log.
-fn of_server(error: &ServerError<'_>) -> Told {
+fn of_server(error: &ServerError<'_>) -> Failure {
     if has_only_names(error) {
-        return Told::new(error.code, error.message);
+        return Failure::new(error.code, error.message);
     }
     let about =
         [("constraint", error.constraint), ("table", error.table), ("column", error.column)];
     let about = about.into_iter().filter_map(|(what, name)| Some(format!(", {what} {}", name?)));
-    Told::new(
+    Failure::new(
         error.code,
         format!("the database refused the statement{}", about.collect::<String>()),
     )
@@ -204,23 +204,26 @@ mod tests {
     struct Wrapped(#[source] HandlerError);
 
     #[test]
-    fn a_reason_is_told_through_whatever_wraps_it() {
-        let told = Told::of(&Wrapped(Reason("no such customer").into()));
-        assert_eq!(told, Told::new("handler", "no such customer"));
+    fn a_reason_is_logged_even_inside_another_error() {
+        let failure = Failure::of(&Wrapped(Reason("no such customer").into()));
+        assert_eq!(failure, Failure::new("handler", "no such customer"));
     }
 
     #[test]
-    fn what_json_quotes_of_a_body_is_not_told() {
+    fn a_json_error_is_logged_without_quoting_the_body() {
         let error = serde_json::from_str::<u32>(r#""s3cret""#).unwrap_err();
         assert!(error.to_string().contains("s3cret"), "{error}");
-        let told = Told::of(&error);
-        assert_eq!(told.code, "body");
-        assert!(told.error.contains("line 1") && !told.error.contains("s3cret"), "{told:?}");
+        let failure = Failure::of(&error);
+        assert_eq!(failure.code, "body");
+        assert!(
+            failure.error.contains("line 1") && !failure.error.contains("s3cret"),
+            "{failure:?}"
+        );
     }
 
     #[test]
-    fn an_error_of_unknown_kind_is_told_without_its_text() {
-        let told = Told::of(&Wrapped("s3cret".into()));
-        assert!(told.code == "handler" && !told.error.contains("s3cret"), "{told:?}");
+    fn an_error_of_unknown_kind_is_logged_without_its_text() {
+        let failure = Failure::of(&Wrapped("s3cret".into()));
+        assert!(failure.code == "handler" && !failure.error.contains("s3cret"), "{failure:?}");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! BEGIN -> outbox.receive -> true:  handler -> COMMIT    an effect, once
-//!                            false: ROLLBACK             a copy: reported as done, and so deleted
+//!                            false: ROLLBACK             a duplicate: reported as done, and so deleted
 //!          any failure:             ROLLBACK             reported: SQS delivers it again
 //! ```
 //!
@@ -18,10 +18,10 @@ use outbox_store::{Producer, Schema};
 use tokio::time::timeout_at;
 use tokio_postgres::Transaction;
 
-use crate::batch::{Batch, Consumer, Fate};
+use crate::batch::{Batch, Consumer, Outcome};
 use crate::bus::BusEvents;
 use crate::event::SqsEvent;
-use crate::failure::{HandlerError, Told};
+use crate::failure::{Failure, HandlerError};
 use crate::message::Message;
 use crate::pointer::{Fetch, Pointer};
 use crate::response::{BatchFailed, BatchResponse, Counts};
@@ -152,17 +152,17 @@ impl Inbox {
         let Some(mut client) = batch.connect(self.connect()).await else { return batch.finish() };
         while let Some((record, message)) = batch.next().await {
             let attempt = self.attempt(&mut client, &message, batch.until, &handler);
-            let fate = match timeout_at(batch.until.into(), attempt).await {
-                Ok(Ok(fate)) => fate,
+            let outcome = match timeout_at(batch.until.into(), attempt).await {
+                Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) if client.is_closed() || error.condemns_connection() => {
-                    Fate::Disconnected(Told::of(&error))
+                    Outcome::Disconnected(Failure::of(&error))
                 }
-                Ok(Err(error)) => Fate::Failed(Told::of(&error)),
-                Err(_) => Fate::Disconnected(Told::out_of_time()),
+                Ok(Err(error)) => Outcome::Failed(Failure::of(&error)),
+                Err(_) => Outcome::Disconnected(Failure::out_of_time()),
             };
-            batch.note(record, &fate);
-            if matches!(fate, Fate::Disconnected(_)) {
-                self.give_up(client);
+            batch.note(record, &outcome);
+            if matches!(outcome, Outcome::Disconnected(_)) {
+                self.discard(client);
                 break;
             }
         }
@@ -176,8 +176,8 @@ impl Inbox {
 
     /// Closes a connection instead of returning it to the pool, because a statement may still be
     /// running on it, or its server has become a replica. The idle connections are closed too.
-    /// After a failover they lead to the same server, and pass every probe.
-    fn give_up(&self, client: Object) {
+    /// After a failover they lead to the same server, and pass every liveness check.
+    fn discard(&self, client: Object) {
         drop(Object::take(client));
         self.pool.retain(|_, _| false);
     }
@@ -188,7 +188,7 @@ impl Inbox {
         message: &Message,
         until: Instant,
         handler: &H,
-    ) -> Result<Fate, outbox_store::Error>
+    ) -> Result<Outcome, outbox_store::Error>
     where
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
@@ -205,26 +205,26 @@ impl Inbox {
         limited?;
         if !received? {
             transaction.rollback().await?;
-            return Ok(Fate::Copy);
+            return Ok(Outcome::Duplicate);
         }
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
-        let told = match ended {
+        let failure = match ended {
             // The handler may have ignored a failed statement. COMMIT would then roll back and
             // still report success. Or the handler may have ended the transaction, and with it the
             // savepoint.
             Ok(Ok(())) => match transaction.batch_execute(END_OF_HANDLER).await {
                 Ok(()) => {
                     transaction.commit().await?;
-                    return Ok(Fate::Handled);
+                    return Ok(Outcome::Handled);
                 }
-                Err(error) => Told::of(&error),
+                Err(error) => Failure::of(&error),
             },
-            Ok(Err(error)) => Told::of(error.as_ref()),
-            Err(_panic) => Told::panicked(),
+            Ok(Err(error)) => Failure::of(error.as_ref()),
+            Err(_panic) => Failure::panicked(),
         };
         // If this fails, the connection is gone, and the next messages would fail too.
         transaction.rollback().await?;
-        Ok(Fate::Failed(told))
+        Ok(Outcome::Failed(failure))
     }
 }
 
@@ -239,7 +239,7 @@ pub(crate) fn limits(left: Duration) -> String {
          SET LOCAL idle_in_transaction_session_timeout = {left_ms}; \
          SET LOCAL lock_timeout = {}; \
          SAVEPOINT outbox_consumer",
-        left_ms / 2 // Who waits for another's copy leaves time for its neighbours.
+        left_ms / 2 // A duplicate that waits for a lock must leave time for the other messages.
     )
 }
 

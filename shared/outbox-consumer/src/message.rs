@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::cloud_event::CloudEvent;
 use crate::event::SqsRecord;
-use crate::failure::Told;
+use crate::failure::Failure;
 use crate::pointer::{Fetch, Pointer, SIZE_ATTRIBUTE};
 use crate::transport::{MESSAGE_ID, Unwrapped};
 
@@ -29,7 +29,7 @@ pub struct Message {
     pub body: String,
     /// Where the body is, if it was too large for its queue.
     pub pointer: Option<Pointer>,
-    /// What came with it, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`, `tracestate`, and the headers.
+    /// Its attributes, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`, `tracestate`, and the headers.
     pub attributes: BTreeMap<String, String>,
     /// Its message group, if SQS or the relay's `CloudEvents` envelope carries it.
     pub message_group: Option<String>,
@@ -38,7 +38,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// An attribute's value: the `message_type`, for one.
+    /// The value of an attribute, such as `message_type`.
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes.get(name).map(String::as_str)
     }
@@ -74,7 +74,7 @@ impl Message {
         if is_base64 { BASE64_STANDARD.decode(payload).ok().map(Cow::Owned) } else { Some(payload) }
     }
 
-    /// Finds it in a record. The attribute `message_id` counts first, then the wrapper of SNS or a bus, then a `CloudEvents` id.
+    /// Reads the message from a record. The attribute `message_id` counts first, then the wrapper of SNS or a bus, then a `CloudEvents` id.
     /// Nothing is fetched: if there is a `pointer`, the `body` is its text and not the payload.
     ///
     /// # Errors
@@ -102,9 +102,9 @@ impl Message {
     }
 
     /// Replaces a pointer's text with the body that it points to.
-    pub(crate) async fn fetch_body(&mut self, fetch: Option<&Fetch>) -> Result<(), Told> {
+    pub(crate) async fn fetch_body(&mut self, fetch: Option<&Fetch>) -> Result<(), Failure> {
         if let Some(pointer) = self.pointer.clone() {
-            let fetch = fetch.ok_or_else(Told::body_in_s3)?;
+            let fetch = fetch.ok_or_else(Failure::body_in_s3)?;
             self.body = fetch.get(pointer).await?;
             self.complete_from_cloud_event();
         }
@@ -128,7 +128,7 @@ impl Message {
 /// policy moves it to the dead-letter queue.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum Unreadable {
-    /// Neither the record, nor SNS's wrapper, nor a `CloudEvents` body has one. Either the relay did not send it, or its
+    /// Neither the record, nor SNS's wrapper, nor a `CloudEvents` body has a message id. Either the relay did not send it, or its
     /// destination has `"detail": "payload"`.
     #[error(
         "no message_id found in the message attributes, an SNS notification or a CloudEvents \
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pointer_is_known_by_its_attribute_and_not_by_its_looks() {
+    fn a_pointer_is_recognised_by_its_attribute_and_not_by_its_body() {
         let body = r#"["software.amazon.payloadoffloading.PayloadS3Pointer",{"s3BucketName":"b","s3Key":"k/1"}]"#;
         let size = json!({ "stringValue": "3000000", "dataType": "Number" });
         let attributes = json!({ "message_id": text(ID), "ExtendedPayloadSize": size });
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_identity_is_told_apart() {
+    fn a_record_without_a_valid_message_id_gets_a_specific_error() {
         for (body, attributes, expected) in [
             (r#"{"id":42}"#, json!({}), Unreadable::NoMessageId),
             ("not JSON", json!({}), Unreadable::NoMessageId),

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::event::SqsRecord;
 
-/// The message groups in which something of this batch has failed. Other groups go on.
+/// The message groups in which a message of this batch has failed. Other groups go on.
 #[derive(Debug)]
 pub(crate) enum HeldGroups {
     /// Each group by its queue and its name.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use serde_json::value::RawValue;
 
-use crate::failure::{HandlerError, Told};
+use crate::failure::{Failure, HandlerError};
 use crate::raw_json::RawObject;
 
 /// The attribute that marks a body as a pointer. Its value is the real body's size in bytes.
@@ -49,10 +49,10 @@ impl Fetch {
         Self(Arc::new(move |pointer| Box::pin(get(pointer))))
     }
 
-    pub(crate) async fn get(&self, pointer: Pointer) -> Result<String, Told> {
+    pub(crate) async fn get(&self, pointer: Pointer) -> Result<String, Failure> {
         let bytes = pointer.bytes;
-        let body = (self.0)(pointer).await.map_err(|error| Told::of(&*error))?;
-        if body.len() == bytes { Ok(body) } else { Err(Told::wrong_size_in_s3()) }
+        let body = (self.0)(pointer).await.map_err(|error| Failure::of(&*error))?;
+        if body.len() == bytes { Ok(body) } else { Err(Failure::wrong_size_in_s3()) }
     }
 }
 

@@ -8,9 +8,9 @@ use thiserror::Error;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchResponse {
-    /// What must be delivered again, in the batch's order; empty if all went well.
+    /// The messages to deliver again, in the batch's order; empty if all went well.
     pub batch_item_failures: Vec<BatchItemFailure>,
-    /// What became of the batch, for metrics of your own; not part of the answer.
+    /// The batch's outcomes, for your own metrics. They are not sent to Lambda.
     #[serde(skip)]
     pub counts: Counts,
 }
@@ -28,11 +28,12 @@ pub struct BatchItemFailure {
 pub struct Counts {
     /// First deliveries whose effect was committed.
     pub handled: usize,
-    /// Copies, without an effect.
+    /// Duplicates, which were skipped.
     pub copies: usize,
-    /// Those that failed, unreadable ones among them.
+    /// Failed messages, including unreadable ones.
     pub failed: usize,
-    /// Those that were not tried: behind a failed one of their group, out of time, or without a database.
+    /// Messages that were not tried, because an earlier one of their group failed, time ran out,
+    /// or the database was unavailable.
     pub not_tried: usize,
 }
 
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_answer_is_what_lambda_takes() {
+    fn the_response_has_the_format_that_lambda_expects() {
         let mut response = BatchResponse::default();
         assert_eq!(serde_json::to_string(&response).unwrap(), r#"{"batchItemFailures":[]}"#);
         response.report("sqs-1".to_owned());

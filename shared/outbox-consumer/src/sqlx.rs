@@ -12,8 +12,8 @@ use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, PgPool, PgTransact
 use tokio::time::timeout_at;
 use tokio_postgres::error::SqlState;
 
-use crate::batch::{Batch, Consumer, Fate};
-use crate::failure::Told;
+use crate::batch::{Batch, Consumer, Outcome};
+use crate::failure::Failure;
 use crate::inbox::{END_OF_HANDLER, limits};
 use crate::pointer::Fetch;
 use crate::{
@@ -101,14 +101,16 @@ impl Inbox {
         };
         while let Some((record, message)) = batch.next().await {
             let attempt = self.attempt(&mut connection, &message, batch.until, &handler);
-            let fate = match timeout_at(batch.until.into(), attempt).await {
-                Ok(Ok(fate)) => fate,
-                Ok(Err(error)) => after_error(&mut connection, Told::of(&error), batch.until).await,
-                Err(_) => Fate::Disconnected(Told::out_of_time()),
+            let outcome = match timeout_at(batch.until.into(), attempt).await {
+                Ok(Ok(outcome)) => outcome,
+                Ok(Err(error)) => {
+                    after_error(&mut connection, Failure::of(&error), batch.until).await
+                }
+                Err(_) => Outcome::Disconnected(Failure::out_of_time()),
             };
-            batch.note(record, &fate);
-            if matches!(fate, Fate::Disconnected(_)) {
-                self.give_up(connection);
+            batch.note(record, &outcome);
+            if matches!(outcome, Outcome::Disconnected(_)) {
+                self.discard(connection);
                 break;
             }
         }
@@ -117,14 +119,14 @@ impl Inbox {
 
     async fn connect(&self) -> Result<PoolConnection<Postgres>, String> {
         self.pool.acquire().await.map_err(|error| match error {
-            sqlx::Error::Database(_) => Told::of(&error).code,
+            sqlx::Error::Database(_) => Failure::of(&error).code,
             sqlx::Error::PoolTimedOut => "timeout".to_owned(),
             _ => "connection".to_owned(),
         })
     }
 
     /// Closes the connection, and the idle ones too. After a failover they lead to a replica.
-    fn give_up(&self, connection: PoolConnection<Postgres>) {
+    fn discard(&self, connection: PoolConnection<Postgres>) {
         drop(connection.detach());
         for _ in 0..self.pool.num_idle() {
             drop(self.pool.try_acquire().map(PoolConnection::detach));
@@ -137,7 +139,7 @@ impl Inbox {
         message: &Message,
         until: Instant,
         handler: &H,
-    ) -> Result<Fate, outbox_producer::Error>
+    ) -> Result<Outcome, outbox_producer::Error>
     where
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
@@ -147,29 +149,29 @@ impl Inbox {
         transaction.execute(AssertSqlSafe(limits)).await?;
         if !self.calls.receive(&mut transaction, &self.consumer.name, message.inbox_id()).await? {
             transaction.rollback().await?;
-            return Ok(Fate::Copy);
+            return Ok(Outcome::Duplicate);
         }
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
-        let told = match ended {
+        let failure = match ended {
             Ok(Ok(())) => match transaction.execute(END_OF_HANDLER).await {
                 Ok(_) => {
                     transaction.commit().await?;
-                    return Ok(Fate::Handled);
+                    return Ok(Outcome::Handled);
                 }
-                Err(error) => Told::of(&error),
+                Err(error) => Failure::of(&error),
             },
-            Ok(Err(error)) => Told::of(error.as_ref()),
-            Err(_panic) => Told::panicked(),
+            Ok(Err(error)) => Failure::of(error.as_ref()),
+            Err(_panic) => Failure::panicked(),
         };
         transaction.rollback().await?;
-        Ok(Fate::Failed(told))
+        Ok(Outcome::Failed(failure))
     }
 }
 
 /// sqlx only queues a dropped transaction's ROLLBACK. The ping sends it, and shows whether the
 /// connection still works.
-async fn after_error(connection: &mut PgConnection, told: Told, until: Instant) -> Fate {
-    let is_usable = told.code != SqlState::READ_ONLY_SQL_TRANSACTION.code()
+async fn after_error(connection: &mut PgConnection, failure: Failure, until: Instant) -> Outcome {
+    let is_usable = failure.code != SqlState::READ_ONLY_SQL_TRANSACTION.code()
         && matches!(timeout_at(until.into(), connection.ping()).await, Ok(Ok(())));
-    if is_usable { Fate::Failed(told) } else { Fate::Disconnected(told) }
+    if is_usable { Outcome::Failed(failure) } else { Outcome::Disconnected(failure) }
 }

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_postgres_would_cut_or_refuse_is_refused() {
+    fn a_name_that_postgres_would_truncate_or_reject_is_invalid() {
         for name in ["", &"x".repeat(64), "a\0b", "it's", "a\nb"] {
             assert!(Schema::new(name).is_err(), "{name:?}");
         }

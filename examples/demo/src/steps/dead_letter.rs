@@ -1,4 +1,4 @@
-//! Step 5: a message that can't be sent waits for a person, and for nobody else.
+//! Step 5: a message that can't be sent stays dead until an operator redrives it.
 
 use anyhow::{Context, Result};
 

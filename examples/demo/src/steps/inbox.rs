@@ -1,14 +1,14 @@
-//! Step 6: copies go out, and have no second effect.
+//! Step 6: duplicates are sent, and the inbox skips them.
 
 use anyhow::Result;
 
 use crate::console::Console;
-use crate::consumer::{Billing, Taken};
+use crate::consumer::{Billing, Delivery};
 use crate::order_service::Placed;
 use crate::stage::Stage;
 use crate::steps::relay::RunReport;
 
-/// What a relay leaves behind that dies between the acceptance by SNS and its mark, once its lease has run out.
+/// Simulates a relay that crashed between sending to SNS and marking, and whose lease has expired.
 const FORGET_FIVE_MARKS: &str = "
     UPDATE outbox.message
     SET dispatched_at = NULL, broker_message_id = NULL, locked_until = now() - interval '1 second'
@@ -40,8 +40,8 @@ pub(crate) async fn takes_copies_once(
         let bar = console.bar("billing reads messages", n_deliveries as u64);
         let take = async |message| {
             match billing.take(&message).await? {
-                Taken::First => n_first += 1,
-                Taken::Copy => n_copies += 1,
+                Delivery::First => n_first += 1,
+                Delivery::Duplicate => n_copies += 1,
             }
             Ok(())
         };

@@ -55,7 +55,7 @@ pub(crate) async fn are_placed_with_their_events(
     Ok(placed)
 }
 
-/// Customers take turns, but for every seventh order, which is the first customer's.
+/// Customers take turns, except that every seventh order is the first customer's.
 fn order(id: i64) -> Order {
     let customer = if id % 7 == 0 { 1 } else { id % N_CUSTOMERS + 1 };
     Order {

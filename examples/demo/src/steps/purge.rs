@@ -1,4 +1,4 @@
-//! Step 7: the purge function deletes what is old and sent, and nothing else.
+//! Step 7: the purge function deletes only old messages that were sent.
 
 use anyhow::Result;
 use serde::Deserialize;
@@ -6,7 +6,7 @@ use serde::Deserialize;
 use crate::console::Console;
 use crate::stage::Stage;
 
-/// A month passes for all but the latest hundred messages that were sent.
+/// Makes all but the latest hundred sent messages a month older.
 const TIME_PASSES: &str = "
     UPDATE outbox.message
     SET created_at = created_at - interval '30 days',

@@ -1,4 +1,4 @@
-//! Steps 3 and 4: the relay function publishes, and the queues have it.
+//! Steps 3 and 4: the relay function sends the messages, and they arrive in the queues.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -12,7 +12,7 @@ use crate::queues::Received;
 use crate::stage::Stage;
 use crate::steps::orders::UNLUCKY;
 
-/// What a run of the relay answers, as far as it is looked at.
+/// The fields of the relay's response that the demo checks.
 #[derive(Deserialize)]
 pub(crate) struct RunReport {
     pub(crate) claimed: i64,
@@ -21,7 +21,7 @@ pub(crate) struct RunReport {
     pub(crate) drained: bool,
 }
 
-/// The message that can't be sent until the relay's settings are put right.
+/// The message that can't be sent until the relay's settings are corrected.
 pub(crate) struct Invoice {
     pub(crate) id: i64,
     pub(crate) message_id: Uuid,
@@ -54,7 +54,7 @@ pub(crate) async fn publishes_what_is_due(
     Ok(invoice)
 }
 
-/// The messages that are no order's.
+/// The messages that don't belong to an order.
 async fn enqueue_others(stage: &Stage<'_>) -> Result<Invoice> {
     let payload = r#"{ "invoice": 7001, "due": "in 30 days" }"#;
     let message_id = Uuid::now_v7();
@@ -131,7 +131,7 @@ async fn n_message_ids_of_the_database(stage: &Stage<'_>, received: &[Received])
     Ok(enqueued.intersection(&arrived).count())
 }
 
-/// How many customers there are, and for how many of them the message group has what they ordered, in that order.
+/// Counts the customers, and those whose orders have all arrived in sequence.
 fn n_customers_in_order(orders: &[Placed], received: &[Received]) -> (usize, usize) {
     let placed = orders.iter().map(|order| (order.customer.as_str(), order.message_id));
     let placed = by_customer(placed);

@@ -3,7 +3,7 @@ use outbox_producer::NewMessage;
 use sea_orm::TransactionTrait;
 
 #[tokio::test]
-async fn a_recipes_message_shares_the_fate_of_its_transaction() -> anyhow::Result<()> {
+async fn a_recipes_message_commits_or_rolls_back_with_its_transaction() -> anyhow::Result<()> {
     let url = std::env::var("DATABASE_URL")?;
     let mut diesel = AsyncPgConnection::establish(&url).await?;
     let sea_orm = sea_orm::Database::connect(&url).await?;

@@ -1,4 +1,4 @@
-//! An order and its message in one transaction, by Diesel (diesel-async).
+//! An order and its message in one transaction, with Diesel (diesel-async).
 
 use diesel::insert_into;
 use diesel::prelude::*;

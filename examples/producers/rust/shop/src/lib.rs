@@ -1,4 +1,4 @@
-//! What an order is, for every Rust example, and what each of them is asked to do. `check` verifies what became of it.
+//! The order and the scenario that all Rust examples share. `check` verifies the stored rows.
 
 pub mod wake;
 
@@ -13,7 +13,7 @@ use uuid::Uuid;
 /// An order as a customer sends it.
 #[derive(Clone, Debug)]
 pub struct Order {
-    /// Made once by the application, not by each try to place it.
+    /// The application creates it once, and reuses it in every retry.
     pub id: Uuid,
     /// Who orders.
     pub customer: String,
@@ -65,7 +65,7 @@ async fn place_orders(
     let order = Order { id: Uuid::new_v4(), customer: "Zoë \"½\" O'Neill".into(), cents: 1250 };
     if env::var_os("SHOP_ONLY_DECLINED").is_none() {
         place(&order).await?;
-        // Again, as after a COMMIT whose answer was lost: nothing is there twice.
+        // A retry, as after a COMMIT whose response was lost, creates no duplicate.
         place(&order).await?;
     }
 

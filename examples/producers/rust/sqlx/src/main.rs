@@ -1,4 +1,4 @@
-//! An order and its message in one transaction, by sqlx and the crate `outbox-producer`.
+//! An order and its message in one transaction, with sqlx and the crate `outbox-producer`.
 
 use outbox_producer::{NewMessage, message_id_for};
 use shop::Order;

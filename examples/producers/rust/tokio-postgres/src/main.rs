@@ -1,4 +1,4 @@
-//! An order and its message in one transaction, by tokio-postgres.
+//! An order and its message in one transaction, with tokio-postgres.
 
 use shop::Order;
 use shop::wake::wake;

@@ -93,7 +93,8 @@ async fn the_duplicate_cases_have_the_same_outcome() {
 }
 
 #[tokio::test]
-async fn a_message_shares_the_fate_of_its_transaction_and_savepoint() -> anyhow::Result<()> {
+async fn a_message_commits_or_rolls_back_with_its_transaction_and_savepoint() -> anyhow::Result<()>
+{
     let db = Database::with_schema("outbox").await;
     outbox::enqueue(&mut db.sqlx.begin().await?, &message("dropped")).await?;
     let mut tx = db.sqlx.begin().await?;
