@@ -81,7 +81,7 @@ Groups:
       Default: ""
       AllowedPattern: "^((db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3})?$"
       Terraform:
-        Add: The functions cannot sign in without it.
+        Add: The functions cannot authenticate without it.
         PatternInWords: one to four ids that start with db-, cluster- or prx-, separated by commas without spaces
     RelayDatabaseUser:
       Type: String
@@ -449,7 +449,7 @@ Groups:
       MaxValue: 10240
     ReservedConcurrency:
       Type: String
-      Description: Maximum parallel relays. Each has two connections, or with `Sources` up to `SourceConnections` to each server. With `Linger`, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+      Description: Maximum parallel relays. With `Linger`, use at least 2, or nothing is sent for five seconds of every minute. Reserving fails if the account's quota is small.
       Default: ""
       AllowedPattern: "^([1-9][0-9]*)?$"
       Cdk: { Type: number }

@@ -101,6 +101,7 @@ def print_next_steps(parameters: dict[str, str], settings: dict[str, Any]) -> No
         if parameters.get("Sources"):
             print(f"OUTBOX_SOURCES={shlex.quote(parameters['Sources'])}", end=" ")
         print(f"OUTBOX_SCHEMA={shlex.quote(parameters.get('Schema') or 'outbox')} outbox migrate")
-        print("Create the functions' logins too (docs/deploying/deploy-by-hand.md). If you can't reach the database, deploy with MigrationSecretArn.")
+        print("Create the functions' logins too (docs/deploying/deploy-by-hand.md).")
+        print("If you can't reach the database, deploy with MigrationSecretArn.")
     print("Then check the stack:")
     print(f"  {variables}outbox verify {prefix}")

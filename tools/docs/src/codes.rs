@@ -10,7 +10,7 @@ const SOURCE: &str = "shared/outbox-ops/src/meaning.rs";
 const INTRO: &str = "# Error codes
 
 Search this page for a message's `last_error_code` or a [failed run](#failed-runs)'s `error.type`. A `*` matches any ending.
-A dead message needs a redrive, and a waiting one goes out once the cause is fixed.
+A code's class decides whether the relay [retries the message](../guides/retries.md).
 The findings of `outbox status` are in [Status and alarms](status.md).
 
 AWS codes are stored without their namespace and without a final `Exception`. The column `last_error` keeps the first line of
@@ -28,10 +28,13 @@ const RUNS: &str = "## Failed runs
 The code is `error.type` in the log and `errorType` in Lambda's response. Five-character codes are Postgres SQLSTATEs.
 A relay can also fail with a [RelayFault](#relayfault) code, and a purge with an S3 code from its [archive](../operating/archive.md).";
 
+/// Only release 0.1.0 gave messages a code of this class, so the upgrade notes explain it.
+const RETIRED: &str = "Unknown destination";
+
 pub(crate) fn page() -> anyhow::Result<String> {
     check_classes()?;
     let mut blocks = vec![INTRO.to_owned()];
-    for class in CLASSES {
+    for class in CLASSES.iter().filter(|class| class.name != RETIRED) {
         blocks.extend([format!("## {}", class.name), class.handling.to_owned(), codes(class.rows)]);
     }
     blocks.extend([EXCEPTIONS.to_owned(), RUNS.to_owned(), codes(RUN_FAILURES)]);

@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 
 use crate::markdown::{self, code, table};
 
-const INTRO: &str = "# Commands
+const INTRO: &str = "# CLI: command line reference
 
 The [runbook](../operations.md) says when to use which command.";
 

@@ -8,10 +8,11 @@ use crate::markdown::{self, code, code_list, table};
 const INTRO: &str = "# Metrics and spans
 
 The [service](#service) has metrics for Prometheus, and the [functions](#functions) have metrics for CloudWatch.
+[Monitoring](../operating/telemetry.md) says which ones to watch.
 
 ## Service
 
-`outbox relay --listen 0.0.0.0:9464` serves these at `/metrics`. The [service's guide](../deploying/service.md#metrics) shows how to scrape them.";
+`outbox relay --listen 0.0.0.0:9464` serves these at `/metrics`.";
 
 const SERVICE_NOTES: &str = "\
 - Counters move as messages are sent, and start at 0 with each process. Add up the replicas with `sum`.
@@ -34,10 +35,9 @@ const NOTES: &str = "\
 const LEAN: &str = "### Lean metrics
 
 With `Metrics=lean`, a healthy stack pays for three metrics: `outbox.unpaused.age`, and `outbox.run.count` of the relay and the purge.
-The other alarms' metrics are written only above 0, and the relay's duration from 80% of its timeout. The stack has no dashboard.
-`outbox status` and the console show the same as ever, and the log line `run finished` has each run's counts.
+The other alarms' metrics are written only above 0, and the relay's duration from 80% of its timeout. All alarms still work.
 
-The alarms are the same too. Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `held-groups` and
+Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `held-groups` and
 `relay-duration` can clear that much later, and `relay-duration` can count slow runs that are a few more minutes apart.";
 
 pub(crate) fn page() -> String {
@@ -73,7 +73,7 @@ pub(crate) fn page() -> String {
         LEAN.to_owned(),
         "## Spans".to_owned(),
         format!(
-            "Names follow OpenTelemetry's conventions {CONVENTIONS}. To enable spans, see [logs and traces](../operating/telemetry.md)."
+            "Names follow OpenTelemetry's conventions {CONVENTIONS}. To enable spans, see [Monitoring](../operating/telemetry.md)."
         ),
         table(["Span", "Kind", "Covers", "Attributes"], spans),
     ];

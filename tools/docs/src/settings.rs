@@ -4,9 +4,9 @@ use outbox_runtime::settings::{SECTIONS, Setting, WhenUnset};
 
 use crate::markdown::{self, code, table};
 
-const INTRO: &str = "# Settings
+const INTRO: &str = "# Configuration: settings and environment variables
 
-The functions and the command line read these environment variables once, at start. `outbox settings` prints them with examples.
+The functions and the CLI read these environment variables once, at start. `outbox settings` prints them with examples.
 Only the [service](../deploying/service.md#change-destinations) reads the destinations file again.
 
 - An invalid value or a misspelt `OUTBOX_` name stops the program with an error that names it.

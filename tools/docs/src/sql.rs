@@ -13,11 +13,10 @@ use crate::yaml::deserialize;
 pub(crate) const SOURCE: &str = "sql/reference.yaml";
 pub(crate) const CATALOG: &str = "shared/outbox-store/src/schema/catalog/expected.ndjson";
 
-const INTRO: &str = "# SQL reference
+const INTRO: &str = "# SQL API reference
 
 This page lists the tables, views and functions that you may use.
-[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles) may use, and [Schema](schema.md) what you may change.
-For a review, [the internal objects](../../contributing/sql-internals.md) have the reason for each trigger and `SECURITY DEFINER` function.";
+[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles) may use, and [Schema](schema.md) what you may change.";
 
 const INTERNALS_INTRO: &str = "# Internal SQL objects
 

@@ -41,7 +41,7 @@ pub(super) const DATABASE_USER: Setting =
 
 pub(super) const DATABASE_AUTH: Setting =
     Setting::one_of("OUTBOX_DATABASE_AUTH", &["password", "iam", "secret"])
-        .about("Sign in with a password, an IAM token or a Secrets Manager secret.")
+        .about("Authenticate with a password, an IAM token or a Secrets Manager secret.")
         .default("password");
 
 pub(super) const DATABASE_SECRET_ARN: Setting = Setting::text(
@@ -78,7 +78,7 @@ pub(super) const DATABASE_CA_FILE: Setting =
 
 pub(super) const CONNECT_TIMEOUT: Setting =
     Setting::whole("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", 1..=50)
-        .about("Time limit for connecting, including DNS, TLS and sign-in. With OUTBOX_DATABASE_IDLE_SECONDS, the default is 40.")
+        .about("Time limit for connecting, including DNS, TLS and authentication. With OUTBOX_DATABASE_IDLE_SECONDS, the default is 40.")
         .unit("seconds")
         .default("5");
 
@@ -151,7 +151,7 @@ pub(super) const POLL: Setting = Setting::whole("OUTBOX_POLL_MS", 10..=60_000)
     .default("200");
 
 pub(super) const DOORBELL: Setting = Setting::one_of("OUTBOX_DOORBELL", &["true", "false"])
-    .about("Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls.")
+    .about("The service, or a function that lingers, learns of commits by LISTEN/NOTIFY, on a third connection. With false it only polls.")
     .default("true");
 
 pub(super) const DEADLINE_MARGIN: Setting =
@@ -308,7 +308,7 @@ pub(super) const LOG_LEVEL: Setting =
         .default("info");
 
 pub(super) const LOG_FORMAT: Setting = Setting::one_of("OUTBOX_LOG_FORMAT", &["json", "text"])
-    .about("Log format. On a terminal, the program outbox defaults to text.")
+    .about("Log format. On a terminal, the CLI defaults to text.")
     .default("json");
 
 pub(super) const METRICS: Setting = Setting::one_of("OUTBOX_METRICS", &["all", "lean"])

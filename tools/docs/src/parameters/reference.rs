@@ -4,7 +4,7 @@ use super::text::camel_case;
 use super::{Limit, Parameter, Parameters, SOURCE};
 use crate::markdown::{self, code, code_list, table};
 
-const INTRO: &str = "# Template parameters
+const INTRO: &str = "# CloudFormation template parameters
 
 The [guide to deploying](../guides/deploy.md) shows how to set these. The [CDK construct](../../infra/cdk/README.md) has a prop for each, plus `code` and `tags`.
 Its on/off props are booleans and its lists are arrays. Terraform variables are in snake case.";
